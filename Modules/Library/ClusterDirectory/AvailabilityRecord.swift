@@ -37,7 +37,10 @@ package struct AvailabilityRecord: Codable, Sendable, Hashable {
     package var reported: UInt64?
 
     package init(time: UInt64, uptime: UInt64, own: WriterProgress? = nil, reported: UInt64? = nil) {
-      (self.time, self.uptime, self.own, self.reported) = (time, uptime, own, reported)
+      self.time = time
+      self.uptime = uptime
+      self.own = own
+      self.reported = reported
     }
   }
   private static let window: UInt64 = 30 * 86_400_000
@@ -131,7 +134,8 @@ package struct AvailabilityRecord: Codable, Sendable, Hashable {
         outageEnd = period.end
       }
     }
-    (summary.availableSeconds, summary.unavailableSeconds) = (Double(available) / 1000, Double(unavailable) / 1000)
+    summary.availableSeconds = Double(available) / 1000
+    summary.unavailableSeconds = Double(unavailable) / 1000
     summary.unobservedSeconds = Double(now - since - available - unavailable) / 1000
     return summary
   }

@@ -36,7 +36,8 @@ package struct BackupDefinition: Sendable {
   /// Takes the definition and the secrets from a cluster's directory; blocks.
   package init(_ original: ClusterFile, in directory: String) {
     self.original = original
-    (self.original.parameters, self.original.localParameters) = (nil, nil)
+    self.original.parameters = nil
+    self.original.localParameters = nil
     if !original.engineParameters.isEmpty { self.original.parameters = original.engineParameters }
     _ = try? original.keyring()
     secretFiles = ServerSecrets(in: original.secretFolder(in: directory).path).read()
@@ -46,7 +47,9 @@ package struct BackupDefinition: Sendable {
   package init(text: String, at place: String) throws(ControlError) {
     let document: Document = try StoredJSON.decode(
       text, at: place, advice: "remove that object to restore the data with default settings")
-    (original, withheld, sealed) = (document.file, document.withheld, document.sealed)
+    original = document.file
+    withheld = document.withheld
+    sealed = document.sealed
   }
   /// Returns the text to store, with the secrets encrypted; blocks.
   package func text(revision: Int) -> String {
@@ -92,7 +95,9 @@ package struct BackupDefinition: Sendable {
         """)
     }
     for (name, value) in secrets.parameters { original.set(ClusterFile.key(ofParameter: name), to: value) }
-    (secretFiles, withheld, self.sealed) = (secrets.files, [], nil)
+    secretFiles = secrets.files
+    withheld = []
+    self.sealed = nil
   }
 
   /// Makes a replacement accept only the superuser's last password, whichever one its data has.

@@ -23,7 +23,8 @@ package struct BackupState: Codable, Equatable, Sendable {
   static func record(history: String?, end: LSN?, in directory: String) {
     let known = load(from: directory)
     var state = BackupState()
-    (state.history, state.end) = (history ?? known?.history, end?.value)
+    state.history = history ?? known?.history
+    state.end = end?.value
     guard state != known, let data = try? JSONEncoder().encode(state) else { return }
     do throws(SystemError) {
       try Files.write(String(decoding: data, as: UTF8.self) + "\n", to: path(in: directory), mode: 0o600)

@@ -1,17 +1,16 @@
 import Foundation
 import BorealisSystem
 
-/// The directory that a cluster is kept in.
+/// The directory in which a cluster is stored.
 public enum ClusterDirectory {
-  /// The socket on which the cluster in a directory takes requests.
+  /// Returns the path of a cluster's control socket.
   public static func socketPath(in directory: String) -> String { directory + "/control.sock" }
 
-  /// Makes the directory where there is none, and refuses one into which somebody else may have put something.
+  /// Creates the directory if it is missing, and refuses one to which another user could have written.
   ///
-  /// Whoever runs a cluster believes what is there: passwords, certificates, links to other places. In `/tmp` anybody
-  /// can be the first to make it.
+  /// The process trusts the passwords, certificates and links in it, and in `/tmp` any user could create it first.
   ///
-  /// - Throws: what is wrong with the directory, and what to do.
+  /// - Throws: An error that says what is wrong with the directory and what to do.
   public static func prepare(_ directory: String) throws(ControlError) {
     let longest = MemoryLayout.size(ofValue: sockaddr_un().sun_path) - 1
     let socket = ClusterDirectory.socketPath(in: directory)
@@ -23,10 +22,10 @@ public enum ClusterDirectory {
         """)
     }
     var path = directory
-    // With a slash at the end the system would follow a link.
+    // With a trailing slash, the system would follow a symbolic link.
     while path.count > 1, path.hasSuffix("/") || path.hasSuffix("/.") { path.removeLast() }
     let parent = URL(fileURLWithPath: path).deletingLastPathComponent().path
-    // Where that fails, so does the next step, which says why.
+    // If this fails, the next step fails too and gives the reason.
     try? FileManager.default.createDirectory(atPath: parent, withIntermediateDirectories: true)
     var status = stat()
     guard mkdir(path, 0o755) == 0 || errno == EEXIST, lstat(path, &status) == 0 else {

@@ -4,10 +4,10 @@ import BorealisSystem
 import Foundation
 
 extension ClusterFile {
-  /// What `backupTo` says where there is to be no backup.
+  /// The value of `backupTo` that disables the backup.
   public static let noBackup = "none"
 
-  /// The backup that is described, of a cluster in `directory`.
+  /// Returns the backup configuration of the cluster in `directory`.
   public func backup(in directory: String) throws(ControlError) -> Backup {
     var backup = backupTo == Self.noBackup ? Backup.off : Backup(window: .days(backupDays ?? 1))
     if let backupTo, backup.isOn {
@@ -82,9 +82,9 @@ extension ClusterFile {
     #endif
   }
 
-  /// Puts the spool in front of the backup's place, where one is described.
+  /// Puts the spool in front of the backup destination, if the spool is enabled.
   ///
-  /// It begins to forward at once, so only the process that runs the cluster calls this.
+  /// The spool starts forwarding at once, so only the process that runs the cluster may call this.
   public func addSpool(to configuration: inout ClusterConfiguration, in directory: String) {
     // A host may not write to the destination for months, so one listing records the mount point of a directory now.
     if host != nil, let sink = configuration.backup.place?.storedSink as? DirectoryBackupSink {
@@ -93,7 +93,7 @@ extension ClusterFile {
     guard backupSpool == true, let place = configuration.backup.place else { return }
     configuration.backup.place = place.spooled(in: Self.spool(in: directory))
   }
-  /// Whether the spool has objects that the backup's place lacks; blocks.
+  /// Returns whether the spool has objects that the destination lacks; blocks.
   public static func hasSpooled(in directory: String) -> Bool {
     Files.names(in: directory + "/spool").contains { !$0.hasPrefix(".") && !$0.hasPrefix("zz.") }
   }
@@ -133,7 +133,7 @@ extension BackupDestination {
         "cannot access \(address): this program was built without the trait S3; build it with `make tool`")
     #endif
   }
-  /// Holds nothing itself, and opens every address that people can write.
+  /// A sink without objects of its own that opens any destination address.
   public static var ofAnyKind: BackupDestination {
     BackupDestination("any", sink: InMemoryBackupSink(capacity: 0)) {
       $0.hasPrefix("memory:") ? nil : try? BackupDestination(saved: $0)

@@ -84,7 +84,8 @@ extension ClusterFile {
     let hosts = definition.entries.keys.sorted().filter { $0.hasPrefix("host/") }.map { $0.split(separator: "/")[1] }
     for name in [host?.name ?? region?.name, sibling ?? hosts.first.map(String.init)].compactMap(\.self) {
       var other = ClusterFile(identifier: identifier, readers: 0, size: InstanceClass.localSmall.name)
-      (other.host, other.region) = (host, region)
+      other.host = host
+      other.region = region
       other.host?.name = name
       other.region?.name = name
       guard definition.entries[other.key(of: "instances")] != nil else { continue }

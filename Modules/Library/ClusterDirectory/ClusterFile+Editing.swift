@@ -3,20 +3,20 @@ import Foundation
 
 // Users may edit `cluster.json` while the cluster runs, so the cluster merges its own changes with theirs.
 extension ClusterFile {
-  /// What came of writing the changes of a cluster into its file.
+  /// The outcome of writing a cluster's changes to its file.
   public struct Written: Sendable {
-    /// What the file says now.
+    /// The current contents of the file.
     public let file: ClusterFile
-    /// The file's text was not understood, and was put aside: where it is, and what was wrong with it.
+    /// If the file was invalid and has been moved aside, its new path and the error.
     public let putAside: (path: String, reason: String)?
   }
 
-  /// Writes what has changed since `before`, and leaves everything else in the file as somebody may have written it.
+  /// Writes what has changed since `before`, and keeps the user's edits of other settings.
   public func save(in directory: String, since before: ClusterFile) throws(ControlError) -> Written {
     let found: ClusterFile?
     var aside: (path: String, reason: String)?
     do throws(ControlError) { found = try ClusterFile.load(from: directory) } catch {
-      // Somebody is at it, perhaps: without need it is not touched.
+      // The user may be editing the file, so it is written only if necessary.
       guard self != before else { return Written(file: self, putAside: nil) }
       let (path, kept) = (ClusterFile.path(in: directory), ClusterFile.path(in: directory) + ".edited")
       guard rename(path, kept) == 0 else { throw ControlError("cannot write \(path): \(error)") }
@@ -55,7 +55,7 @@ extension ClusterFile {
     merged.keepOneWriter(as: self)
     return merged
   }
-  /// The entries of `found`, with what has come, gone and changed from `before` to `new`.
+  /// Returns the entries of `found` with the additions, removals and changes between `before` and `new`.
   private static func merge<T: Equatable>(
     _ new: [T], _ before: [T], _ found: [T], _ name: KeyPath<T, String>,
     _ change: (_ new: T, _ before: T, _ found: T) -> T
@@ -68,13 +68,13 @@ extension ClusterFile {
       case (let new?, nil): merged.append(new)
       // It was removed from the cluster.
       case (nil, _?): break
-      // Somebody has written it for the next start.
+      // The user has added it for the next start.
       case (nil, nil): merged.append(old)
       }
     }
     return merged + new.filter { entry(like: $0, in: before) == nil && entry(like: $0, in: found) == nil }
   }
-  /// A failover may have made a writer of an instance that is not in the file any more.
+  /// A failover may have promoted an instance that is no longer in the file.
   private mutating func keepOneWriter(as running: ClusterFile) {
     guard instances.count(where: { $0.role == .writer }) != 1 else { return }
     guard !instances.isEmpty else { return instances = running.instances }

@@ -72,7 +72,8 @@ extension ClusterFile {
   package mutating func setKey(_ name: String?, reading sources: [String] = []) {
     var others: [String] = []
     for other in keyNames + sources where other != name && !others.contains(other) { others.append(other) }
-    (key, otherKeys) = (name, others.isEmpty ? nil : others)
+    key = name
+    otherKeys = others.isEmpty ? nil : others
   }
   /// Throws an error that names the key unless the cluster's keys open its secrets; changes nothing, and blocks.
   package func checkKey(in directory: String) throws(ControlError) {

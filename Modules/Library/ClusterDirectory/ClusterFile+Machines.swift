@@ -4,13 +4,13 @@ import BorealisMachines
 import BorealisSystem
 import Foundation
 
-// Clusters whose storage nodes, or whose other instances, are on other machines.
+// The settings of clusters whose storage nodes or other instances are on other machines.
 extension ClusterFile {
-  /// Who the process in `directory` is to the other machines.
+  /// Returns how the process in `directory` authenticates to other machines.
   package func security(in directory: String) -> TCPOptions.Security {
     TCPOptions.Security(bundle: bundlePath(in: directory), isInsecure: insecure == true)
   }
-  /// A path that somebody has written into the file is meant from there.
+  /// A relative path starts at the cluster's directory.
   private func bundlePath(in directory: String) -> String? {
     bundle.map { $0.hasPrefix("/") ? $0 : "\(directory)/\($0)" }
   }
@@ -28,7 +28,7 @@ extension ClusterFile {
     }
   }
 
-  /// What the host in `directory` is started with; nil where one process runs all instances.
+  /// Returns the options of the host in `directory`, or nil if one process runs all instances.
   package func hostOptions(in directory: String) throws(ControlError) -> ClusterHost.Options? {
     guard let host else { return nil }
     guard let nodes else {
@@ -46,18 +46,18 @@ extension ClusterFile {
     let store = try? etcdStore(host?.etcd ?? [], bundle: bundlePath(in: directory))
     return (store as? any ReplicatedClusterStore)?.probeMembers()
   }
-  /// What the Region in `directory` is started with; nil where the cluster is none.
+  /// Returns the options of the Region in `directory`, or nil if the cluster is not a Region.
   package func regionOptions(in directory: String) throws(ControlError) -> RegionHost.Options? {
     guard let region else { return nil }
     var own = self
     own.bundle = region.bundle ?? bundle
     var options = RegionHost.Options(region.name, listening: region.listen, security: own.security(in: directory))
-    (options.following, options.directory) = (region.followed, directory)
+    options.following = region.followed
+    options.directory = directory
     options.waitsForSecondary = region.waitsForSecondary == true
     return options
   }
-  /// The address on which the endpoints and servers of a host or a Region listen; nil for the loopback of a process
-  /// that has no others.
+  /// The address on which the endpoints and servers of a host or a Region listen, or nil for any other cluster.
   package var listeningHost: String? { (host?.listen ?? region?.listen).flatMap { try? TCPAddress($0).host } }
   /// The names by which clients reach the address `listen`, with the one to show them first.
   package var listenNames: [String] {
@@ -109,7 +109,7 @@ extension ClusterFile {
       }
     }
   }
-  /// `listeningHost` as other machines reach it, where the cluster has certificates for them; blocks.
+  /// Returns `listeningHost` as other machines reach it, if the cluster has certificates for them; blocks.
   package func serverHost(in directory: String) -> String? {
     guard let listeningHost, case .mutualTLS = security(in: directory) else { return listeningHost }
     let others = (nodes ?? []) + (region?.followed ?? [])
@@ -117,7 +117,7 @@ extension ClusterFile {
   }
 }
 
-/// Describes the way to etcd; nothing is connected to yet.
+/// Describes the connection to etcd without opening it.
 package func etcdStore(_ endpoints: [String], bundle: String?) throws(ControlError) -> any ClusterStore {
   #if Etcd
     do { return try EtcdStore(endpoints: endpoints, bundle: bundle) } catch { throw ControlError(error.detail) }
@@ -131,7 +131,7 @@ package func etcdStore(_ endpoints: [String], bundle: String?) throws(ControlErr
 #endif
 
 extension TCPOptions.Security {
-  /// As options and files say it.
+  /// The name in options and files.
   package init(bundle: String?, isInsecure: Bool) {
     self = bundle.map { .mutualTLS(bundle: $0) } ?? (isInsecure ? .insecure : .loopback)
   }

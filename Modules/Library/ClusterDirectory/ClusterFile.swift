@@ -11,7 +11,7 @@ public struct ClusterFile: Sendable, Hashable {
     public var identifier: String
     /// `writer` or `reader`.
     public var role: InstanceRole
-    /// Its class, range or size, as `BuiltInScalers` reads it.
+    /// Its class, range or size, in the syntax of `BuiltInScalers`.
     public var size: String
     /// Its promotion tier.
     public var tier: Int
@@ -30,32 +30,34 @@ public struct ClusterFile: Sendable, Hashable {
   public struct Endpoint: Codable, Sendable, Hashable {
     /// Its name.
     public var name: String
-    /// Which roles it takes.
+    /// The roles of its members.
     public var kind: CustomEndpoint.Kind
-    /// Its instances, where it is a list.
+    /// Its static members, if it has any.
     public var only: [String]?
-    /// The instances that it leaves out, where it takes all others.
+    /// Its excluded members, if it contains all other instances.
     public var allExcept: [String]?
   }
-  /// What makes the directory that of one of several hosts.
+  /// The settings of one host of a multi-host cluster.
   public struct Host: Codable, Sendable, Hashable {
     /// Its name.
     public var name: String
-    /// Where it listens, `host:port`; the endpoints of a server engine listen on that host, too.
+    /// Its `host:port` address; the endpoints of a server engine listen on the same host.
     public var listen: String
     /// The members of etcd.
     public var etcd: [String]
 
     /// Describes a host.
     public init(name: String, listen: String, etcd: [String]) {
-      (self.name, self.listen, self.etcd) = (name, listen, etcd)
+      self.name = name
+      self.listen = listen
+      self.etcd = etcd
     }
   }
-  /// What makes the cluster a Region of a global database.
+  /// The settings of a Region of a global database.
   public struct Region: Codable, Sendable, Hashable {
     /// Its name.
     public var name: String
-    /// Where it listens, `host:port`; the endpoints of a server engine listen on that host, too.
+    /// Its `host:port` address; the endpoints of a server engine listen on the same host.
     public var listen: String
     /// The addresses through which it has joined, separated by commas; nil if it has created the database.
     public var follow: String?
@@ -66,7 +68,9 @@ public struct ClusterFile: Sendable, Hashable {
 
     /// Describes a Region.
     public init(name: String, listen: String, follow: String?) {
-      (self.name, self.listen, self.follow) = (name, listen, follow)
+      self.name = name
+      self.listen = listen
+      self.follow = follow
     }
     /// The addresses in `follow`.
     package var followed: [String] { follow?.split(separator: ",").map(String.init) ?? [] }
@@ -77,22 +81,21 @@ public struct ClusterFile: Sendable, Hashable {
   public var identifier: String
   /// The engine.
   public var engine = EngineKind.standard.name
-  /// The replication policy, fixed when the volume is made.
+  /// The replication policy, which is fixed when the volume is created.
   public var replication = FullAndTailPolicy().name
-  /// Where the volume is, `rados:POOL` or `rados:POOL/NAME`; nil for files in the directory.
+  /// The volume's location in Ceph, `rados:POOL` or `rados:POOL/NAME`, or nil for files in the directory.
   public var storage: String?
-  /// The machines that run the storage nodes, `host:port`; nil where those run in the cluster's process.
+  /// The `host:port` addresses of the storage machines, or nil if the nodes run in the cluster's process.
   public var nodes: [String]?
-  /// With `nodes` or `region`: the file of this process's key and certificates; nil on the loopback, or where it is
-  /// `insecure`.
+  /// The file with this process's key and certificates for other machines, or nil if it uses none.
   public var bundle: String?
-  /// With `nodes` or `region`: whether other machines are talked to without encryption and certificates; nil for no.
+  /// Whether connections to other machines use no TLS; nil means false.
   public var insecure: Bool?
-  /// With `nodes`: which host this is; nil where one process runs all instances.
+  /// This host of a multi-host cluster, or nil if one process runs all instances.
   public var host: Host?
-  /// Which Region of a global database this is; nil where it is none.
+  /// This Region of a global database, or nil if the cluster is not a Region.
   public var region: Region?
-  /// Storage nodes that stand by.
+  /// The number of spare storage nodes.
   public var spares = 0
   /// The zones.
   public var zones = ["a", "b", "c"]
@@ -100,9 +103,9 @@ public struct ClusterFile: Sendable, Hashable {
   public var instances: [Instance]
   /// The custom endpoints.
   public var endpoints: [Endpoint] = []
-  /// The ports on which endpoints of a server engine listen, by name, and the name server's (`nameServer`).
+  /// The ports of a server engine's endpoints by their names, and the port of the DNS server (`nameServer`).
   ///
-  /// Kept so that clients find them again.
+  /// They are stored so that clients can keep their addresses.
   public var ports: [String: UInt16]?
   /// The parameters of a server engine, such as `wal_level`, which all hosts and Regions share.
   public var parameters: [String: String]?
@@ -110,17 +113,17 @@ public struct ClusterFile: Sendable, Hashable {
   public var localParameters: [String: String]?
   /// Further host names and IP addresses for the certificates of a server engine, such as that of a load balancer.
   public var serverNames: [String]?
-  /// Where it is backed up to: a directory, `s3://bucket/prefix`, or `none`; nil for the folder `backup` beside it.
+  /// The backup destination: a directory, `s3://bucket/prefix`, `none`, or nil for the folder `backup`.
   public var backupTo: String?
-  /// How many days back any commit can be restored, 1 to 35; nil for 1.
+  /// The retention period in days, from 1 to 35; nil means 1.
   public var backupDays: Int?
-  /// Whether the backup is written to the folder `spool` beside it, and forwarded from there; nil for no.
+  /// Whether the backup is written to the folder `spool` and forwarded from there; nil means false.
   public var backupSpool: Bool?
   /// The destinations in which to look for the source backup of a clone or a restore, if that backup has moved.
   public var backupSources: [String]?
-  /// How storage and I/O would be billed, `standard` or `io-optimized`; nil for `standard`.
+  /// The storage tier for cost estimates, `standard` or `io-optimized`; nil means `standard`.
   public var storageTier: String?
-  /// How readers come and go, as `BuiltInScalers` reads it; nil where they do not.
+  /// The reader scaler in the syntax of `BuiltInScalers`, or nil if reader auto scaling is off.
   public var readerScaling: String?
   /// The replica lag in seconds above which the reader endpoint avoids a reader; nil for 10.
   public var maxReaderLag: Double?
@@ -152,7 +155,7 @@ public struct ClusterFile: Sendable, Hashable {
   public var auditSQL: Bool?
   /// For how many days audit records are kept; nil for 90.
   public var auditDays: Int?
-  /// Whether the cluster has not run yet: its volume may be there, and everything else is as its first start says.
+  /// Whether the first start is incomplete, so that the next start may still choose all settings.
   public var isBegun: Bool?
   /// The IP address of the endpoints and the proxy, or `0.0.0.0` for all addresses; nil for the loopback interface.
   public var listen: String?
@@ -181,7 +184,7 @@ public struct ClusterFile: Sendable, Hashable {
   /// The path in a cluster's directory.
   public static func path(in directory: String) -> String { directory + "/cluster.json" }
 
-  /// Reads a directory's file; nil where there is none.
+  /// Reads a directory's file, or returns nil if there is none.
   public static func load(from directory: String) throws(ControlError) -> ClusterFile? {
     let path = path(in: directory)
     guard let data = FileManager.default.contents(atPath: path) else {
@@ -193,7 +196,7 @@ public struct ClusterFile: Sendable, Hashable {
       throw ControlError(
         "\(path) has format \(file.format), but this version supports only format 1; use the version that wrote it")
     }
-    // Some files call the name server `dns`, which an endpoint may be called, too.
+    // Older files call the DNS server `dns`, which is also a valid name for an endpoint.
     if let port = file.ports?["dns"], !file.endpoints.contains(where: { $0.name == "dns" }) {
       file.ports?["dns"] = nil
       file.ports?[nameServer] = port
@@ -208,7 +211,7 @@ public struct ClusterFile: Sendable, Hashable {
     return file
   }
   private static let lastRead = LastResult<Data, ClusterFile>()
-  /// Writes the file: whole, or as it was before, whatever happens meanwhile.
+  /// Replaces the file atomically.
   public func save(in directory: String) throws(ControlError) {
     let path = ClusterFile.path(in: directory)
     let encoder = JSONEncoder()
@@ -230,7 +233,7 @@ public struct ClusterFile: Sendable, Hashable {
   /// Records the instances, endpoints and ports that a running cluster has now.
   public mutating func update(from status: ClusterStatus, _ customEndpoints: [CustomEndpoint]) {
     let before = instances
-    // The reader scaler adds its own again. One that an endpoint names has to be there from the start.
+    // The reader scaler adds its readers again, but one that an endpoint names must exist from the start.
     let named = Set(status.endpoints.flatMap { ($0.staticMembers ?? []) + ($0.excludedMembers ?? []) })
     let kept = status.instances.filter { $0.isScaled != true || $0.role == "writer" || named.contains($0.identifier) }
     instances = kept.map { instance in
@@ -245,7 +248,7 @@ public struct ClusterFile: Sendable, Hashable {
         size: size ?? "\(max(64, instance.memoryBytes >> 20)) MiB", tier: instance.tier, zone: instance.zone)
     }
     if ports != nil {
-      // The name server's is no endpoint's.
+      // The port of the DNS server belongs to no endpoint.
       var known = ports?.filter { $0.key == ClusterFile.nameServer } ?? [:]
       for endpoint in status.endpoints {
         known[endpoint.name] =
@@ -277,7 +280,7 @@ public struct ClusterFile: Sendable, Hashable {
       it '\(identifier)'; restore the old name in that file, or also rename the directory in \(servers)
       """)
   }
-  /// The words for the storage tiers.
+  /// The names of the storage tiers.
   public static let storageTiers = ["standard", "io-optimized"]
   /// The storage tier.
   public func tier() throws(ControlError) -> Storage.Tier {

@@ -1,22 +1,22 @@
 import Foundation
 import BorealisSystem
 
-/// Who runs the cluster in a directory, or is meant to: the file `up.pid` there.
+/// The file `up.pid`, which tells whether a process runs the cluster in a directory.
 ///
-/// `borealis up` has the file locked as long as it lives, and leaves its number in it: who finds a number and no lock
-/// knows that the cluster was not stopped, but killed. A stop in good order, or `borealis down`, empties the file.
-/// It holds nothing but that number, so that `kill $(cat up.pid)` works. Its inode is noted in `up.inode`.
+/// `borealis up` locks the file and writes its process ID to it, so an ID without a lock means that the process was
+/// killed. A graceful stop or `borealis down` empties the file.
+/// It contains only that ID, so that `kill $(cat up.pid)` works. Its inode is recorded in `up.inode`.
 public final class ClusterLease: Sendable {
-  /// What the file says.
+  /// The state of the cluster's process.
   public enum State: Hashable, Sendable {
-    /// Nobody runs the cluster, nor is meant to.
+    /// The cluster is stopped.
     case none
-    /// A process runs it, or is about to, or has nearly ended.
+    /// A process is starting, running or stopping the cluster.
     case held(process: Int32)
-    /// The process that ran it has ended, and not in good order.
+    /// The process that ran the cluster was killed or has crashed.
     case left(process: Int32)
   }
-  /// The file of a directory.
+  /// Returns the path of the file in a directory.
   public static func path(in directory: String) -> String { directory + "/up.pid" }
 
   private static func inodePath(in directory: String) -> String { directory + "/up.inode" }
@@ -30,7 +30,7 @@ public final class ClusterLease: Sendable {
   }
   deinit { Files.closeLocked(descriptor) }
 
-  /// Looks who runs the cluster in a directory; changes nothing.
+  /// Returns the state of the cluster in a directory, without changing anything.
   public static func state(of directory: String) -> State {
     let file = open(path(in: directory), O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { return .none }
@@ -39,9 +39,9 @@ public final class ClusterLease: Sendable {
     guard let process = number(in: file, as: Int32.self) else { return isFree ? .none : .held(process: 0) }
     return isFree ? .left(process: process) : .held(process: process)
   }
-  /// Whether the directory was copied while a process ran the cluster in the original, or after that was killed.
+  /// Returns whether the directory is a copy of a cluster that was running or had been killed.
   ///
-  /// The process has noted the inode of its file, and a copy of the file has another one.
+  /// The process has recorded the inode of its file, and a copy of the file has another one.
   public static func isCopy(_ directory: String) -> Bool {
     let file = open(path(in: directory), O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { return false }
@@ -53,9 +53,9 @@ public final class ClusterLease: Sendable {
     return noted != inode(of: file)
   }
 
-  /// Becomes who runs the cluster; nil where somebody else is.
+  /// Takes the lease, or returns nil if another process has it.
   ///
-  /// - Throws: where the file cannot be written.
+  /// - Throws: An error if the file cannot be written.
   public static func take(_ directory: String) throws(ControlError) -> ClusterLease? {
     let path = path(in: directory)
     let file = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o644)
@@ -64,13 +64,12 @@ public final class ClusterLease: Sendable {
     guard flock(file, LOCK_EX | LOCK_NB) == 0 else { return nil }
     return lease
   }
-  /// Leaves this process's number: the cluster is meant to run from now on; whether it was before.
+  /// Records that the cluster should be running, and returns whether that was already recorded.
   ///
-  /// - Throws: where the file cannot be written; others then take the cluster for one that was stopped, should this
-  ///   process be killed.
+  /// - Throws: An error if the file cannot be written; after a kill, the cluster then counts as stopped.
   public func mark() throws(ControlError) -> Bool {
     let wasMarked = Self.number(in: descriptor, as: Int32.self) != nil
-    // The inode comes first: beside an older one the new mark would look like a copy.
+    // The inode is written first, because with an older one the new process ID would look like a copy.
     let note = open(inodePath, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o644)
     defer { if note >= 0 { close(note) } }
     let noteFailure = note >= 0 ? Self.write(Self.inode(of: descriptor), to: note) : String(cString: strerror(errno))
@@ -80,23 +79,23 @@ public final class ClusterLease: Sendable {
     if let noteFailure { throw ControlError("cannot write up.inode: \(noteFailure)") }
     return wasMarked
   }
-  /// The cluster is not meant to run any more.
+  /// Records that the cluster is stopped.
   public func clear() {
     _ = ftruncate(descriptor, 0)
     unlink(inodePath)
   }
 
-  /// Makes a number all that a file holds; returns the reason where that fails.
+  /// Replaces the contents of a file with a number, and returns the reason if that fails.
   private static func write(_ number: UInt64, to file: Int32) -> String? {
     let text = Array("\(number)\n".utf8)
     guard ftruncate(file, 0) == 0, pwrite(file, text, text.count, 0) == text.count else {
       return String(cString: strerror(errno))
     }
-    // Where that fails, the number is lost with the machine's power at worst.
+    // If this fails, only a power loss can lose the number.
     _ = fsync(file)
     return nil
   }
-  /// The number that a file begins with; nil where it has none.
+  /// Returns the number at the start of a file, or nil if there is none.
   private static func number<T: FixedWidthInteger>(in file: Int32, as type: T.Type) -> T? {
     var bytes = [UInt8](repeating: 0, count: 64)
     let count = pread(file, &bytes, bytes.count, 0)

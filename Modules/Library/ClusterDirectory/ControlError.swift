@@ -1,28 +1,28 @@
-/// Why a cluster's directory, or the socket in it, cannot be used.
+/// The reason why a cluster's directory or its control socket cannot be used.
 public struct ControlError: Error, Sendable, CustomStringConvertible {
-  /// What a client may do about it by itself.
+  /// The kinds of error to which a client can react.
   public enum Reason: Hashable, Sendable {
-    /// Nobody runs the cluster, nor is meant to.
+    /// The cluster is stopped.
     case notRunning
-    /// Its process was killed, and nobody has started it again or stopped it yet.
+    /// Its process was killed, and it has not been started or stopped since.
     case killed
-    /// It is being started, or stopped: it takes requests, or has ended, soon.
+    /// The cluster is starting or stopping.
     case changing
-    /// Another process runs it already.
+    /// Another process is running the cluster.
     case taken
-    /// Anything else.
+    /// Any other error.
     case other
   }
   /// What happened and what to do.
   public let description: String
-  /// What a client may do about it by itself.
+  /// The kind of the error.
   public let reason: Reason
-  /// The system's error, where it was one; else 0.
+  /// The system's error number, or 0.
   package let systemCode: Int32
 
-  /// Makes an error.
+  /// Creates an error.
   public init(_ description: String) { self.init(description, .other) }
-  /// Makes an error that a client may do something about.
+  /// Creates an error to which a client can react.
   public init(_ description: String, _ reason: Reason) { self.init(description, reason, systemCode: 0) }
   package init(_ description: String, _ reason: Reason = .other, systemCode: Int32) {
     self.description = description

@@ -3,16 +3,16 @@ import BorealisSQLShell
 import BorealisSystem
 import Foundation
 
-/// What another host needs of a cluster's directory: `cluster.json`, the secrets of its servers, and `usage.json`.
+/// The files that another host needs to take over: `cluster.json`, the servers' secrets and `usage.json`.
 struct DirectoryCopy: Codable, Equatable, Sendable {
   var format = 1
-  /// Tells this cluster from another one that was or will be in the same place.
+  /// Distinguishes this cluster from an earlier or later one in the same location.
   var identity = UUID().uuidString
   /// The text of `cluster.json`.
   var cluster = ""
   /// The texts of the files in the servers' folder `secrets`, by name.
   var secrets: [String: String] = [:]
-  /// The text of `usage.json`; nil before there is one.
+  /// The text of `usage.json`, or nil if it does not exist yet.
   var usage: String?
   /// The text of `definition.json`; nil before there is one.
   var definition: String?
@@ -30,12 +30,12 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     return String(decoding: (try? encoder.encode(self)) ?? Data(), as: UTF8.self) + "\n"
   }
 
-  /// What `cluster` says.
+  /// The parsed contents of `cluster`.
   func file(at place: String) throws(ControlError) -> ClusterFile {
     try ClusterFile.read(Data(cluster.utf8), path: place)
   }
 
-  /// The text of a directory's `cluster.json`; nil where there is none, or it is no text.
+  /// Returns the text of a directory's `cluster.json`, or nil if it is missing or is not text.
   static func cluster(in directory: String) -> String? {
     FileManager.default.contents(atPath: ClusterFile.path(in: directory)).flatMap(ScriptText.decode)
   }
@@ -46,7 +46,7 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     servers(of: file, in: directory).read(asStored: true)
   }
 
-  /// Takes in what a directory has now; what it lacks, or what somebody is just editing, stays as it was.
+  /// Updates the copy from a directory; a file that is missing or invalid keeps its previous contents.
   mutating func update(from directory: String) {
     if let text = Files.text(of: UsageFile.path(in: directory)), text != usage,
       (try? UsageFile.load(from: directory)) != nil
@@ -62,12 +62,13 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     definition = state ?? definition
     let found = Self.secrets(of: file, in: directory)
     if found["superuser-password"] != nil {
-      (secrets[ServerSecrets.unsetMark], secrets[ServerSecrets.pendingName]) = (nil, nil)
+      secrets[ServerSecrets.unsetMark] = nil
+      secrets[ServerSecrets.pendingName] = nil
     }
     secrets.merge(found) { $1 }
   }
 
-  /// Makes a directory's secrets those of this copy; durable on return.
+  /// Replaces a directory's secrets with those of this copy; durable on return.
   func writeSecrets(of file: ClusterFile, in directory: String) throws(SystemError) {
     guard IdentifierRules.problem(of: file.identifier) == nil else { return }
     try Self.servers(of: file, in: directory).write(secrets, asStored: true)

@@ -21,7 +21,9 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package var isClosed: Bool?
 
   package init(prefix: String, port: UInt16, hosts: [String: Int]) {
-    (self.prefix, self.port, self.hosts) = (prefix, port, hosts)
+    self.prefix = prefix
+    self.port = port
+    self.hosts = hosts
   }
   private static func path(in directory: String) -> String { directory + "/network.json" }
 

@@ -31,7 +31,9 @@ struct ModelDescription {
     guard head.count == 2, let known = Self.kinds[head[0].lowercased()].map({ $0 + ["timeout", "applications"] }) else {
       throw ControlError("specify openai:URL, sagemaker:URL or comprehend:URL")
     }
-    (self.name, kind, url) = (name, head[0].lowercased(), String(head[1]))
+    self.name = name
+    kind = head[0].lowercased()
+    url = String(head[1])
     for part in parts.dropFirst() {
       let option = String(part.prefix { $0 != "=" })
       guard known.contains(option) else {

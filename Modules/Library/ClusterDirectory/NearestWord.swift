@@ -1,6 +1,6 @@
-/// What somebody has most likely meant by a word that is none.
+/// Suggests a correction for a misspelled word.
 public enum NearestWord {
-  /// The candidate that takes the fewest changes of letters; nil where all take more than a third of the word.
+  /// Returns the closest candidate, or nil if all differ in more than a third of the word.
   public static func of(_ word: String, among candidates: [String]) -> String? {
     let wanted = word.lowercased()
     let best = candidates.map { (name: $0, distance: distance(Array(wanted), Array($0.lowercased()))) }
@@ -8,7 +8,7 @@ public enum NearestWord {
     guard let best, best.distance <= max(1, wanted.count / 3) else { return nil }
     return best.name
   }
-  /// Letters to be inserted, removed, replaced, or to change places with their neighbour.
+  /// Returns the number of insertions, deletions, substitutions and transpositions between two words.
   private static func distance(_ a: [Character], _ b: [Character]) -> Int {
     var row = Array(0...b.count)
     var before = row

@@ -3,7 +3,7 @@ import BorealisParsing
 import BorealisSQLShell
 import Foundation
 
-// A price book as people write it. A misspelt price would be a wrong bill, so nothing unknown is passed over.
+// The file of a price book, in which unknown keys are refused because a misspelled price would give a wrong bill.
 extension PriceBook {
   private static let settings = ["format", "name", "date", "currency", "source", "standard", "ioOptimized"]
   private static let prices = [
@@ -12,7 +12,7 @@ extension PriceBook {
 
   /// Reads a book.
   ///
-  /// - Throws: what is wrong with which setting, in which line.
+  /// - Throws: An error that names the setting and its line.
   package static func load(from path: String) throws(ControlError) -> PriceBook {
     guard let data = try? FileHandle(forReadingAtPath: path)?.read(upToCount: 1 << 20),
       let text = ScriptText.decode(data)
@@ -67,13 +67,13 @@ extension PriceBook {
     return book
   }
 
-  /// The book as its file.
+  /// The text of the book's file.
   package var text: String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
     return String(decoding: (try? encoder.encode(self)) ?? Data(), as: UTF8.self)
   }
-  /// Days since its date; nil where that is none.
+  /// The days since its date, or nil if the date is invalid.
   package var ageInDays: Int? {
     guard date.count == 10, let day = try? Date(date + "T00:00:00Z", strategy: .iso8601) else { return nil }
     return Int(-day.timeIntervalSinceNow / 86_400)

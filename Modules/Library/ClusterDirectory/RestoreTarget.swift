@@ -71,7 +71,9 @@ package final class RestoreTarget {
       Files.closeLocked(lock)
       throw error
     }
-    (self.path, self.lock, wasCreated) = (path, lock, isNew)
+    self.path = path
+    self.lock = lock
+    wasCreated = isNew
     abandonedHold = Files.text(of: "\(path)/\(Self.stagingName)/\(Self.holdName)")
     clear()
   }

@@ -2,28 +2,26 @@ import Borealis
 import BorealisSystem
 import Foundation
 
-/// The directory of a cluster whose volume is in shared storage, while this process holds that.
+/// The directory of a cluster whose volume is in shared storage, while this process holds that storage.
 ///
-/// The storage has a copy of what the next host needs of the directory. The file `stored.json` says what that copy was
-/// when this host saw it last. So a start can tell who has changed something: where the copy is as it was, the
-/// directory counts, with what people have written there; where another host has changed the copy, that counts. All
-/// calls block.
+/// The storage has a `DirectoryCopy` for the next host, and `stored.json` records that copy as this host last saw it.
+/// If the copy is unchanged at a start, the directory and its edits take precedence. If another host has changed the
+/// copy, the copy takes precedence. All calls block.
 package final class SharedDirectory: Sendable {
-  /// Where the volume is.
+  /// The storage of the volume.
   package let storage: any SharedStorage
-  /// What people should hear of the start.
+  /// The warnings of the start.
   package let warnings: [String]
   private let directory: String
-  /// What the storage has; held while that is changed.
+  /// The copy in the storage; it is locked during a change.
   private let stored: Guarded<(copy: DirectoryCopy, isSure: Bool)>
 
   private static func notePath(in directory: String) -> String { directory + "/stored.json" }
 
-  /// Takes the storage of the cluster in a directory, and brings the directory up to date; nil for a cluster on files.
+  /// Takes the storage of the cluster in a directory and updates the directory, or returns nil for local files.
   ///
-  /// - Parameter given: the storage that was asked for, which the directory need not know of yet.
-  /// - Throws: with reason `.taken` where a process that lives has the storage; where the directory is another
-  ///   cluster's.
+  /// - Parameter given: The requested storage, which the directory need not name yet.
+  /// - Throws: `.taken` if a running process holds the storage, or an error if the directory has another cluster.
   package static func take(_ directory: String, given: StorageAddress?) throws(ControlError) -> SharedDirectory? {
     let (path, file) = (notePath(in: directory), try ClusterFile.load(from: directory))
     let note = try Files.text(of: path).map { text throws(ControlError) in try DirectoryCopy(text, at: path) }
@@ -61,13 +59,13 @@ package final class SharedDirectory: Sendable {
     }
   }
 
-  /// Takes a storage that has no volume, for one that is to be made with `policy` in a new directory.
+  /// Takes an empty storage, in which a volume with `policy` will be created for a new directory.
   package static func takeEmpty(
     _ address: StorageAddress, for directory: String, _ policy: any ReplicationPolicy
   ) throws(ControlError) -> SharedDirectory {
     let occupied = ControlError("\(address.text) already contains a volume; choose another name with rados:POOL/NAME")
     let storage = try reaching(address.connect)
-    // Also before the lock is asked for, which would shut out a holder that is only silent.
+    // This is also checked before the lock is requested, which would fence a holder that is only unresponsive.
     guard try reaching(storage.metadata) == nil else { throw occupied }
     try reaching { () throws(StorageBackendError) in
       try storage.check(policy)
@@ -83,14 +81,16 @@ package final class SharedDirectory: Sendable {
   }
 
   private init(_ directory: String, _ storage: any SharedStorage, _ note: DirectoryCopy?) throws(ControlError) {
-    (self.directory, self.storage) = (directory, storage)
+    self.directory = directory
+    self.storage = storage
     let place = "the object 'directory' of \(storage.address)"
-    // Without a volume it is what a first start has left that failed, and binds nobody.
+    // A copy without a volume remains from a failed first start, and is ignored.
     let text = try reaching { () throws(StorageBackendError) in
       try storage.metadata() == nil ? nil : storage.readNotes()
     }
     guard let text else {
-      (stored, warnings) = (Guarded((note ?? DirectoryCopy(), false)), [])
+      stored = Guarded((note ?? DirectoryCopy(), false))
+      warnings = []
       return
     }
     let copy = try DirectoryCopy(text, at: place)
@@ -108,7 +108,7 @@ package final class SharedDirectory: Sendable {
     stored = Guarded((copy, true))
   }
 
-  /// Writes what another host has changed, and what the directory lacks; returns warnings.
+  /// Writes the files that another host has changed or that are missing, and returns warnings.
   private static func bring(_ directory: String, upTo copy: DirectoryCopy, since note: DirectoryCopy?) throws
     -> [String]
   {
@@ -136,7 +136,7 @@ package final class SharedDirectory: Sendable {
     if let usage = copy.usage, usage != note?.usage || !Files.exists(UsageFile.path(in: directory)) {
       try Files.write(usage, to: UsageFile.path(in: directory), mode: 0o666)
     }
-    // Last: a start that ends before this does all of it again.
+    // This comes last, so that an interrupted start repeats all steps.
     if copy != note { try Files.write(copy.text, to: notePath(in: directory), mode: 0o600) }
     return warnings
   }
@@ -146,7 +146,7 @@ package final class SharedDirectory: Sendable {
     try storage.fleet(policy: described.replication, spares: described.spares, configuration: described.nodes) {}
   }
 
-  /// The place of a cluster whose nodes `fleet` starts.
+  /// Returns the storage location of a cluster whose nodes `fleet` starts.
   package var place: StorageLocation {
     var place = StorageLocation(storage.address, open: fleet)
     place.backupBeside = { [directory] in .beside(directory) }
@@ -158,13 +158,13 @@ package final class SharedDirectory: Sendable {
     try reaching { () throws(StorageBackendError) in try storage.check(policy) }
   }
 
-  /// Has the storage keep what the directory says now, where that has changed; durable on return.
+  /// Updates the copy in the storage if the directory has changed; durable on return.
   package func store() throws(ControlError) {
     try stored.withLock { stored throws(ControlError) in
       var new = stored.copy
       new.update(from: directory)
       guard new != stored.copy || !stored.isSure, !new.cluster.isEmpty else { return }
-      // A write that fails may arrive all the same.
+      // A write that reports an error may still have been applied.
       stored.isSure = false
       try reaching { [new] () throws(StorageBackendError) in try storage.writeNotes(new.text) }
       do throws(SystemError) { try Files.write(new.text, to: Self.notePath(in: directory), mode: 0o600) } catch {
@@ -175,7 +175,7 @@ package final class SharedDirectory: Sendable {
   }
 }
 
-/// Runs calls of a shared storage while their errors are those of a directory.
+/// Runs calls to shared storage, and converts their errors to `ControlError`.
 private func reaching<T>(_ body: () throws(StorageBackendError) -> T) throws(ControlError) -> T {
   do { return try body() } catch { throw ControlError(error) }
 }

@@ -1,32 +1,32 @@
 import Borealis
 import BorealisRADOS
 
-/// The place of a cluster's volume where that is outside its directory, and other hosts reach it, too.
+/// A location for a cluster's volume that is outside its directory and that other hosts can reach.
 ///
 /// All calls block, and throw `StorageBackendError`.
 package protocol SharedStorage: Sendable {
-  /// The place as people write it.
+  /// The address of the location.
   var address: String { get }
-  /// The metadata of the volume; nil unless one was created.
+  /// Returns the metadata of the volume, or nil if no volume has been created.
   func metadata() throws(StorageBackendError) -> VolumeMetadata?
-  /// Refuses a policy that does not fit the volume, or the place where there is none yet.
+  /// Refuses a policy that does not fit the existing volume, or the location if it has no volume.
   func check(_ policy: any ReplicationPolicy) throws(StorageBackendError)
-  /// Becomes the one user of the place; `.locked` where that is another process, and lives.
+  /// Locks the location, or throws `.locked` if a running process holds it.
   func hold() throws(StorageBackendError)
-  /// Lets others have the place.
+  /// Unlocks the location.
   func release()
-  /// Whether another process has taken the place over.
+  /// Whether another process has taken over the location.
   var isTaken: Bool { get }
-  /// Has `listener` called once, on a thread of its own, when that is found out.
+  /// Calls `listener` once, on a thread of its own, when a takeover is detected.
   func onTaken(_ listener: @escaping @Sendable () -> Void)
-  /// Holds the place and starts its nodes; `atStop` is called when they are stopped, or could not be started.
+  /// Locks the location and starts its nodes; `atStop` is called when they have stopped or failed to start.
   func fleet(
     policy: any ReplicationPolicy, spares: Int, configuration: StorageNodeConfiguration,
     atStop: @escaping @Sendable () -> Void
   ) throws(StorageBackendError) -> StorageFleet
-  /// Gives what says, without waiting, how much one copy may take and has left; nil where that is not known.
+  /// Returns a nonblocking function for the total and free space of one copy, or nil if that is unknown.
   func watchRoom() -> (@Sendable () -> (total: ByteCount, free: ByteCount))?
-  /// What `writeNotes` has left last; nil where there is nothing.
+  /// Returns the text of the last `writeNotes`, or nil if there is none.
   func readNotes() throws(StorageBackendError) -> String?
   /// Replaces a text that is kept beside the volume; durable on return.
   func writeNotes(_ text: String) throws(StorageBackendError)
@@ -40,14 +40,14 @@ package protocol SharedStorage: Sendable {
   }
 #endif
 
-/// A shared place as people write it: `rados:POOL`, or `rados:POOL/NAME`.
+/// The address of shared storage: `rados:POOL` or `rados:POOL/NAME`.
 package struct StorageAddress: Sendable {
   /// The address in its shortest form.
   package let text: String
-  /// Connects, and takes nothing yet; blocks.
+  /// Connects without locking anything; blocks.
   package let connect: @Sendable () throws(StorageBackendError) -> any SharedStorage
 
-  /// Reads an address; `zonePools` count for a volume that is to be made.
+  /// Parses an address; `zonePools` applies only to a new volume.
   package init(_ written: String, zonePools: [String] = []) throws(ControlError) {
     guard written.hasPrefix("rados:") else {
       throw ControlError("invalid storage location '\(written)'; specify rados:POOL or rados:POOL/NAME")
@@ -68,7 +68,7 @@ package struct StorageAddress: Sendable {
     #endif
   }
 
-  /// Opens the volume that is there for as long as its nodes run, and never makes one; blocks.
+  /// Opens an existing volume for as long as its nodes run, and never creates one; blocks.
   package func openFleet(_ policy: any ReplicationPolicy, spares: Int, _ nodes: StorageNodeConfiguration)
     throws(StorageBackendError) -> StorageFleet
   {
@@ -79,7 +79,7 @@ package struct StorageAddress: Sendable {
     }
   }
 
-  /// A cluster that has run must not come back empty because its host asks another Ceph.
+  /// A cluster must not start empty because its host is configured for another Ceph cluster.
   static func missingVolume(_ address: String) -> StorageBackendError {
     StorageBackendError(
       .cannotOpen, operation: "open", file: nil, detail: "the volume of this cluster is missing from \(address)",
@@ -89,7 +89,7 @@ package struct StorageAddress: Sendable {
 }
 
 extension ControlError {
-  /// Says what a shared place has refused.
+  /// Converts an error of shared storage.
   package init(_ error: StorageBackendError) {
     self.init("\(error.detail); \(error.hint)", error.code == .locked ? .taken : .other)
   }

@@ -1,7 +1,7 @@
 import Borealis
 
-/// Words of a command line that people are to copy.
+/// Quotes the words of a command line that users will copy.
 public enum ShellWord {
-  /// A text as one word of a shell, in `quotes` where nothing in it means something there.
+  /// Returns a text as one shell word, in `quotes` if it has no character that is special there.
   public static func quoted(_ text: String, in quotes: String = "") -> String { text.asShellWord(in: quotes) }
 }

@@ -2,19 +2,19 @@ import Borealis
 import BorealisSystem
 import Foundation
 
-/// What the cluster in a directory has used, day by day: `usage.json`.
+/// The file `usage.json`, which has the cluster's usage for each day.
 package struct UsageFile: Codable, Sendable, Hashable {
-  /// The days that are kept: a year and the month before.
+  /// The number of days that are kept, which covers 13 months.
   private static let daysMax = 400
 
   private var format = 1
-  /// By the day in UTC, `2026-12-22`.
+  /// The usage by the day in UTC, such as `2026-12-22`.
   package private(set) var days: [String: Usage] = [:]
 
   package init() {}
   package static func path(in directory: String) -> String { directory + "/usage.json" }
 
-  /// Reads a directory's file; an empty one where there is none.
+  /// Reads a directory's file, or returns an empty one if there is none.
   package static func load(from directory: String) throws(ControlError) -> UsageFile {
     let path = path(in: directory)
     guard Files.exists(path) else { return UsageFile() }
@@ -24,7 +24,7 @@ package struct UsageFile: Codable, Sendable, Hashable {
     else { throw ControlError("cannot read or parse \(path); remove the file to reset the usage counters") }
     return file
   }
-  /// Writes the file: whole, or as it was before, whatever happens meanwhile.
+  /// Replaces the file atomically.
   package func save(in directory: String) throws(ControlError) {
     let (path, encoder) = (Self.path(in: directory), JSONEncoder())
     encoder.outputFormatting = [.sortedKeys]
@@ -35,12 +35,12 @@ package struct UsageFile: Codable, Sendable, Hashable {
     }
   }
 
-  /// Adds to the day of a moment, in nanoseconds since 1970.
+  /// Adds usage to the day of a time in nanoseconds since 1970.
   package mutating func add(_ usage: Usage, at time: UInt64) {
     days[String(utc(time).prefix(10)), default: Usage()].add(usage)
     for day in days.keys.sorted().dropLast(Self.daysMax) { days[day] = nil }
   }
-  /// The use of a year (`2026`), a month (`2026-12`) or a day.
+  /// Returns the usage of a year (`2026`), a month (`2026-12`) or a day.
   package func usage(in period: String) -> Usage {
     days.sorted { $0.key < $1.key }.filter { $0.key.hasPrefix(period) }.reduce(into: Usage()) { $0.add($1.value) }
   }

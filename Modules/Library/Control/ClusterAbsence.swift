@@ -2,9 +2,9 @@ import BorealisClusterDirectory
 import Foundation
 import BorealisSystem
 
-/// Says why nobody answers for the cluster in a directory.
+/// Explains why the cluster in a directory does not answer.
 enum ClusterAbsence {
-  /// What it means that the socket in a directory could not be connected to.
+  /// Returns the error for a failed connection to the control socket of a directory.
   static func error(_ directory: String, _ failure: ControlError) -> ControlError {
     var status = stat()
     guard stat(directory, &status) == 0 else {
@@ -27,7 +27,7 @@ enum ClusterAbsence {
           : "\(directory) belongs to user \(owner), so only \(owner) can inspect or change a cluster in it")
     }
     let state = ClusterLease.state(of: directory)
-    // Before it has its first `cluster.json`, too.
+    // This is also the case before the first `cluster.json` is written.
     if case .held(let process) = state {
       let who = process > 0 ? "process \(process)" : ProcessTable.holder(ofLock: ClusterLease.path(in: directory))
       return ControlError(
@@ -48,7 +48,7 @@ enum ClusterAbsence {
     }
   }
 
-  /// What to do about a process that runs a cluster and gives no answer.
+  /// Returns advice for a cluster whose process does not answer.
   static func silence(_ directory: String, process: Int32?, seconds: Int) -> ControlError {
     guard let process else {
       return ControlError("the process that runs the cluster in \(directory) has not answered for \(seconds) s")
@@ -68,22 +68,22 @@ enum ClusterAbsence {
   }
 }
 
-/// What the system tells of other processes.
+/// Information about other processes, from `/proc`.
 public enum ProcessTable {
-  /// The letter of a process's state, `T` where it was stopped; nil where it is not known.
+  /// Returns the letter of a process's state, such as `T` for a stopped one, or nil if it is unknown.
   static func state(of process: Int32) -> Character? {
     let text = try? String(contentsOfFile: "/proc/\(process)/stat", encoding: .utf8)
     // "4711 (name, which may have brackets) S …"
     return text?.split(separator: ")").last?.first { $0 != " " }
   }
-  /// Who has a lock on a file, as "process 4711 (borealis sql …)"; nil where the system does not tell.
+  /// Describes the holder of a file lock, as in "process 4711 (borealis sql …)", or returns nil if it is unknown.
   public static func holder(ofLock path: String) -> String? {
     var status = stat()
     guard stat(path, &status) == 0, let locks = try? String(contentsOfFile: "/proc/locks", encoding: .utf8) else {
       return nil
     }
     for line in locks.split(separator: "\n") {
-      // "1: FLOCK  ADVISORY  WRITE 4711 08:01:1234567 0 EOF"; who waits for one has an arrow behind the number.
+      // "1: FLOCK  ADVISORY  WRITE 4711 08:01:1234567 0 EOF"; a waiting process has an arrow after the number.
       let parts = line.split(separator: " ")
       guard parts.count >= 6, parts[1] == "FLOCK", parts[5].hasSuffix(":\(status.st_ino)"),
         let process = Int32(parts[4]),

@@ -1,7 +1,6 @@
 import BorealisClusterDirectory
 
-/// Statements of a script in one request: one text, since JSON takes longer for a thousand texts than SQLite for
-/// running them.
+/// The statements of a script as one text, because encoding a thousand texts as JSON takes longer than running them.
 struct ControlBatch {
   var statements: [String]
 
@@ -13,7 +12,7 @@ struct ControlBatch {
       ["sql": statements.joined(), "lengths": statements.map { String($0.utf8.count) }.joined(separator: " ")])
   }
 
-  /// Takes the statements out of a request.
+  /// Extracts the statements from a request.
   init(_ request: ControlRequest) throws(ControlError) {
     let text = request.arguments["sql"] ?? ""
     let lengths = (request.arguments["lengths"] ?? "").split(separator: " ").compactMap { Int($0) }

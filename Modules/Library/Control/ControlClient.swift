@@ -1,25 +1,25 @@
 import BorealisClusterDirectory
 import Foundation
 
-/// Talks to a cluster that another process runs (`borealis up`); blocks, for one thread at a time.
+/// A blocking client of a cluster that another process runs, for one thread at a time.
 public final class ControlClient {
-  /// How long a process may take to say that it is there, in seconds: it does so at once, unless it hangs.
+  /// The timeout in seconds for a process's first answer, which is immediate unless the process hangs.
   public static let patience = 10
 
   private let socket: LineSocket
   private let directory: String
 
-  /// Connects to the cluster that is kept in a directory.
+  /// Connects to the cluster in a directory.
   ///
-  /// - Throws: where no process runs it, or it takes no requests yet; the text says what is the matter, and what to do.
+  /// - Throws: An error with advice if no process runs the cluster, or if it does not accept requests yet.
   public convenience init(directory: String) throws(ControlError) {
     try self.init(directory: directory, duringStart: false)
   }
-  /// Connects to the cluster that is kept in a directory, also while that is being started.
+  /// Connects to the cluster in a directory, optionally while it is starting.
   ///
   /// - Parameters:
-  ///   - duringStart: whether one that is being started will do: it takes `events` and `stop`.
-  ///   - seconds: how long its process may take to say that it is there.
+  ///   - duringStart: Whether to accept a starting cluster, which answers only `events` and `stop`.
+  ///   - seconds: The timeout for the first answer.
   public init(
     directory: String, duringStart: Bool, seconds: Int = ControlClient.patience
   ) throws(ControlError) {
@@ -34,30 +34,30 @@ public final class ControlClient {
       answer = try socket.read(ControlReply.self)
       socket.limitReads(seconds: 0)
     } catch {
-      // Where it is not late, it has ended in that moment.
+      // Without a timeout, the error means that the process has just exited.
       if error.isLate { throw silence(seconds) }
     }
     switch answer {
     case nil: throw ControlError("the process that ran the cluster in \(directory) is shutting down", .changing)
     case .error(let text, ControlServer.changing, _, _) where !duringStart: throw ControlError(text, .changing)
-    // An error as well: processes of earlier versions know no such request, and are there.
+    // An error is an answer too, because earlier releases do not know this request.
     default: break
     }
   }
-  /// Whether a process runs the cluster in a directory, or is about to.
+  /// Returns whether a process is starting or running the cluster in a directory.
   public static func isRunning(_ directory: String) -> Bool {
     (try? LineSocket(path: ClusterDirectory.socketPath(in: directory))) != nil
   }
-  /// Whether somebody answers for a cluster.
+  /// The outcome of probing a control socket.
   public enum Presence: Hashable, Sendable {
-    /// Nobody listens.
+    /// No process is listening.
     case nobody
-    /// Somebody listens who gives no answer: the process hangs, or is about to end.
+    /// A process is listening but does not answer, because it hangs or is exiting.
     case silent
     /// A process runs the cluster, or is starting or stopping it.
     case answers
   }
-  /// Asks whether a process runs the cluster in a directory; blocks for so many seconds at most.
+  /// Probes the control socket of a directory, with a timeout in seconds; blocks.
   public static func presence(in directory: String, seconds: Int) -> Presence {
     guard let socket = try? LineSocket(path: ClusterDirectory.socketPath(in: directory)) else { return .nobody }
     socket.limitReads(seconds: seconds)
@@ -66,14 +66,14 @@ public final class ControlClient {
     }
     return .answers
   }
-  /// Has a call that waits, on another thread too, end with an error; the client is of no use afterwards.
+  /// Makes a blocked call on any thread fail; the client cannot be used afterwards.
   ///
   /// May be called from a signal handler.
   public func interrupt() { socket.shutdown() }
 
-  /// Asks, hands every line of the answer to `body`, and returns the text of `done`.
+  /// Sends a request, passes each line of the reply to `body`, and returns the text of `done`.
   ///
-  /// - Throws: the answer's error, as text; a connection that broke.
+  /// - Throws: The error in the reply, or an error for a broken connection.
   @discardableResult
   public func ask(_ request: ControlRequest, _ body: (ControlReply) -> Void = { _ in }) throws(ControlError) -> String {
     try socket.write(request)
@@ -88,9 +88,9 @@ public final class ControlClient {
     }
     throw ControlError("the cluster stopped before it replied", .changing)
   }
-  /// `ask`, for what a cluster that does not hang answers at once.
+  /// Sends a request that a responsive cluster answers at once.
   ///
-  /// - Throws: also where nothing comes for so many seconds.
+  /// - Throws: Also an error if no reply arrives within the timeout.
   @discardableResult
   public func ask(
     _ request: ControlRequest, within seconds: Int, _ body: (ControlReply) -> Void = { _ in }
@@ -101,10 +101,10 @@ public final class ControlClient {
       throw error.isLate ? silence(seconds) : error
     }
   }
-  /// Waits for the end of the process that runs the cluster, after it was asked to stop; whether it came in time.
+  /// Waits for the cluster's process to exit after a request to stop, and returns whether it did so in time.
   public func waitForEnd(seconds: Int) -> Bool {
     socket.limitReads(seconds: seconds)
-    // Nothing comes any more, and the connection ends with the process.
+    // No more replies follow, and the connection closes when the process exits.
     do throws(ControlError) { return try socket.readLine() == nil } catch { return !error.isLate }
   }
 
@@ -114,6 +114,6 @@ public final class ControlClient {
 }
 
 extension ControlError {
-  /// Whether a read took longer than it may.
+  /// Whether a read has timed out.
   fileprivate var isLate: Bool { systemCode == EAGAIN || systemCode == EWOULDBLOCK }
 }

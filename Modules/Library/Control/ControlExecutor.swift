@@ -3,11 +3,11 @@ public import BorealisSQLShell
 import Borealis
 import Foundation
 
-/// What another engine than SQLite says, with its own code in it.
+/// An error of an engine other than SQLite, whose text contains its code.
 private struct EngineFailure: Error, CustomStringConvertible {
   let text: String
   let isOutcomeUnknown: Bool
-  // The text says already where the outcome is unknown.
+  // The text already says if the outcome is unknown.
   var description: String { text }
 }
 
@@ -18,11 +18,11 @@ public final class ControlExecutor: SQLExecutor {
   private var client: ControlClient
   /// The instance that it is connected to.
   public private(set) var instance = ""
-  /// Whether a transaction is under way.
+  /// Whether a transaction is open.
   public private(set) var isInTransaction = false
   private var isBroken = false
   private var isRunning = false
-  /// Whether somebody has had the statement under way end.
+  /// Whether the current statement has been interrupted.
   private var isInterrupted = false
   /// The statement that was run last.
   private var last = ""
@@ -36,13 +36,13 @@ public final class ControlExecutor: SQLExecutor {
     instance = try client.ask(ControlRequest("connect", ["endpoint": endpoint]))
   }
 
-  /// Has `report` told how far a long statement is.
+  /// Reports the progress of long statements to `report`.
   public func onProgress(_ report: ((String) -> Void)?) { progress = report }
 
-  /// Bytes of a statement, at most: both sides hold it several times.
+  /// The maximum size of a statement in bytes, which is limited because both sides hold several copies of it.
   private static let statementMax = 256 << 20
 
-  /// Connects again where the connection is gone, and refuses what no cluster would take.
+  /// Reconnects if necessary, and refuses a statement that is too large.
   private func prepare(_ statements: [String]) throws {
     for sql in statements where sql.utf8.count > Self.statementMax {
       throw SQLiteError(
@@ -53,8 +53,8 @@ public final class ControlExecutor: SQLExecutor {
     }
     if isBroken {
       client = try ControlClient(directory: directory)
-      // What came of a commit that was cut nobody knows; any other transaction is lost, and the rest of it must not be
-      // committed.
+      // The outcome of an interrupted commit is unknown. Any other transaction is lost, and its remaining statements
+      // must not be committed.
       isInTransaction = isInTransaction && TransactionBoundary(last) != .commit
       instance = try client.ask(
         ControlRequest("connect", ["endpoint": endpoint, "lost": isInTransaction ? "yes" : "no"]))
@@ -63,7 +63,7 @@ public final class ControlExecutor: SQLExecutor {
     last = statements.last ?? ""
     isInterrupted = false
   }
-  /// What is known of statements whose answer did not come.
+  /// Returns the error for statements that got no reply.
   private func unanswered(_ error: ControlError, _ sql: String) -> SQLiteError {
     isBroken = true
     guard isInterrupted else {
@@ -101,7 +101,7 @@ public final class ControlExecutor: SQLExecutor {
         }
       }
     } catch {
-      // The process has ended, or Ctrl-C has cut the line.
+      // The process has exited, or Ctrl-C has closed the connection.
       failure = failure ?? unanswered(error, sql)
     }
     if let failure { throw failure }
@@ -134,21 +134,22 @@ public final class ControlExecutor: SQLExecutor {
     }
     return (done, failure)
   }
-  /// The number in `SQLITE_BUSY (5)`; of another engine the code as it is.
+  /// Returns the number in `SQLITE_BUSY (5)`, or the unchanged code of another engine.
   private static func error(_ text: String, _ code: String, _ sql: String, isOutcomeUnknown: Bool) -> any Error {
     guard !code.hasPrefix("SQLSTATE") else { return EngineFailure(text: text, isOutcomeUnknown: isOutcomeUnknown) }
     let digits = code.drop { $0 != "(" }.dropFirst().prefix { $0.isNumber }
     return SQLiteError(code: Int32(digits) ?? 1, message: text, isOutcomeUnknown: isOutcomeUnknown)
   }
 
-  /// Cuts the connection to the cluster where a statement is running: it ends there, and the next one connects anew.
+  /// Interrupts a running statement by closing the connection; the next statement reconnects.
   public func interrupt() {
     guard isRunning else { return }
-    (isBroken, isInterrupted) = (true, true)
+    isBroken = true
+    isInterrupted = true
     client.interrupt()
   }
 
-  /// Has the cluster's writer copy a database from a file of this machine.
+  /// Makes the cluster's writer import a database from a local file.
   public func importDatabase(_ path: String, replacing: Bool) throws -> SQLImportReport {
     guard !isInTransaction else {
       throw SQLiteError(code: 21, message: "an import cannot be part of a transaction")

@@ -22,41 +22,35 @@ public struct ControlRequest: Codable, Sendable, Hashable {
 
 /// A line of an answer; `done` or `error` is the last one of a request.
 public enum ControlReply: Codable, Sendable, Hashable {
-  /// The cluster's state.
+  /// The cluster's status.
   case status(ClusterStatus)
-  /// Something that happened: when (nanoseconds since 1970), `info`, `warning` or `error`, and what.
+  /// An event: its time in nanoseconds since 1970, its level (`info`, `warning` or `error`), and its text.
   case event(time: UInt64, level: String, text: String)
-  /// A failover that has ended.
+  /// A completed failover.
   case failover(FailoverReport)
-  /// What the desk has answered, where no other line says it.
+  /// A reply of the management service that has no case of its own.
   case reply(ManagementReply)
   /// The columns of the rows that follow.
   case columns([String])
   /// Some rows.
   case rows([[ControlValue]])
-  /// A statement has ended: rows that it has changed (nil where it only reads), and whether a transaction is open.
+  /// A statement has ended: the number of changed rows (nil for a read), and whether a transaction is open.
   case statement(changes: Int?, isInTransaction: Bool)
   /// What an import has copied.
   case imported(tables: Int, rows: Int, bytes: Int)
-  /// The request was carried out; with what was made (a reader's name) or found (an instance's).
+  /// The request has succeeded, with the name of the reader that it created or of the instance that it found.
   case done(String)
-  /// It was not: why, with SQL's code and whether the outcome is unknown, where it was a statement; and whether a
-  /// transaction is open: one that was lost with its connection is, until the client ends it.
+  /// The request has failed: the reason, a statement's error code, whether its outcome is unknown, and whether a
+  /// transaction is open, which includes a lost one that the client has not ended.
   case error(text: String, code: String, isOutcomeUnknown: Bool, isInTransaction: Bool)
 }
 
-/// A value of SQL in JSON: null, integers as numbers, text as strings, reals as `{"real": BITS}`, blobs as `{"blob":
-/// "00ff"}`.
+/// A SQL value in JSON: null, a number, a string, `{"real": BITS}` or `{"blob": "00ff"}`.
 public enum ControlValue: Codable, Sendable, Hashable {
-  /// NULL.
   case null
-  /// INTEGER.
   case integer(Int64)
-  /// REAL.
   case real(Double)
-  /// TEXT.
   case text(String)
-  /// BLOB.
   case blob([UInt8])
 
   private enum Key: String, CodingKey { case real, blob }
@@ -89,7 +83,7 @@ public enum ControlValue: Codable, Sendable, Hashable {
         return
       }
       let digits = Array(try object.decode(String.self, forKey: .blob).utf8)
-      // The low four bits of a digit are its value; those of a letter, large or small, are nine less.
+      // The low four bits of a digit are its value, and those of a letter in either case are nine less.
       func value(_ digit: UInt8) -> UInt8 { (digit & 15 + (digit > 57 ? 9 : 0)) & 15 }
       self = .blob((0..<digits.count / 2).map { value(digits[2 * $0]) << 4 | value(digits[2 * $0 + 1]) })
       return

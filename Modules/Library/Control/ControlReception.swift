@@ -1,8 +1,7 @@
 import Borealis
 import BorealisSystem
 
-/// One client of a cluster's socket, on a thread of its own, whatever the cluster is at: it may be being started, run,
-/// or be being stopped.
+/// Serves one client of the control socket on its own thread, whether the cluster is starting, running or stopping.
 struct ControlReception {
   private let socket: LineSocket
   private let directory: String
@@ -26,7 +25,7 @@ struct ControlReception {
         next = try socket.read(ControlRequest.self)
       }
     } catch {
-      // The client is gone, or sent what is no request: nobody is there to be told.
+      // The client has disconnected or sent an invalid request, so there is nobody to report the error to.
     }
   }
 

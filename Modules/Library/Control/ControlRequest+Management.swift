@@ -2,11 +2,10 @@ import Borealis
 import Foundation
 import BorealisClusterDirectory
 
-// Typed requests as lines of the socket, and back. The lines are those of every version, since a newer tool may talk to
-// a cluster that an older one runs.
+// Converts between typed requests and the lines of the socket, which stay compatible with earlier releases.
 
 extension ControlRequest {
-  /// The line that says `request`.
+  /// Creates the line for `request`.
   public init(_ request: ManagementRequest) {
     func line(_ command: String, _ arguments: [String: String?]) -> ControlRequest {
       ControlRequest(command, arguments.compactMapValues { $0 })
@@ -34,12 +33,12 @@ extension ControlRequest {
     case .fault(let fault, let target): self = line("chaos", ["fault": fault.rawValue, "target": target])
     case .stop: self.init("stop")
     case .saveUsage, .archive, .backtrack, .global:
-      // What no earlier version knows travels as it is.
+      // A request that no earlier release knows is sent in its typed form.
       self.init("request", ["json": String(decoding: (try? JSONEncoder().encode(request)) ?? Data(), as: UTF8.self)])
     }
   }
 
-  /// What this line asks of the desk.
+  /// Returns the management request of this line.
   func management() throws(ControlError) -> ManagementRequest {
     switch command {
     case "status": return .status
@@ -98,7 +97,7 @@ extension ControlRequest {
 }
 
 extension ManagementRequest.EndpointRule {
-  /// Reads a rule as people write it: `any` or `reader`, and names with commas between them.
+  /// Parses an endpoint rule from `any` or `reader` and comma-separated names.
   public init(type: String?, staticMembers: String?, excludedMembers: String?) throws(ControlError) {
     func names(_ list: String) -> [String] { list.split(separator: ",").map { String($0.drop { $0 == " " }) } }
     self.init(

@@ -6,10 +6,10 @@ import BorealisSystem
 
 /// Lets other processes of the same user see and change a running cluster, and run SQL on it, over a local socket.
 public final class ControlServer: Sendable {
-  /// The code of an answer that says only that the cluster is being started, or stopped.
+  /// The error code that means that the cluster is starting or stopping.
   static let changing = "changing"
 
-  /// Whose requests are taken.
+  /// The service that handles requests.
   enum Subject: Sendable {
     case starting(ClusterStart, onStop: @Sendable () -> Void)
     case running(ManagementService)
@@ -21,23 +21,23 @@ public final class ControlServer: Sendable {
   private let subject: Mutex<Subject>
   private let thread = Mutex<WorkerThread?>(nil)
   private let isClosed = Atomic<Bool>(false)
-  /// Held by whoever makes or removes the socket.
+  /// The lock for creating and removing the socket.
   private let socketTurn = Mutex(())
 
-  /// Listens in `directory` for a cluster that runs; only the same user can connect.
+  /// Listens in `directory` for a running cluster; only the same user can connect.
   ///
-  /// - Throws: where another process listens there.
+  /// - Throws: An error if another process listens there.
   public convenience init(_ service: ManagementService, directory: String) throws(ControlError) {
     try self.init(directory, .running(service))
     keepSocket(for: service.cluster)
   }
-  /// Listens in `directory` for a cluster that is being started; only the same user can connect.
+  /// Listens in `directory` for a starting cluster; only the same user can connect.
   ///
-  /// Until `serve`, who asks is told how the start goes.
+  /// Until `serve` is called, clients receive the progress of the start.
   /// - Parameters:
-  ///   - start: the start.
-  ///   - onStop: called when somebody asks the cluster to stop, during its start too.
-  /// - Throws: where another process listens there.
+  ///   - start: The start.
+  ///   - onStop: Called on a request to stop, also during the start.
+  /// - Throws: An error if another process listens there.
   public convenience init(
     starting start: ClusterStart, directory: String, onStop: @escaping @Sendable () -> Void
   ) throws(ControlError) {
@@ -48,7 +48,7 @@ public final class ControlServer: Sendable {
     self.subject = Mutex(subject)
     path = ClusterDirectory.socketPath(in: directory)
     if ControlClient.isRunning(directory) { throw ControlError("another process runs the cluster in \(directory)") }
-    // Left over from a process that has ended.
+    // The socket remains from a process that has exited.
     unlink(path)
     let (made, failure) = ControlServer.makeListener(at: path)
     listener = made
@@ -60,7 +60,7 @@ public final class ControlServer: Sendable {
   }
   deinit { stop() }
 
-  /// A socket at `path` that only the same user can connect to, and the system's number for why it does not listen.
+  /// Returns a socket at `path` to which only the same user can connect, and the system's error if it cannot listen.
   static func makeListener(at path: String) -> (listener: Int32, failure: Int32?) {
     let listener = LineSocket.make()
     let mask = umask(0o177)
@@ -69,7 +69,7 @@ public final class ControlServer: Sendable {
     umask(mask)
     return (listener, listener >= 0 && bound == 0 && listen(listener, 64) == 0 ? nil : failure)
   }
-  /// Has the socket made anew where somebody deletes it: nobody could reach the cluster any more.
+  /// Recreates the socket if it is deleted, because no client could reach the cluster otherwise.
   private func keepSocket(for cluster: Cluster) {
     cluster.fleet.keepFiles { [weak self] in self?.restoreSocket() ?? [] }
   }
@@ -80,7 +80,7 @@ public final class ControlServer: Sendable {
       let (made, failure) = ControlServer.makeListener(at: path)
       defer { close(made) }
       if let failure { return [.fileLost(path, reason: String(cString: strerror(failure)))] }
-      // Who waits at the old one is woken, and finds the new one under its number.
+      // This wakes the thread that waits at the old socket, which then finds the new one under the same descriptor.
       shutDownSocket(listener)
       _ = dup2(made, listener)
       _ = fcntl(listener, F_SETFD, FD_CLOEXEC)
@@ -93,8 +93,7 @@ public final class ControlServer: Sendable {
     subject.withLock { $0 = .running(service) }
     keepSocket(for: service.cluster)
   }
-  /// Tells everybody who comes from now on that the cluster is being stopped; who is there already may end what is
-  /// under way.
+  /// Tells new clients that the cluster is stopping, while connected clients can finish their work.
   public func beginStop() {
     subject.withLock { subject in
       let cluster: Cluster? = if case .running(let service) = subject { service.cluster } else { nil }
@@ -102,7 +101,7 @@ public final class ControlServer: Sendable {
     }
   }
 
-  /// Listens no more.
+  /// Stops listening.
   public func stop() {
     guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
     socketTurn.withLock { _ in
@@ -113,11 +112,11 @@ public final class ControlServer: Sendable {
   }
 
   private static func accept(_ listener: Int32, _ server: () -> ControlServer?) {
-    // Once it is closed, its number may be another file's.
+    // After it is closed, its descriptor may be reused.
     while server()?.isClosed.load(ordering: .acquiring) == false {
       let descriptor = acceptNext(listener)
       guard descriptor >= 0 else {
-        // No open files are left, as a rule: who asks then is answered when there are some again.
+        // This usually means that no file descriptor is free, so the client is accepted later.
         if errno != EINTR { usleep(100_000) }
         continue
       }

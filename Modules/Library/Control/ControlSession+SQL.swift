@@ -2,17 +2,17 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisComputeEngine
 
-// Statements, and the transaction that a client has begun.
+// The statements and the transaction of a client.
 extension ControlSession {
-  /// Rows of one line of the answer, at most, and bytes after which it ends.
+  /// The maximum numbers of rows and bytes in one line of a reply.
   private static let (rowsTogether, bytesTogether) = (256, 1 << 20)
 
-  /// A transaction of several statements.
+  /// The state of a transaction of several statements.
   enum Transaction {
     case none
-    /// Under way when its connection was last heard of.
+    /// It was open after the last statement.
     case open
-    /// Rolled back with its connection, and the client was told.
+    /// It was rolled back with its connection, and the client has been told.
     case lost
   }
 
@@ -38,7 +38,7 @@ extension ControlSession {
     try? EngineKind.named(cluster.configuration.engine?.name ?? EngineKind.standard.name)
   }
 
-  /// A custom endpoint, or an instance; what is neither would be waited for in vain.
+  /// An unknown name is refused, because a connection to it would wait until its timeout.
   private func namedEndpoint(_ name: String) throws -> ClusterEndpoint {
     if let custom = try? cluster.endpoint(name) { return custom }
     let instances = cluster.instances.map(\.name)
@@ -48,7 +48,7 @@ extension ControlSession {
       "there is no endpoint or instance named '\(name)'; the valid names are \(known.joined(separator: ", "))")
   }
 
-  /// The connection for a statement; nil where the statement has only ended a transaction that was lost.
+  /// Returns the connection for a statement, or nil if the statement has only ended a lost transaction.
   private func connection(for text: String) throws -> (any SQLConnection)? {
     if let open = connection, open.isUsable, mayUse(open) { return open }
     connection?.close()
@@ -64,7 +64,7 @@ extension ControlSession {
     guard cluster.isHeld(instance) else { return true }
     return (try? wait { try await cluster.awaitLease(for: instance) }) != nil
   }
-  /// Runs statements whose rows nobody wants until one fails; tells how many have succeeded before it tells the error.
+  /// Runs statements without returning rows until one fails, and reports the number of successes before the error.
   func runBatch(_ statements: [String]) throws {
     var done = 0
     do {
@@ -99,7 +99,7 @@ extension ControlSession {
     let begin = ContinuousClock.now
     let changes: Int?
     do { changes = try run(text, parameters, on: connection) } catch {
-      // That is final, also where the instance goes on.
+      // The error is final, even if the instance keeps running.
       if (error as? SQLError)?.code == .connectionLost { connection.close() }
       note(text, on: connection, failure: error)
       throw error
@@ -115,10 +115,10 @@ extension ControlSession {
     return try status?.first?.get(0) ?? ""
   }
 
-  /// Runs a statement and sends its rows; gives how many it has changed, where that is known.
+  /// Runs a statement, sends its rows, and returns the number of changed rows if that is known.
   private func run(_ sql: String, _ parameters: [ControlValue], on connection: any SQLConnection) throws -> Int? {
     let values = parameters.map(\.sqlValue)
-    // Where the client goes, its statement ends, and with it the locks that it holds.
+    // If the client disconnects, its statement ends and releases its locks.
     let source = try whileThere(connection) { try await connection.source(of: sql, parameters: values) }
     var isFirst = true
     while true {
@@ -133,15 +133,16 @@ extension ControlSession {
         bytes += row.values.reduce(0) { $0 + ControlSession.size(of: $1) }
         guard part.count == ControlSession.rowsTogether || bytes > ControlSession.bytesTogether else { continue }
         try socket.write(ControlReply.rows(part))
-        (part, bytes) = ([], 0)
+        part = []
+        bytes = 0
       }
       if !part.isEmpty { try socket.write(ControlReply.rows(part)) }
     }
-    // SQLite's own question: elsewhere it fails, and with it the transaction under way.
+    // Only SQLite knows this query; with another engine it would fail and abort the transaction.
     guard isFirst, engineKind?.isServer == false, ControlSession.changesRows(sql) else {
       return nil
     }
-    // The statement is done, whatever becomes of its instance now.
+    // The statement has completed, whatever happens to its instance now.
     let counted = try? wait { try await connection.rows("SELECT changes()", parameters: []) }
     return try counted?.first?.get(0, as: Int.self)
   }
@@ -159,28 +160,28 @@ extension ControlSession {
 
   // MARK: Transactions
 
-  /// Notes what a statement that was run has made of the transaction.
+  /// Updates the state of the transaction after a statement.
   private func note(_ sql: String, on connection: any SQLConnection, failure: (any Error)? = nil) {
     let isOpen = connection.isInTransaction
     if connection.isUsable {
       transaction = isOpen ? .open : .none
       return
     }
-    // A connection that is lost knows nothing any more.
+    // A lost connection has no state.
     switch TransactionBoundary(sql) {
     case .commit?, .rollback?: transaction = .none
     case .begin? where failure == nil: transaction = .open
     default:
       guard transaction == .open, let failure else { return }
-      // Nothing but a commit has an outcome that nobody knows.
+      // Only a commit can have an unknown outcome.
       transaction = (failure as? SQLError)?.isOutcomeUnknown == true ? .none : .lost
     }
   }
 
-  /// Refuses what comes after a transaction was lost: the rest of it must not be committed by itself.
+  /// Refuses statements after a transaction was lost, so that its remainder is not committed by itself.
   ///
-  /// As PostgreSQL does after an error, until the client ends the transaction; or begins another one, once it knows.
-  /// - Returns: whether the statement has ended it; else it begins another one, and is to be run.
+  /// As in PostgreSQL after an error, this lasts until the client ends the transaction or knowingly begins another one.
+  /// - Returns: True if the statement has ended the transaction, and false if it begins another one and must be run.
   private func endLost(_ sql: String) throws -> Bool {
     let boundary = TransactionBoundary(sql)
     if boundary == .begin, transaction == .lost { return false }

@@ -4,15 +4,15 @@ import BorealisSQLShell
 import BorealisSystem
 import Foundation
 
-/// One client of a cluster's socket, on a thread of its own.
+/// Serves one client of a running cluster on its own thread.
 final class ControlSession {
   let socket: LineSocket
   let cluster: Cluster
   private let service: ManagementService
   var connection: (any SQLConnection)?
-  /// Which endpoint it is to.
+  /// The endpoint of the connection.
   var endpoint = "cluster"
-  /// What the client has begun on it.
+  /// The client's transaction on the connection.
   var transaction = Transaction.none
 
   init(_ socket: LineSocket, _ service: ManagementService) {
@@ -22,9 +22,9 @@ final class ControlSession {
   }
   deinit { connection?.close() }
 
-  /// Carries out requests, the first of which has come already, until the client has gone.
+  /// Handles the request that has already arrived, and further ones until the client disconnects.
   ///
-  /// Also while the cluster is being stopped: a transaction under way may still end.
+  /// This also runs while the cluster is stopping, so that an open transaction can end.
   func run(_ first: ControlRequest) throws(ControlError) {
     var next: ControlRequest? = first
     while let request = next {
@@ -41,7 +41,8 @@ final class ControlSession {
       code = error.engineCode.isEmpty ? error.code.rawValue : error.engineCode
       isUnknown = error.isOutcomeUnknown
     } else if let error = error as? SQLiteError {
-      (code, isUnknown) = ("(\(error.extendedCode))", error.isOutcomeUnknown)
+      code = "(\(error.extendedCode))"
+      isUnknown = error.isOutcomeUnknown
     } else if let reason = (error as? ManagementError)?.reason {
       code = reason.rawValue
     }
@@ -55,11 +56,11 @@ final class ControlSession {
     let (cluster, arguments) = (cluster, request.arguments)
     switch request.command {
     case "hello":
-      // From the cluster itself: its process alone says little.
+      // The cluster itself answers, because a live process proves little.
       _ = try wait { await cluster.failoverReports }
       return ""
     case "events":
-      // Listened to before the past is asked for.
+      // The subscription comes first, so that no event is missed.
       let stream = cluster.events
       try socket.write(cluster.recentEvents, then: arguments["follow"] == "yes" ? stream : nil)
       return ""
@@ -67,7 +68,7 @@ final class ControlSession {
       connection?.close()
       endpoint = arguments["endpoint"] ?? "cluster"
       let new = try connect(endpoint)
-      // Who has lost a transaction with an earlier connection has to end it first.
+      // A client that has lost a transaction with an earlier connection must end it first.
       transaction = arguments["lost"] == "yes" ? .lost : .none
       if transaction == .lost { new.close() }
       connection = transaction == .lost ? nil : new
@@ -103,7 +104,7 @@ final class ControlSession {
     }
   }
 
-  /// `wait`, telling the client what is under way in the cluster whenever that takes some seconds.
+  /// Waits like `wait`, and reports the cluster's current operation to the client every few seconds.
   private func waitAndTell<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
     let work = Work { [caller = socket.caller] in
       try await ManagementAudit.$caller.withValue(caller) { try await body() }
@@ -111,7 +112,7 @@ final class ControlSession {
     var told: Set<String> = []
     while !work.isOver(within: .seconds(2)) {
       for text in cluster.activityTexts where told.insert(text).inserted {
-        // Who has gone is not told, and the change goes on.
+        // The change continues even if the client has disconnected.
         try? socket.write(ControlReply.event(time: SystemClock.wallClock, level: "info", text: text))
       }
     }
@@ -130,7 +131,7 @@ final class ControlSession {
     try socket.write(ControlReply.imported(tables: report.tables, rows: report.rows, bytes: report.bytes))
   }
 
-  /// `wait`, as long as the client is there.
+  /// Waits like `wait`, but only while the client is connected.
   func whileThere<T: Sendable>(
     _ connection: (any SQLConnection)?, _ body: @escaping @Sendable () async throws -> T
   ) throws -> T { try socket.whileOpen(connection, body) }

@@ -5,16 +5,16 @@ import BorealisSystem
 
 /// A connected local socket that carries lines; used by one thread at a time, blocking.
 final class LineSocket {
-  /// Bytes of a request, at most; an answer is as long as its longest row.
+  /// The maximum size of a request in bytes; a reply is as long as its longest row.
   ///
-  /// More than the longest statement takes with its escapes (`ControlExecutor.statementMax`).
+  /// This exceeds the longest statement with its escapes (`ControlExecutor.statementMax`).
   private static let requestMax = 1 << 30
   private let lineMax: Int
   private let descriptor: Int32
   private var buffer: [UInt8] = []
   private var scanned = 0
 
-  /// The cluster's side.
+  /// Wraps an accepted connection.
   init(descriptor: Int32) {
     self.descriptor = descriptor
     lineMax = LineSocket.requestMax
@@ -55,7 +55,7 @@ final class LineSocket {
     }
   }
 
-  /// The next line; nil at the end.
+  /// Returns the next line, or nil at the end.
   func readLine() throws(ControlError) -> [UInt8]? {
     while true {
       if let end = buffer[scanned...].firstIndex(of: 10) {
@@ -78,7 +78,7 @@ final class LineSocket {
       buffer += part[..<count]
     }
   }
-  /// The process that listens on the other side; nil where the system does not tell.
+  /// The ID of the process on the other side, or nil if it is unknown.
   var listeningProcess: Int32? { peer?.process }
   /// Describes the other side for the audit trail.
   var caller: String { peer.map { SystemInfo.describe(user: $0.user, process: $0.process) } ?? "a local process" }
@@ -95,12 +95,11 @@ final class LineSocket {
       return nil
     #endif
   }
-  /// Has a read fail when nothing has come for so long; 0: it waits for ever.
+  /// Sets the timeout of reads; 0 disables it.
   func limitReads(seconds: Int) {
     var limit = timeval(tv_sec: seconds, tv_usec: 0)
     setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
   }
-  /// Sends a line.
   func write(line: [UInt8]) throws(ControlError) {
     var rest = (line + [10])[...]
     while !rest.isEmpty {
@@ -129,7 +128,7 @@ final class LineSocket {
         "a message on the socket cannot be decoded: \(error); check that both sides run the same release")
     }
   }
-  /// Whether the other side has closed it, or has ended.
+  /// Whether the other side has closed the connection.
   var isAbandoned: Bool {
     var look = pollfd(fd: descriptor, events: 0, revents: 0)
     return poll(&look, 1, 0) > 0 && look.revents & Int16(POLLHUP | POLLERR) != 0

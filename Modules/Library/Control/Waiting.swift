@@ -7,9 +7,9 @@ import Foundation
 import Synchronization
 
 extension LineSocket {
-  /// Sends events: those that were, and those that come, as long as the client is there.
+  /// Sends the past events, and then new ones for as long as the client is connected.
   ///
-  /// What comes in between is in both, and is sent once.
+  /// An event that occurs in between is in both lists, and is sent once.
   func write(_ past: [ClusterEvent], then stream: AsyncStream<ClusterEvent>?) throws {
     for event in past { try write(event: event) }
     guard let stream else { return }
@@ -20,15 +20,14 @@ extension LineSocket {
       }
     }
   }
-  /// Tells how far a statement is; a client that has gone is found out otherwise.
+  /// Reports a statement's progress; a disconnected client is detected elsewhere.
   func write(progress text: String) {
     try? write(ControlReply.event(time: SystemClock.wallClock, level: "info", text: text))
   }
   private func write(event: ClusterEvent) throws(ControlError) {
     try write(ControlReply.event(time: event.time, level: event.level.rawValue, text: event.description))
   }
-  /// `wait`, as long as the client is there: when it has gone, the task is cancelled, and the connection that it uses
-  /// closed.
+  /// Waits like `wait`, but cancels the task and closes its connection if the client disconnects.
   func whileOpen<T: Sendable>(
     _ connection: (any SQLConnection)?, _ body: @escaping @Sendable () async throws -> T
   ) throws -> T {
@@ -36,7 +35,7 @@ extension LineSocket {
     while !work.isOver(within: .milliseconds(200)) {
       if let text = (connection as? any SQLBatchConnection)?.takeProgress() { write(progress: text) }
       guard isAbandoned else { continue }
-      // Again and again: a statement that has not begun yet takes no notice.
+      // The cancellation is repeated, because a statement that has not begun ignores it.
       work.cancel()
       connection?.close()
     }
@@ -44,7 +43,7 @@ extension LineSocket {
   }
 }
 
-/// One listener's place in the events, used by one task at a time.
+/// One listener's position in the events, for one task at a time.
 private final class EventIterator: @unchecked Sendable {
   // @unchecked: the session's thread waits for each `next` before it calls again.
   private var iterator: AsyncStream<ClusterEvent>.Iterator
@@ -52,7 +51,7 @@ private final class EventIterator: @unchecked Sendable {
   func next() async -> ClusterEvent? { await iterator.next() }
 }
 
-/// Runs `body` as a task, and blocks this thread, which is none of Swift's pool, until it is over.
+/// Runs `body` as a task and blocks until it ends; the thread must not belong to Swift's pool.
 public func wait<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
   try Work(body).result()
 }
@@ -75,7 +74,6 @@ final class Work<T: Sendable>: Sendable {
   func cancel() { task.withLock { $0 }?.cancel() }
   func isOver(within time: DispatchTimeInterval) -> Bool {
     guard done.wait(timeout: .now() + time) == .success else { return false }
-    // For `result`.
     done.signal()
     return true
   }

@@ -1,7 +1,6 @@
-/// Statements of a script that are run together, since each by itself would wait for an answer: a dump has one for each
-/// row.
+/// Statements of a script that are sent together, because a dump has one for each row and round trips would dominate.
 struct Batch {
-  /// As many as are worth one answer, and keep what an interruption loses small.
+  /// The limit saves most round trips, and keeps the loss from an interruption small.
   private static let (countMax, bytesMax) = (1000, 1 << 20)
 
   var statements: [StatementReader.Statement] = [] {

@@ -1,8 +1,7 @@
-/// Records of comma-separated values (RFC 4180), as spreadsheets and databases write them, from text that comes in
-/// parts.
+/// Reads comma-separated values (RFC 4180) from text that arrives in parts.
 ///
-/// Lines end with LF, CR LF or CR. Values between quotes hold separators, line ends and doubled quotes. Empty lines are
-/// none.
+/// Lines end with LF, CR LF or CR. Quoted values can contain separators, line ends and doubled quotes. Empty lines are
+/// skipped.
 struct CSVReader {
   /// A record, and the line that it begins in, counted from 1.
   struct Record: Equatable {
@@ -24,8 +23,8 @@ struct CSVReader {
   var ignoresLeadingSpaces = false
 
   /// - Parameters:
-  ///   - separator: nil: the one that the first line names (`sep=;`) or has most of: a comma, a semicolon or a tab.
-  ///   - more: gives the next part in UTF-8, and nil at the end.
+  ///   - separator: For nil, the one that the first line names (`sep=;`) or has most of: comma, semicolon or tab.
+  ///   - more: Returns the next part in UTF-8, or nil at the end.
   init(separator: UInt8?, _ more: @escaping () throws -> [UInt8]?) {
     self.separator = separator
     self.more = more
@@ -48,11 +47,12 @@ struct CSVReader {
     guard let part = try more() else { return isOver = true }
     bytes += part
   }
-  /// Spreadsheets write semicolons where a comma belongs into numbers, and some say so in a line of its own.
+  /// Spreadsheets use semicolons in locales with a decimal comma, and some declare that in a line of its own.
   private mutating func findSeparator() {
     let head = Array(bytes[at...].prefix(6))
     if head.count >= 5, head.starts(with: Array("sep=".utf8)), head.count == 5 || isLineEnd(head[5]) {
-      (separator, isSeparatorGuessed) = (head[4], false)
+      separator = head[4]
+      isSeparatorGuessed = false
       at += 5
       return
     }
@@ -72,7 +72,7 @@ struct CSVReader {
 
   /// The next record; nil at the end.
   ///
-  /// - Throws: `ShellError` with the line, for a quote that is not closed, and for bytes that are no UTF-8.
+  /// - Throws: `ShellError` with the line number, for an unclosed quote or invalid UTF-8.
   mutating func next() throws -> Record? {
     if separator == nil {
       try skipEmptyLines()
@@ -93,7 +93,7 @@ struct CSVReader {
     if at < bytes.count { try skipLineEnd() }
     return record
   }
-  /// Goes to the next line that has something, or to the end.
+  /// Skips empty lines.
   private mutating func skipEmptyLines() throws {
     while at < bytes.count || !isOver {
       if at == bytes.count {
@@ -113,7 +113,7 @@ struct CSVReader {
     at += 1
     line += 1
   }
-  /// Where the record ends that begins here; all of it is there then.
+  /// Returns the end of the record that begins here, after reading all of it.
   private mutating func recordEnd() throws -> Int {
     var (place, index) = (Place.start, at)
     while true {
@@ -141,7 +141,7 @@ struct CSVReader {
     }
     return index
   }
-  /// The value that begins here; what stands between its quotes and the separator belongs to it, as elsewhere.
+  /// Returns the value that begins here, including any text between its closing quote and the separator.
   private mutating func field(_ end: Int) -> String {
     while at < end, isIgnored(bytes[at]) { at += 1 }
     let start = at

@@ -1,6 +1,6 @@
 import Foundation
 
-/// The bytes of a file of this machine, part by part.
+/// Reads a local file in parts.
 final class FileParts {
   private static let partBytes = 1 << 18
   private let handle: FileHandle
@@ -8,7 +8,6 @@ final class FileParts {
   /// Bytes that were read, and bytes of the file.
   private(set) var (done, size) = (0, 0)
 
-  /// Opens a file.
   init(_ path: String) throws {
     var isFolder: ObjCBool = false
     guard FileManager.default.fileExists(atPath: path, isDirectory: &isFolder) else {
@@ -18,7 +17,8 @@ final class FileParts {
     guard let handle = FileHandle(forReadingAtPath: path) else {
       throw ShellError("cannot read \(path): \(String(cString: strerror(errno)))")
     }
-    (self.handle, self.path) = (handle, path)
+    self.handle = handle
+    self.path = path
     size = (try? FileManager.default.attributesOfItem(atPath: path))?[.size] as? Int ?? 0
   }
   deinit { try? handle.close() }
@@ -33,7 +33,7 @@ final class FileParts {
   }
 }
 
-/// Lines of a file of this machine, whatever encoding and line ends it has.
+/// Reads the lines of a local file, in any supported encoding and with any line ends.
 final class FileInput: ShellInput {
   private let parts: FileParts
   private var lines = ScriptLines()

@@ -30,9 +30,12 @@ package struct MySQLScript {
   package mutating func translated(_ text: ArraySlice<UInt8>) -> [UInt8] {
     if !reader.isInside {
       if text.starts(with: "-- MySQL dump".utf8) || text.starts(with: "-- MariaDB dump".utf8) {
-        (isDump, awaitsTrailer, isSkipping) = (true, true, false)
+        isDump = true
+        awaitsTrailer = true
+        isSkipping = false
       } else if text.starts(with: "-- Dump completed".utf8) {
-        (awaitsTrailer, isSkipping) = (false, false)
+        awaitsTrailer = false
+        isSkipping = false
       }
     }
     endsWithNewline = text.last == 10 || text.last == 13

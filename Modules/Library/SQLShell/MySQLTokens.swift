@@ -48,7 +48,8 @@ struct MySQLTokens: Sequence, IteratorProtocol {
         at = bytes[at...].firstIndex(of: 10) ?? bytes.count
       case (47, 42):
         if let end = Self.codeMarker(in: bytes, at: at) {
-          (at, hasCodeComment) = (end, true)
+          at = end
+          hasCodeComment = true
         } else {
           at += 2
           while at < bytes.count, bytes[at] != 42 || byte(at + 1) != 47 { at += 1 }

@@ -1,24 +1,22 @@
-/// Makes a script for psql of one for this shell: lines that begin with a dot become psql's commands, line for line.
+/// Converts a script for this shell to one for psql, by replacing each dot command with a psql command.
 ///
-/// Everything else stays as it is, to the byte: it may be in another encoding, and have data for `COPY … FROM stdin` in
-/// it.
+/// All other bytes are unchanged, because they may have another encoding or be data for `COPY … FROM stdin`.
 public struct PSQLScript {
   private var reader = StatementReader(.postgresql)
   /// Lines of data follow, up to `\.`.
   private var isInData = false
   private var number = 0
 
-  /// The cluster's own superuser, who makes the others.
+  /// The cluster's superuser.
   private let owner: String?
   private var isOfWholeServer = false
 
-  /// Makes one that has read nothing.
+  /// Creates a converter.
   ///
-  /// - Parameter owner: the role that runs the script, and stays as it is where `pg_dumpall` has it from another
-  ///   server: a password from there would keep the rest of the script out.
+  /// - Parameter owner: The role that runs the script, which keeps its password so that the script can reconnect.
   public init(owner: String? = nil) { self.owner = owner }
 
-  /// What psql takes for a line of the script.
+  /// Returns the text for psql of one line of the script.
   public mutating func translated(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     number += 1
     if isInData {
@@ -40,7 +38,7 @@ public struct PSQLScript {
     }
     reader.add(bytes: line)
     while let statement = reader.next() { isInData = Self.copiesFromInput(statement.text) }
-    // A command of psql's has ended the statement.
+    // A psql command has ended the statement.
     if reader.hasBackslash, !reader.isQuoted { reader.discard() }
     return reader.isQuoted ? line : Self.withFeed(line)
   }
@@ -62,9 +60,9 @@ public struct PSQLScript {
       }
     }
   }
-  /// The line with which `pg_dumpall --clean` drops the database `postgres`, made to succeed; nil for other lines.
+  /// Returns a working form of the line with which `pg_dumpall --clean` drops `postgres`, or nil for other lines.
   ///
-  /// It has to end the connections there: the cluster always has some, and makes them anew.
+  /// The drop must end the connections to that database, because the cluster always has some.
   private static func forcedDrop(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
     guard line.starts(with: "DROP DATABASE ".utf8),
       let order = String(decoding: line, as: UTF8.self).wholeMatch(
@@ -72,7 +70,7 @@ public struct PSQLScript {
     else { return nil }
     return Array("\(order.output.1) WITH (FORCE);\n".utf8)[...]
   }
-  /// psql knows no other end of a line.
+  /// psql accepts no other line end.
   private static func withFeed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     line.last == 13 ? line.dropLast() + [10] : line
   }
@@ -85,25 +83,25 @@ public struct PSQLScript {
 
   // MARK: Commands
 
-  /// nil for a line that is SQL all the same.
+  /// Returns nil for a line that is SQL after all.
   private func translated(command line: String) -> String? {
     guard let words = try? SQLShell.words(line), let name = words.first, name.dropFirst().allSatisfy(\.isLetter),
       name.count > 1
     else { return nil }
     return Self.command(words) ?? Self.refusal("line \(number): \(name) is not supported in a PostgreSQL script")
   }
-  /// Fails in psql with the line's number, and ends the script there as any error does.
+  /// Returns a command that fails in psql with the line's number, and thereby ends the script.
   private static func refusal(_ text: String) -> String {
     "DO \(SQLDump.quoted("BEGIN RAISE EXCEPTION USING MESSAGE = \(SQLDump.quoted(text)); END"));"
   }
-  /// Whether a text has one of psql's commands in it, which no server knows.
+  /// Returns whether a text contains a psql command, which a server would not understand.
   public static func isNeeded(for text: String) -> Bool {
     var reader = StatementReader(.postgresql)
     reader.add(text)
     while let statement = reader.next() { if statement.hasBackslash { return true } }
     return reader.hasBackslash
   }
-  /// Whether psql has a word for a command of this shell.
+  /// Returns whether psql has an equivalent of a command of this shell.
   public static func hasCommand(for line: String) -> Bool {
     guard let words = try? SQLShell.words(line), !words.isEmpty else { return false }
     return command(words) != nil
@@ -129,7 +127,7 @@ public struct PSQLScript {
       return (try? SQLShell.isOn(name, argument)).map { $0 ? on : off }
     }
     if let command = plain[name] {
-      // Patterns of LIKE, as psql writes them.
+      // Converts a pattern of LIKE to psql's syntax.
       let pattern = argument.map { $0.replacing("%", with: "*").replacing("_", with: "?") }
       return command + (pattern.map { command.isEmpty ? "" : " " + $0 } ?? "")
     }
@@ -147,6 +145,6 @@ public struct PSQLScript {
     }
   }
 
-  /// A text as psql's commands take it.
+  /// Quotes a text as an argument of a psql command.
   private static func word(_ text: String) -> String { SQLDump.quoted(text.replacing("\\", with: "\\\\")) }
 }

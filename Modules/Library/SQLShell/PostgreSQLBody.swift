@@ -1,21 +1,20 @@
-/// Where a statement of PostgreSQL has semicolons that do not end it: in parentheses, as rules have them, and in the
-/// body of a function or procedure that is written in SQL, `BEGIN ATOMIC … END`.
+/// Tracks the semicolons that do not end a PostgreSQL statement: in parentheses, and in `BEGIN ATOMIC … END`.
 struct PostgreSQLBody {
   private var parentheses = 0
-  /// Of `BEGIN` and `CASE`, which both end with `END`.
+  /// The nesting depth of `BEGIN` and `CASE`, which both end with `END`.
   private var blocks = 0
   /// The first words, which say whether it can have a body.
   private var head: [String] = []
   private var makesRoutine = false
 
-  /// Whether a semicolon that comes now ends nothing.
+  /// Whether a semicolon at this point does not end the statement.
   var isInside: Bool { parentheses > 0 || blocks > 0 }
 
   mutating func note(_ byte: UInt8) {
     if byte == 40 { parentheses += 1 }
     if byte == 41 { parentheses = max(0, parentheses - 1) }
   }
-  /// - Parameter word: in small letters.
+  /// - Parameter word: The word in lowercase.
   mutating func note(_ word: String) {
     if head.count < 4 {
       head.append(word)

@@ -1,12 +1,12 @@
-/// What PostgreSQL's catalog says where SQLite's shell asks `sqlite_master`.
+/// The queries of PostgreSQL's catalog that correspond to those of `sqlite_master`.
 struct PostgreSQLCatalog: ServerCatalog {
   let dumpProgram = "pg_dump"
   let clientAdvice = "psql; run borealis sql without --mode"
   let importAdvice = "PostgreSQL; use \"\\copy TABLE FROM 'FILE' CSV HEADER\""
 
-  /// Tables and views, with their schema where that has to be written.
+  /// Tables and views, with their schema if it is not in the search path.
   func tables(_ pattern: String?) -> String { relations("'r', 'p', 'v', 'm', 'f'", "c.relname", pattern) }
-  /// Indexes, of one table where that is given.
+  /// Indexes, optionally of one table.
   func indexes(_ table: String?) -> String {
     relations(
       "'i', 'I'", "(SELECT t.relname FROM pg_index x JOIN pg_class t ON t.oid = indrelid WHERE indexrelid = c.oid)",

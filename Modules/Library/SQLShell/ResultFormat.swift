@@ -2,7 +2,7 @@ import BorealisSQLite
 
 /// How a shell shows results.
 public enum ResultFormat: String, CaseIterable, Sendable {
-  /// Columns below each other, as wide as they have to be; numbers to the right.
+  /// An aligned table, with numbers aligned to the right.
   case table
   /// Comma-separated values (RFC 4180); NULL is empty, an empty text `""`.
   case csv
@@ -22,7 +22,7 @@ struct ResultWriter {
   let format: ResultFormat
   let hasHeaders: Bool
   let nullText: String
-  /// Of a list.
+  /// The separator of a list.
   var separator = "|"
   private let write: (String) -> Void
   private let columns: [String]
@@ -87,7 +87,7 @@ struct ResultWriter {
   // MARK: Tables
 
   private func cell(_ value: SQLiteValue) -> String { ShownText.oneLine(plain(value)) }
-  /// The widths are settled by the rows that are held, which are written now.
+  /// The held rows determine the widths, and are written now.
   private mutating func measure() {
     guard widths == nil else { return }
     var found = columns.map { hasHeaders ? ShownText.width(ShownText.oneLine($0)) : 0 }
@@ -145,7 +145,7 @@ struct ResultWriter {
     switch value {
     case .null: "null"
     case .integer(let value): "\(value)"
-    // JSON has no infinity; this is read as one. What is no number has no way to be written.
+    // JSON has no infinity, but this number is read as one. NaN cannot be written.
     case .real(let value) where value.isNaN: "null"
     case .real(let value): value.isInfinite ? (value < 0 ? "-1e999" : "1e999") : "\(value)"
     case .text(let value): json(value)

@@ -1,10 +1,10 @@
 import BorealisSQLite
 import Foundation
 
-/// Writes a database as SQL that any SQLite reads and makes an equal database of.
+/// Writes a database as SQL from which any SQLite creates an equal database.
 ///
-/// As the `.dump` of SQLite's shell, and besides: text with NULs or bytes that are no UTF-8, every REAL to the last
-/// bit, `user_version`, `application_id` and the encoding.
+/// Beyond the `.dump` of SQLite's shell, it preserves text with NULs or invalid UTF-8, every bit of a REAL,
+/// `user_version`, `application_id` and the encoding.
 struct SQLDump {
   private let executor: any SQLExecutor
   private let write: (String) throws -> Void
@@ -14,7 +14,7 @@ struct SQLDump {
     self.write = write
   }
 
-  /// Dumps everything, or the tables and views whose names match a pattern of `LIKE`; all of one moment.
+  /// Dumps one snapshot of everything, or of the tables and views whose names match a pattern of `LIKE`.
   func run(matching pattern: String? = nil) throws {
     let isOurs = !executor.isInTransaction
     if isOurs { try executor.execute("BEGIN") }
@@ -50,7 +50,7 @@ struct SQLDump {
     for row in tables {
       guard case .text(let name) = row[0], case .text(let sql) = row[1] else { continue }
       if name == "sqlite_sequence" {
-        // It outlives the tables that it was made for, and is there only where one is made.
+        // This table outlives the tables that use it, and exists only after one of them has been created.
         guard hasSequences else { continue }
         try write("DELETE FROM sqlite_sequence;\n")
       } else if name.hasPrefix("sqlite_stat") {
@@ -63,7 +63,7 @@ struct SQLDump {
         hasVirtualTables = true
         let values = "'table',\(SQLDump.quoted(name)),\(SQLDump.quoted(name)),0,\(SQLDump.text(Array(sql.utf8)))"
         try write("INSERT INTO sqlite_master(type,name,tbl_name,rootpage,sql) VALUES(\(values));\n")
-        // Its data is in tables of its own, which come as such.
+        // Its data is in other tables, which are dumped separately.
         continue
       } else {
         if sql.lowercased().contains("autoincrement") { hasSequences = true }
@@ -96,7 +96,7 @@ struct SQLDump {
     }
     guard !columns.isEmpty else { return }
     let names = columns.map(SQLDump.identifier)
-    // The bytes of a text as they are: a text is no Swift String where they are no UTF-8.
+    // The text is read as bytes, because invalid UTF-8 does not fit in a Swift string.
     let selected =
       isUTF8
       ? names.flatMap { ["typeof(\($0))", "CASE typeof(\($0)) WHEN 'text' THEN CAST(\($0) AS BLOB) ELSE \($0) END"] }
@@ -117,14 +117,14 @@ struct SQLDump {
 
   static func identifier(_ name: String) -> String { "\"" + ShownText.doubled(name, "\"") + "\"" }
   static func quoted(_ text: String) -> String { "'" + ShownText.doubled(text, "'") + "'" }
-  /// A text of these bytes.
+  /// Returns the literal of a text with these bytes.
   static func text(_ bytes: [UInt8]) -> String {
     if !bytes.contains(0), let text = String(validating: bytes, as: UTF8.self) {
       return bytes.contains(13) ? withReturns(bytes) : quoted(text)
     }
     return "CAST(\(hexadecimal(bytes)) AS TEXT)"
   }
-  /// A text with carriage returns: SQLite's own shell takes those at the ends of lines away.
+  /// Carriage returns are escaped, because SQLite's shell removes them at the ends of lines.
   private static func withReturns(_ bytes: [UInt8]) -> String {
     var marker = Array("\\r".utf8)
     while contains(bytes, marker) { marker.append(114) }
@@ -147,7 +147,7 @@ struct SQLDump {
   private static func real(_ value: Double) -> String {
     if value.isInfinite { return value < 0 ? "-1e999" : "1e999" }
     let shortest = "\(value)"
-    // SQLite does not round the last digits of a literal exactly; with 19 of them it need not.
+    // SQLite does not round the last digits of a literal exactly, which does not matter with 19 digits.
     if shortest.utf8.count(where: { (48...57).contains($0) }) <= 15 { return shortest }
     return String(format: "%.18e", value)
   }

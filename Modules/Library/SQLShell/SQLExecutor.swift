@@ -1,43 +1,41 @@
 public import BorealisSQLite
 
-/// What a shell runs its statements on: a session in the process, or a cluster elsewhere.
+/// Runs a shell's statements, in a session of this process or in the cluster of another one.
 ///
-/// Calls come one after the other, from one thread, but for `interrupt`.
+/// All calls except `interrupt` come from one thread.
 public protocol SQLExecutor: AnyObject {
-  /// Runs one statement: `sink` gets its columns first, where it has any, then its rows in order, as they come.
+  /// Runs one statement, and passes its columns and then its rows to `sink` as they arrive.
   ///
-  /// What `sink` throws ends the statement and is thrown on.
+  /// An error from `sink` ends the statement and is rethrown.
   /// - Throws: `SQLiteError` with SQLite's code.
   func run(_ sql: String, _ sink: (SQLResultPart) throws -> Void) throws -> SQLSummary
   /// Runs statements whose rows are of no interest, one after the other, until one fails.
   ///
-  /// - Returns: how many have succeeded, and why the next one has not.
+  /// - Returns: The number of statements that have succeeded, and the error of the next one.
   func run(batch: [String]) -> (done: Int, failure: (any Error)?)
-  /// Whether a transaction is under way.
+  /// Whether a transaction is open.
   var isInTransaction: Bool { get }
   /// Ends the statement that runs, with `SQLITE_INTERRUPT`; may be called from a signal handler.
   func interrupt()
-  /// Copies a whole SQLite database from a file of this machine into the one that is open.
+  /// Imports a whole SQLite database from a local file into the open one.
   ///
-  /// - Parameter replacing: whether what the open database holds may go.
-  /// - Throws: `SQLiteError`: `SQLITE_CANTOPEN`, `SQLITE_NOTADB`; `SQLITE_MISUSE` where the open database holds
-  ///   something that may not go, or a transaction is under way.
+  /// - Parameter replacing: Whether the contents of the open database may be replaced.
+  /// - Throws: `SQLITE_CANTOPEN`, `SQLITE_NOTADB`, or `SQLITE_MISUSE` for existing contents or an open transaction.
   func importDatabase(_ path: String, replacing: Bool) throws -> SQLImportReport
-  /// Has `report` called about once a second, within `run` and `importDatabase`, with a sentence on how far they are.
+  /// Reports the progress of `run` and `importDatabase` to `report` about once a second.
   func onProgress(_ report: ((String) -> Void)?)
 }
 
 /// A part of a statement's result.
 public enum SQLResultPart {
-  /// The names of the columns: comes first.
+  /// The names of the columns, which come first.
   case columns([String])
-  /// A row.
   case row([SQLiteValue])
 }
 
 /// What a statement has done.
 public struct SQLSummary: Sendable {
-  /// Rows that it has inserted, updated or deleted; nil for one that only reads.
+  /// The number of rows that it has inserted, updated or deleted, or nil for a read.
   public var changes: Int?
   /// From the call to the last row, and for a commit until it is durable.
   public var elapsed: Duration
@@ -54,7 +52,7 @@ public struct SQLSummary: Sendable {
 public struct SQLImportReport: Sendable, Equatable {
   /// Tables, without SQLite's own.
   public var tables: Int
-  /// Rows of all of them.
+  /// The number of rows in all tables.
   public var rows: Int
   /// Size of the database afterwards.
   public var bytes: Int
@@ -67,16 +65,16 @@ public struct SQLImportReport: Sendable, Equatable {
 }
 
 extension SQLExecutor {
-  /// Tells nothing.
+  /// Reports nothing.
   public func onProgress(_ report: ((String) -> Void)?) {}
-  /// Runs each by itself.
+  /// Runs each statement separately.
   public func run(batch: [String]) -> (done: Int, failure: (any Error)?) {
     for (done, sql) in batch.enumerated() {
       do { try execute(sql) } catch { return (done, error) }
     }
     return (batch.count, nil)
   }
-  /// Runs one statement and gives all its rows.
+  /// Runs one statement and returns all its rows.
   public func rows(_ sql: String) throws -> [[SQLiteValue]] {
     var rows: [[SQLiteValue]] = []
     _ = try run(sql) { part in

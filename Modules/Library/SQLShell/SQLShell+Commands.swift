@@ -2,7 +2,7 @@ import BorealisSQLite
 import Foundation
 
 extension SQLShell {
-  /// What `.help` says.
+  /// The text of `.help`.
   public static let help = """
     .tables [PATTERN]         List the tables and views that match a LIKE pattern.
     .schema [NAME]            Show the CREATE statements of a table, view, index or trigger.
@@ -29,7 +29,7 @@ extension SQLShell {
 
     """
 
-  /// The lines of a file of this machine.
+  /// Returns the lines of a local file.
   public static func localFile(_ path: String) throws -> any ShellInput { try FileInput(path) }
 
   /// Runs a line that begins with a dot.
@@ -68,7 +68,7 @@ extension SQLShell {
       throw ShellError("unknown command \(words[0]); enter .help to list the commands")
     }
   }
-  /// The words of a line, between blanks; a word that holds blanks stands between quotes.
+  /// Splits a line at spaces, except within quotes.
   public static func words(_ line: String) throws -> [String] {
     var words: [String] = []
     var word: String?
@@ -88,7 +88,7 @@ extension SQLShell {
     }
     guard quote == nil else { throw ShellError("the command has an unterminated quoted string") }
     if let done = word { words.append(done) }
-    // A semicolon at the end is a habit.
+    // A trailing semicolon is ignored.
     if let last = words.last, last.count > 1, last.last == ";" { words[words.count - 1].removeLast() }
     return words
   }

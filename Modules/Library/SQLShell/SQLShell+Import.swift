@@ -8,7 +8,7 @@ extension SQLShell {
     var isCSV = false
     var skipped: Int?
   }
-  /// Bytes of rows in one statement.
+  /// The maximum size of the rows in one statement, in bytes.
   private static let statementBytes = 1 << 16
 
   func runImport(_ arguments: [String]) throws {
@@ -154,7 +154,7 @@ extension SQLShell {
     if empty > 0 { note("\(empty) of the imported rows \(empty == 1 ? "has" : "have") only empty values") }
     return rows
   }
-  /// Names for columns: none is empty, and none there twice, whatever the case.
+  /// Returns column names that are not empty and are unique in any letter case.
   static func unique(_ names: [String]) -> [String] {
     var seen: Set<String> = []
     return names.enumerated().map { i, name in

@@ -1,17 +1,17 @@
 import BorealisSQLite
 import Foundation
 
-// Paths in statements: SQLite takes them for the volume's, and people mean the machine's.
+// Paths in statements, which SQLite would resolve on the volume although users mean local files.
 extension SQLShell {
-  /// A file of this machine as SQLite opens it from a database on a volume.
+  /// Returns the name under which a database on a volume opens a local file.
   static func address(of path: String) -> String {
     let whole = URL(fileURLWithPath: path).path
     let plain = CharacterSet(charactersIn: "/._-").union(.alphanumerics)
     return "file:" + (whole.addingPercentEncoding(withAllowedCharacters: plain) ?? whole) + "?vfs=unix"
   }
-  /// A statement whose backup goes to a file of this machine, as with `sqlite3`; all others as they are.
+  /// Rewrites a statement so that its backup goes to a local file, as with `sqlite3`; others are unchanged.
   ///
-  /// - Throws: where it cannot tell which file a backup is meant for, since that would go to the volume without a word.
+  /// - Throws: An error if the file cannot be determined, because the backup would silently go to the volume.
   func localized(_ sql: String) throws -> String {
     var tokens = SQLiteTokens(sql)
     switch tokens.next() {
@@ -37,14 +37,14 @@ extension SQLShell {
     }
     return sql[..<tokens[into].endIndex] + " " + SQLDump.quoted(target)
   }
-  /// Tells who attaches a database of the volume that a file of the machine has the same name.
+  /// Warns if a database that is attached from the volume has the name of a local file.
   private func noteAttached(_ sql: String, _ tokens: [Substring]) {
     var depth = 0
     let target = tokens.dropFirst(tokens.first?.isKeyword("database") == true ? 1 : 0).prefix { token in
       depth += token == "(" ? 1 : token == ")" ? -1 : 0
       return depth > 0 || !token.isKeyword("as")
     }
-    // ATTACH takes a name that stands alone for a text, which SELECT does not.
+    // ATTACH treats a bare name as a text, whereas SELECT does not.
     let alone = target.count == 1 ? target.first?.trimmingCharacters(in: CharacterSet(charactersIn: "\"`[]")) : nil
     guard let name = (try? text(of: target, in: sql)) ?? alone, case .file(let path, _) = DatabaseName(name),
       FileManager.default.fileExists(atPath: path)
@@ -52,7 +52,7 @@ extension SQLShell {
     let address = SQLDump.quoted(Self.address(of: path))
     note("'\(name)' refers to a database on the volume; to attach the local file, use \(address)")
   }
-  /// Has SQLite work out an expression of `sql`; nil where its value is no text.
+  /// Evaluates an expression of `sql`, or returns nil if its value is not text.
   private func text(of expression: ArraySlice<Substring>, in sql: String) throws -> String? {
     guard let first = expression.first, let last = expression.last else { return nil }
     let rows = try executor.rows("SELECT (\(sql[first.startIndex..<last.endIndex]))")
@@ -61,13 +61,13 @@ extension SQLShell {
   }
 }
 
-/// What SQLite makes of the name of a database, which is a path or a URI.
+/// How SQLite interprets the name of a database, which is a path or a URI.
 private enum DatabaseName {
   /// A file of the VFS that the connection has; `options` are those of a URI.
   case file(path: String, options: [String])
-  /// A URI that says itself where its file is.
+  /// A URI that names its own VFS.
   case ofChosenVFS
-  /// A database that is gone with its connection, or a URI that SQLite refuses.
+  /// A temporary database, or a URI that SQLite refuses.
   case noFile
 
   init(_ name: String) {

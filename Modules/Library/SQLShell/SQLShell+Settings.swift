@@ -1,17 +1,17 @@
-// Settings lines as scripts for `sqlite3` begin with them.
+// The settings with which scripts for `sqlite3` often begin.
 extension SQLShell {
-  /// Modes of `sqlite3`, and what comes nearest here.
+  /// The modes of `sqlite3`, with the closest format of this shell.
   private static let modes: [String: ResultFormat] = [
     "column": .table, "box": .table, "markdown": .table, "qbox": .table, "ascii": .list, "tabs": .list, "quote": .list,
     "tcl": .list, "insert": .list, "html": .table,
   ]
-  /// Settings that change nothing here: what they choose is so anyway, or nobody sees it.
+  /// The settings that have no effect in this shell.
   static let withoutEffect: Set<String> = [
     ".width", ".explain", ".eqp", ".stats", ".prompt", ".testctrl", ".lint", ".scanstats", ".trace", ".log", ".binary",
     ".dbconfig",
   ]
 
-  /// Carries a settings line out; false where the line is none.
+  /// Applies a line with a setting, or returns false for any other line.
   func set(_ words: [String]) throws -> Bool {
     let argument = words.dropFirst().first
     switch words[0].lowercased() {

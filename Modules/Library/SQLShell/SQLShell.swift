@@ -1,8 +1,8 @@
 import BorealisSQLite
 
-/// A shell for SQL: statements go to an executor, results to a format, and lines that begin with a dot are for itself.
+/// A SQL shell, which sends statements to an executor, formats the results, and runs dot commands itself.
 ///
-/// Knows nothing of how the executor reaches the database. One thread uses it.
+/// It is used by one thread.
 ///
 ///     let shell = SQLShell(SessionExecutor(session), name: "orders", output: { print($0, terminator: "") })
 ///     let isFine = shell.run(TextInput("SELECT * FROM orders; .tables"))
@@ -11,21 +11,21 @@ public final class SQLShell {
   public var format = ResultFormat.table
   /// Whether results begin with the names of their columns.
   public var hasHeaders = true
-  /// Whether the time of each statement is told.
+  /// Whether the duration of each statement is shown.
   public var isTimed = false
   /// Whether the first error ends a script, as it does unless `.bail off` was said.
   public var stopsAtErrors = true
   /// Whether each statement is shown before its result.
   public var isEchoing = false
-  /// Whether the number of changed rows is told.
+  /// Whether the number of changed rows is shown.
   public var showsChanges: Bool
-  /// What stands between the values of a list; also in files that `.import` reads, where it was chosen.
+  /// The separator of a list, and if the user has chosen it, also of the files that `.import` reads.
   var separator: String?
-  /// What does more with another engine than SQLite, as a line for a terminal.
+  /// A hint that names the engine's own client, for an engine other than SQLite.
   public var otherShell = "psql"
   /// Writes another engine's database, or a table of it, as SQL to standard output, with its rows or without.
   public var dump: ((_ table: String?, _ hasData: Bool) throws -> Void)?
-  /// How often a long statement, import or dump tells how far it is.
+  /// The interval at which a long statement, import or dump reports its progress.
   public var progressInterval = Duration.seconds(10)
   /// What stands for NULL in tables and lists.
   public var nullText = "[null]"
@@ -34,25 +34,25 @@ public final class SQLShell {
   let output: (String) -> Void
   private let errors: (String) -> Void
   private let name: String
-  /// A person types: errors end nothing.
+  /// Whether a person is typing, in which case errors do not end the shell.
   private let isInteractive: Bool
   /// `.quit` was seen.
   var isEnding = false
-  /// Files that are read within each other.
+  /// The nesting depth of `.read`.
   var depth = 0
-  /// When progress was told last, or the statement or command has begun.
+  /// When progress was last reported, or when the statement or command began.
   private var toldAt = ContinuousClock.now
   private let files: (String) throws -> any ShellInput
 
-  /// Makes a shell.
+  /// Creates a shell.
   ///
   /// - Parameters:
-  ///   - name: what the prompt calls the database.
-  ///   - dialect: whose grammar the statements have.
-  ///   - isInteractive: whether a person types: then there are prompts, and errors end nothing.
-  ///   - files: opens the files that `.read` names.
-  ///   - output: takes results, in pieces.
-  ///   - errors: takes errors, a message a call.
+  ///   - name: The name of the database in the prompt.
+  ///   - dialect: The grammar of the statements.
+  ///   - isInteractive: Whether to show prompts and to continue after errors.
+  ///   - files: Opens the files that `.read` names.
+  ///   - output: Receives the results in pieces.
+  ///   - errors: Receives one error message in each call.
   public init(
     _ executor: any SQLExecutor, name: String, dialect: StatementReader.Dialect = .sqlite, isInteractive: Bool = false,
     files: @escaping (String) throws -> any ShellInput = SQLShell.localFile,
@@ -69,9 +69,9 @@ public final class SQLShell {
     executor.onProgress { [weak self] in self?.tell(progress: $0) }
   }
 
-  /// Runs what `input` has, to its end, to `.quit`, or, where nobody types, to the first error.
+  /// Runs `input` until its end or `.quit`, or in a script until the first error.
   ///
-  /// - Returns: whether there was no error that ended it.
+  /// - Returns: False if an error has ended it.
   public func run(_ input: any ShellInput) -> Bool { run(input, isTyped: isInteractive, file: nil) }
 
   /// `file` is named in errors.
@@ -79,7 +79,7 @@ public final class SQLShell {
     var reader = StatementReader(dialect)
     var lineNumber = 0
     var batch = Batch()
-    // Errors of a person's statements end nothing, nor do others after `.bail off`.
+    // The shell continues after an error if it is interactive, or after `.bail off`.
     var goesOn: Bool { isTyped || !stopsAtErrors }
     while !isEnding {
       switch input.next(prompt: isTyped ? prompt(reader.isInside) : "") {
@@ -93,7 +93,7 @@ public final class SQLShell {
         if !goesOn { return false }
       case .end:
         guard run(&batch, file: file) || goesOn else { return false }
-        // The beginning of a statement may mean more than the whole.
+        // A truncated statement could do more than the whole one, so it is not run.
         if let failure = input.failure {
           report(ShellError(failure), line: lineNumber + 1, file: file, text: "")
           return false
@@ -125,7 +125,7 @@ public final class SQLShell {
             if !run(statement, file: file), !goesOn { return false }
           }
         }
-        // Who writes a line and waits for what it does must not wait for the next one.
+        // A caller that writes a line and waits for its result must not have to send the next one first.
         if !input.hasLine, !run(&batch, file: file), !goesOn { return false }
       }
     }
@@ -133,7 +133,7 @@ public final class SQLShell {
   }
   static let notUTF8 = ShellError(
     "the input is not valid UTF-8; convert it with iconv, or use .import on the original database")
-  /// The text of a line that is for the shell; nil for SQL.
+  /// Returns the text of a dot command, or nil for SQL.
   private static func command(_ line: String) -> String? {
     let text = line.drop { $0 == " " || $0 == "\t" }
     guard text.first == "." || text.first == "\\" else { return nil }
@@ -145,14 +145,13 @@ public final class SQLShell {
 
   // MARK: Statements
 
-  /// Whether a statement may wait for others.
+  /// Returns whether a statement may be batched.
   ///
-  /// Where the connection is lost, nobody knows which of them were committed: what goes on after errors must not run
-  /// them again.
+  /// After a lost connection it is unknown which statements were committed, so they must not be repeated.
   private func takesTogether(_ statement: StatementReader.Statement) -> Bool {
     statement.isPlainInsert && !isTimed && !isEchoing && !showsChanges && (stopsAtErrors || executor.isInTransaction)
   }
-  /// Runs the statements that have gathered; false where one has failed.
+  /// Runs the batched statements, and returns false if one has failed.
   private func run(_ batch: inout Batch, file: String?) -> Bool {
     var (rest, isFine) = (batch.statements[...], true)
     batch.statements.removeAll(keepingCapacity: true)
@@ -166,7 +165,7 @@ public final class SQLShell {
     }
     return isFine
   }
-  /// Runs a statement and shows its result; false where it has failed.
+  /// Runs a statement and shows its result, and returns false if it has failed.
   private func run(_ statement: StatementReader.Statement, file: String?) -> Bool {
     do {
       try show(statement.text)
@@ -192,7 +191,7 @@ public final class SQLShell {
       }
     }
     writer?.end()
-    // A cluster tells the columns with the first row.
+    // A cluster sends the columns with the first row.
     if writer == nil, format == .json, SQLShell.asksForRows(sql) { output("[]\n") }
     if showsChanges, writer == nil, let changes = summary.changes, changes > 0 {
       output("\(changes) row\(changes == 1 ? "" : "s") changed\n")
@@ -215,9 +214,9 @@ public final class SQLShell {
 
   // MARK: Errors
 
-  /// Tells something that ends nothing.
+  /// Reports a warning.
   func note(_ text: String) { errors("note: \(text)\n") }
-  /// Tells how far something is, where nothing was told for `progressInterval`.
+  /// Reports progress, at most once in each `progressInterval`.
   func tell(progress text: @autoclosure () -> String) {
     guard ContinuousClock.now - toldAt > progressInterval else { return }
     toldAt = .now
@@ -238,13 +237,13 @@ public final class SQLShell {
   }
   /// The beginning of a statement, on one line.
   private static func shortened(_ text: String) -> String {
-    // A statement may have hundreds of megabytes, of which nobody wants to see more than this.
+    // Only this much is shown, because a statement can have hundreds of megabytes.
     let start = text.unicodeScalars.prefix(1000)
     let words = ShownText.oneLine(String(start).split(whereSeparator: \.isWhitespace).joined(separator: " "))
     return words.count <= 100 && start.endIndex == text.endIndex ? words : words.prefix(100) + " ..."
   }
 
-  /// Reads another file, with its own numbers of lines.
+  /// Reads another file, with its own line numbers.
   func read(_ path: String) throws {
     guard depth < 16 else {
       throw ShellError(".read commands are nested more than 16 levels deep; check whether a file reads itself")
@@ -252,7 +251,7 @@ public final class SQLShell {
     let input = try files(path)
     depth += 1
     defer { depth -= 1 }
-    // An error in a file ends the file, and what has asked for it.
+    // An error in a file ends that file and the script that reads it.
     if !run(input, isTyped: false, file: path) { throw ShellError("stopped reading \(path) because of an error") }
   }
 }

@@ -1,4 +1,4 @@
-/// The words, quoted pieces and signs of a statement for SQLite, without its blanks and comments.
+/// The words, quoted pieces and symbols of a SQLite statement, without spaces and comments.
 struct SQLiteTokens: Sequence, IteratorProtocol {
   private var rest: Substring.UTF8View
 
@@ -37,6 +37,6 @@ struct SQLiteTokens: Sequence, IteratorProtocol {
 }
 
 extension Substring {
-  /// Whether this token is `word`, which is given in small letters.
+  /// Returns whether this token is `word`, which must be in lowercase.
   func isKeyword(_ word: String) -> Bool { utf8.count == word.utf8.count && lowercased() == word }
 }

@@ -1,24 +1,23 @@
-/// Cuts a script that comes in parts into lines, and never looks at a byte twice.
+/// Splits a script that arrives in parts into lines, and examines each byte only once.
 ///
-/// The first line says how lines end. Where that is CR LF, as Windows' editors write it, all lines get a line feed
-/// instead, as those of the same script saved elsewhere have; else a carriage return is a character like others. Where
-/// no line feed comes at all, as from old Macs, lines end with CR and keep it.
+/// The first line determines the line end. If that is CR LF, all lines are returned with LF. If the script has no LF at
+/// all, lines end with CR and keep it. Otherwise, CR is an ordinary character.
 public struct ScriptLines {
   private enum Ending { case unknown, feed, returnAndFeed, carriageReturn }
   private static let (feed, carriageReturn) = (UInt8(ascii: "\n"), UInt8(ascii: "\r"))
   private var text = ScriptText()
   private var ending = Ending.unknown
   private var bytes: [UInt8] = []
-  /// Where the next line begins, and up to where none ends.
+  /// The start of the next line, and the position up to which it has no end.
   private var (start, scanned) = (0, 0)
   private var isOver = false
 
   /// Makes one that has read nothing.
   public init() {}
 
-  /// Takes in the next bytes of the file.
+  /// Adds the next bytes of the file.
   public mutating func add(_ part: [UInt8]) { append(text.add(part, isLast: false)) }
-  /// Nothing comes any more: what is left is a line.
+  /// Marks the end of the input, so that the remainder is a line.
   public mutating func end() {
     guard !isOver else { return }
     append(text.add([], isLast: true))
@@ -27,18 +26,18 @@ public struct ScriptLines {
     ending = .carriageReturn
     scanned = start
   }
-  /// Forgets what was not given yet.
+  /// Discards the lines that have not been returned yet.
   public mutating func discard() { (bytes, start, scanned) = ([], 0, 0) }
 
   private mutating func append(_ part: [UInt8]) {
-    // What was given is taken away once for many lines.
+    // Returned lines are removed in bulk.
     if start > 0 {
       bytes.removeFirst(start)
       (start, scanned) = (0, scanned - start)
     }
     bytes += part
   }
-  /// Where the line ends that comes next; nil: not in what is here.
+  /// Returns the end of the next line, or nil if it has not arrived yet.
   private mutating func find(_ byte: UInt8) -> Int? {
     let found = bytes[scanned...].firstIndex(of: byte)
     scanned = found ?? bytes.count
@@ -51,7 +50,7 @@ public struct ScriptLines {
       find(ending == .carriageReturn ? Self.carriageReturn : Self.feed) != nil || isOver && start < bytes.count
     }
   }
-  /// The next line, with what ends it; nil where more must come first.
+  /// Returns the next line with its line end, or nil if more input is needed.
   ///
   /// The last one may have no end.
   public mutating func next() -> ArraySlice<UInt8>? {

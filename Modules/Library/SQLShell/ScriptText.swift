@@ -1,28 +1,28 @@
 import Foundation
 
-/// Text as editors, spreadsheets and shells save it, made UTF-8 part by part as it is read.
+/// Converts the text of editors, spreadsheets and shells to UTF-8 as it is read.
 ///
-/// Takes a byte-order mark away, and knows UTF-16, which Windows' shells write, with its mark and without.
+/// It removes a byte-order mark, and recognizes UTF-16 with or without one.
 public struct ScriptText {
   private enum Encoding { case unknown, utf8, utf16(isBigEndian: Bool) }
   private var encoding = Encoding.unknown
-  /// What cannot be told yet: the first bytes, or half of a character.
+  /// The bytes that cannot be converted yet: the first ones, or part of a character.
   private var rest: [UInt8] = []
 
   /// Makes one that has read nothing.
   public init() {}
 
-  /// The text of all that `data` has; nil where it is no text in one of these encodings.
+  /// Returns the text of `data`, or nil if it is not valid in a supported encoding.
   public static func decode(_ data: Data) -> String? {
     var text = ScriptText()
     return String(validating: text.add(Array(data), isLast: true), as: UTF8.self)
   }
-  /// What the next bytes of a file are in UTF-8; bytes that are no text stay what they are, or become such.
+  /// Converts the next bytes of a file to UTF-8; invalid input yields invalid output.
   public mutating func add(_ part: [UInt8], isLast: Bool) -> [UInt8] {
     if case .utf8 = encoding { return part }
     rest += part
     if case .unknown = encoding {
-      // A line that somebody types may have less than a mark takes.
+      // A typed line can be shorter than a byte-order mark.
       guard rest.count >= 4 || rest.last == 10 || isLast else { return [] }
       encoding = Self.encoding(of: rest)
       let mark = Self.marks.first { rest.starts(with: $0) } ?? []
@@ -46,12 +46,12 @@ public struct ScriptText {
   }
 
   private static let marks: [[UInt8]] = [[0xEF, 0xBB, 0xBF], [0xFF, 0xFE], [0xFE, 0xFF]]
-  /// No UTF-8, so that whoever looks at the line refuses it.
+  /// This byte is invalid in UTF-8, so the line will be refused.
   private static let noText: [UInt8] = [0xFF]
   private static func encoding(of bytes: [UInt8]) -> Encoding {
     if bytes.starts(with: marks[1]) { return .utf16(isBigEndian: false) }
     if bytes.starts(with: marks[2]) { return .utf16(isBigEndian: true) }
-    // No script begins with a NUL, nor with a character and one.
+    // No script has a NUL in its first two bytes, except in UTF-16.
     guard bytes.count >= 4, bytes.count(where: { $0 == 0 }) > 0 else { return .utf8 }
     if bytes[0] != 0, bytes[1] == 0, bytes[2] != 0, bytes[3] == 0 { return .utf16(isBigEndian: false) }
     if bytes[0] == 0, bytes[1] != 0, bytes[2] == 0, bytes[3] != 0 { return .utf16(isBigEndian: true) }

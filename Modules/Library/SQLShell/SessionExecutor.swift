@@ -6,7 +6,7 @@ import Foundation
 public final class SessionExecutor: SQLExecutor {
   private let session: SQLiteSession
 
-  /// Makes one; the session is used by nobody else meanwhile.
+  /// Creates an executor, which must be the only user of the session.
   public init(_ session: SQLiteSession) { self.session = session }
 
   /// Whether a transaction is under way.
@@ -16,13 +16,13 @@ public final class SessionExecutor: SQLExecutor {
   /// Has `report` told how far a long statement is.
   public func onProgress(_ report: ((String) -> Void)?) { session.onProgress(report) }
 
-  /// Runs one statement; rows of one that writes come when it is durable.
+  /// Runs one statement; the rows of a write are returned when it is durable.
   public func run(_ sql: String, _ sink: (SQLResultPart) throws -> Void) throws -> SQLSummary {
     let start = ContinuousClock.now
     let shape = try session.describe(sql)
     var changes: Int?
     var isFirst = true
-    // The columns are those of the first row: SQLite may find out only now that others have changed the schema.
+    // The columns come from the first row, because SQLite may only now notice a change of the schema.
     func give(_ row: SQLiteRow) throws {
       if isFirst { try sink(.columns(row.columns)) }
       isFirst = false
@@ -60,10 +60,10 @@ public final class SessionExecutor: SQLExecutor {
     let source = try SQLiteSession(localFile: path)
     defer { source.close() }
     let pageSize = try source.query("PRAGMA page_size")[0].get(0, as: Int.self)
-    // Only a new database takes another size: not one that is empty again, nor one whose first transaction failed.
+    // Only a new database accepts another page size, and not one that was emptied or whose first transaction failed.
     try session.execute("PRAGMA page_size = \(pageSize)")
     let ownSize = try count("PRAGMA page_size")
-    // Again, for what others have committed meanwhile; `copy` sees to it that nobody has from here on.
+    // The check is repeated for commits of other sessions, and `copy` detects any later ones.
     try checkIsEmpty(path, replacing)
     let emptyVersion = replacing ? nil : dataVersion
     if pageSize != ownSize {
@@ -85,13 +85,13 @@ public final class SessionExecutor: SQLExecutor {
       )
     }
   }
-  /// Another number as soon as this session has seen what somebody else committed.
+  /// Returns a number that changes when this session sees a commit of another one.
   private var dataVersion: UInt32 {
     var version: UInt32 = 0
     _ = sqlite3_file_control(session.handle, "main", SQLITE_FCNTL_DATA_VERSION, &version)
     return version
   }
-  /// 0 for a database that nobody has written, whose version a first commit that failed has changed all the same.
+  /// The number is 0 for a database that was never written, even if a failed first commit has changed its version.
   private var fileSize: Int64 {
     var file: UnsafeMutablePointer<sqlite3_file>?
     var size: Int64 = 0
@@ -101,9 +101,9 @@ public final class SessionExecutor: SQLExecutor {
   }
   private func count(_ sql: String) throws -> Int { try session.query(sql)[0].get(0) }
 
-  /// A database that was written to keeps its page size: the copy is made in that size first.
+  /// A database that was written keeps its page size, so the source is first converted to that size.
   private func copyThroughFile(of source: SQLiteSession, pageSize: Int, over version: UInt32?) throws {
-    // Nobody else may read what the source's mode may keep from them.
+    // The temporary copy is private, because the source may be.
     let folder = NSTemporaryDirectory() + "/borealis-import-\(UUID().uuidString)"
     guard mkdir(folder, 0o700) == 0 else {
       throw ShellError("cannot create directory \(folder): \(String(cString: strerror(errno)))")
@@ -118,17 +118,17 @@ public final class SessionExecutor: SQLExecutor {
   }
   /// SQLite's backup, from beginning to end.
   ///
-  /// - Parameter version: the data's version that may be replaced; nil: any.
+  /// - Parameter version: The data version that may be replaced, or nil for any.
   private func copy(_ source: SQLiteSession, over version: UInt32?) throws {
-    // One step would copy it, whoever has written to the database.
+    // A single step would copy the database without a check for other commits.
     if version != nil, try source.query("PRAGMA page_count")[0][0] == 0 { return }
-    // Nobody tells the VFS what is coming: COMMIT returns when all is durable.
+    // The VFS reports no progress here, and COMMIT returns when everything is durable.
     var intent = SQLiteIntent.undeclared.rawValue
     _ = sqlite3_file_control(session.handle, "main", SQLiteFileControl.intent, &intent)
     guard let backup = sqlite3_backup_init(session.handle, "main", source.handle, "main") else {
       throw failure(sqlite3_errcode(session.handle))
     }
-    // Without a page it takes the write lock, and sees what the others have done.
+    // A step of zero pages takes the write lock and sees the commits of other sessions.
     var code = sqlite3_backup_step(backup, 0)
     if code == SQLITE_OK, let version, version != dataVersion, fileSize > 0 {
       sqlite3_backup_finish(backup)
@@ -143,7 +143,7 @@ public final class SessionExecutor: SQLExecutor {
   private func failure(_ code: Int32) -> SQLiteError {
     var message = String(cString: sqlite3_errstr(code))
     if code == SQLITE_FULL, let cause = session.lastCause { message += ": \(cause)" }
-    // Submitted, and not known to be durable: it may be there.
+    // The commit was submitted but not confirmed, so its outcome is unknown.
     return SQLiteError(code: code, message: message, isOutcomeUnknown: code == SQLITE_IOERR | 4 << 8)
   }
 }

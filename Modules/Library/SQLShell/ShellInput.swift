@@ -1,10 +1,10 @@
 /// Where a shell's lines come from.
 public protocol ShellInput: AnyObject {
-  /// The next line, with the line feed that ends it; `prompt` is shown where a person types.
+  /// Returns the next line with its line feed, and shows `prompt` if the input is interactive.
   func next(prompt: String) -> ShellLine
-  /// Whether the next line is there already, so that what was read may wait for it.
+  /// Whether the next line is already available, so that statements can be batched.
   var hasLine: Bool { get }
-  /// Why `end` came before the end; nil where it did not.
+  /// Why the input has ended prematurely, or nil if it has not.
   var failure: String? { get }
 }
 extension ShellInput {
@@ -14,15 +14,15 @@ extension ShellInput {
   public var failure: String? { nil }
 }
 
-/// What comes when a line is asked for.
+/// The result of reading a line.
 public enum ShellLine: Equatable, Sendable {
   /// A line with its line feed; the last one may have none.
   case line(String)
-  /// One whose bytes are no UTF-8.
+  /// A line with invalid UTF-8.
   case damaged
-  /// Ctrl-C: what was typed is forgotten.
+  /// Ctrl-C, which discards what was typed.
   case interrupted
-  /// There are no more.
+  /// The end of the input.
   case end
 }
 

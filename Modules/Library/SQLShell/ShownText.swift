@@ -1,6 +1,6 @@
-/// How a text is shown: how many columns of a terminal it takes, on one line, between quotes.
+/// Measures, quotes and escapes text for a terminal.
 enum ShownText {
-  /// Ranges of code points that take two columns: East Asian wide and fullwidth, and pictures.
+  /// The ranges of code points that take two columns: East Asian wide and fullwidth characters, and emoji.
   private static let wide: [ClosedRange<UInt32>] = [
     0x1100...0x115F, 0x231A...0x231B, 0x2329...0x232A, 0x23E9...0x23EC, 0x25FD...0x25FE, 0x2614...0x2615,
     0x2648...0x2653, 0x26AA...0x26AB, 0x26BD...0x26BE, 0x26C4...0x26C5, 0x2705...0x2705, 0x270A...0x270B,
@@ -16,7 +16,7 @@ enum ShownText {
   }
   private static func width(_ character: Character) -> Int {
     guard let first = character.unicodeScalars.first else { return 0 }
-    // A sign of emoji presentation makes even a small sign a picture.
+    // The emoji presentation selector makes even a narrow character wide.
     if character.unicodeScalars.contains(where: { $0.value == 0xFE0F }) { return 2 }
     if wide.contains(where: { $0.contains(first.value) }) { return 2 }
     switch first.properties.generalCategory {
@@ -24,7 +24,7 @@ enum ShownText {
     default: return 1
     }
   }
-  /// The text with each `quote` twice, also where an accent follows it.
+  /// Returns the text with each `quote` doubled, even if a combining accent follows it.
   static func doubled(_ text: String, _ quote: Unicode.Scalar) -> String {
     if quote.isASCII, !text.utf8.contains(UInt8(ascii: quote)) { return text }
     var out = String.UnicodeScalarView()
@@ -34,7 +34,7 @@ enum ShownText {
     }
     return String(out)
   }
-  /// The text with what a terminal would not show as one line written as escapes.
+  /// Returns the text on one line, with escapes for control characters.
   static func oneLine(_ text: String) -> String {
     guard text.unicodeScalars.contains(where: { $0.properties.generalCategory == .control }) else { return text }
     var out = ""

@@ -1,8 +1,8 @@
-/// Cuts text into SQL statements at the semicolons that end them.
+/// Splits text into SQL statements at the semicolons that end them.
 ///
-/// Knows quotes, comments and bodies as the engine's own shell does; never looks at a byte twice.
+/// It treats quotes, comments and bodies as the engine's own shell does, and examines each byte only once.
 public struct StatementReader {
-  /// Whose grammar it is.
+  /// The grammar of the statements.
   public enum Dialect: Sendable {
     /// That of `sqlite3_complete`: triggers have bodies, `[name]` and `` `name` `` are quoted.
     case sqlite
@@ -19,7 +19,7 @@ public struct StatementReader {
     public var text: String
     /// The line that it begins in, counted from 1.
     public var line: Int
-    /// Whether it only inserts: it gives no rows, and does nothing to the transaction.
+    /// Whether it only inserts, so that it returns no rows and does not affect the transaction.
     var isPlainInsert = false
     /// Whether a backslash stands outside of quotes, as before psql's commands.
     var hasBackslash = false
@@ -29,15 +29,15 @@ public struct StatementReader {
   }
   private enum Quote: Equatable {
     case none, lineComment
-    /// How deep comments are within each other.
+    /// The nesting depth of comments.
     case blockComment(Int)
     case quoted(UInt8)
-    /// PostgreSQL's `E'…'`, in which a backslash takes the next character along.
+    /// PostgreSQL's `E'…'`, in which a backslash escapes the next character.
     case escaped
-    /// PostgreSQL's, as around the body of a function: ends with the same `$tag$`.
+    /// PostgreSQL's dollar quoting, which ends with the same `$tag$`.
     case tagged
   }
-  /// What a token leads to in each state of `sqlite3_complete`: 1 is "complete".
+  /// The state transitions of `sqlite3_complete`, in which 1 means "complete".
   private static let table: [[Int]] = [
     [1, 0, 2, 3, 4, 2, 2, 2], [1, 1, 2, 3, 4, 2, 2, 2], [1, 2, 2, 2, 2, 2, 2, 2], [1, 3, 3, 2, 4, 2, 2, 2],
     [1, 4, 2, 2, 2, 4, 5, 2], [6, 5, 5, 5, 5, 5, 5, 5], [6, 6, 5, 5, 5, 5, 5, 7], [1, 7, 5, 5, 5, 5, 5, 5],
@@ -46,25 +46,24 @@ public struct StatementReader {
   private let dialect: Dialect
   private var body = PostgreSQLBody()
   private var bytes: [UInt8] = []
-  /// Bytes looked at.
+  /// The number of bytes that have been examined.
   private var at = 0
   private var state = 1
   private var quote = Quote.none
   /// What ends a tagged quote.
   private var tag: [UInt8] = []
-  /// Whether the trigger under way has begun its statements.
+  /// Whether the body of the current trigger has begun.
   private var hasBody = false
   /// Whether the statement begins with INSERT or REPLACE, and whether it asks for rows.
   private var (inserts, returns) = (false, false)
-  /// Where the first token of the statement under way is; nil before it.
+  /// The position of the current statement's first token, or nil before it.
   private var start: Int?
   private var line = 1
   private var startLine = 1
-  /// What lines end with: a carriage return where they come with that alone, as from old Macs.
+  /// The line end, which is a carriage return in a script that has no line feeds.
   private var lineEnd: UInt8 = 10
 
-  /// Whether a backslash stands outside of quotes in what is not complete: psql's commands may end a statement, as
-  /// `\gx` does.
+  /// Whether the incomplete statement has a backslash outside quotes, because a psql command such as `\gx` can end it.
   private(set) var hasBackslash = false
   /// Whether what comes next belongs to a text, a name or a comment that has begun.
   var isQuoted: Bool { quote != .none && quote != .lineComment }
@@ -77,7 +76,7 @@ public struct StatementReader {
   /// Makes one that has read nothing.
   public init(_ dialect: Dialect = .sqlite) { self.dialect = dialect }
 
-  /// Reads on; `text` ends where a line ends, or is the last.
+  /// Adds text, which must end at a line end unless it is the last.
   public mutating func add(_ text: String) {
     var text = text
     text.withUTF8 { add(bytes: $0) }
@@ -92,7 +91,7 @@ public struct StatementReader {
     if bytes.last == 13 { lineEnd = 13 }
   }
 
-  /// Counts a line that was no SQL.
+  /// Counts a line that was not SQL.
   public mutating func skipLine() { line += 1 }
 
   /// The next complete statement.
@@ -107,7 +106,7 @@ public struct StatementReader {
     }
     return nil
   }
-  /// What has been read and is not complete, after which it begins anew; nil where there is only space and comments.
+  /// Removes and returns the incomplete statement, or nil if only spaces and comments remain.
   public mutating func rest() -> Statement? {
     let rest = start.map { Statement(text: text($0..<bytes.count), line: startLine) }
     discard()
@@ -119,7 +118,7 @@ public struct StatementReader {
     if case .blockComment = quote { return true }
     return false
   }
-  /// Forgets what is not complete.
+  /// Discards the incomplete statement.
   public mutating func discard() {
     bytes = []
     at = 0
@@ -130,7 +129,9 @@ public struct StatementReader {
   private mutating func forgetStatement() {
     start = nil
     hasBody = false
-    (inserts, returns, hasBackslash) = (false, false, false)
+    inserts = false
+    returns = false
+    hasBackslash = false
     body = PostgreSQLBody()
   }
 
@@ -143,14 +144,14 @@ public struct StatementReader {
   }
   private func byte(_ index: Int) -> UInt8 { index < bytes.count ? bytes[index] : 0 }
 
-  /// Goes on within what is quoted, or within a comment.
+  /// Continues within a quoted piece or a comment.
   private mutating func stepInQuote(_ current: UInt8) {
     switch quote {
     case .none: break
     case .lineComment:
       let end = bytes[at...].firstIndex(of: lineEnd)
       skip((end.map { $0 + 1 } ?? bytes.count) - at)
-      // For the engines a comment ends with a line feed alone.
+      // In all engines, only a line feed ends a comment.
       if let end { bytes[end] = 10 }
       if end != nil { quote = .none }
     case .blockComment(let depth):
@@ -173,7 +174,7 @@ public struct StatementReader {
       skip(ends ? tag.count : 1)
     }
   }
-  /// Takes one token, or the whole of what is quoted; true where it ends a statement.
+  /// Consumes one token or quoted piece, and returns whether it ends a statement.
   private mutating func step() -> Bool {
     let current = bytes[at]
     guard quote == .none else {
@@ -190,7 +191,7 @@ public struct StatementReader {
       skip(1)
       move(.semicolon)
       guard state == 1 else { return false }
-      // A semicolon alone is no statement.
+      // A semicolon alone is not a statement.
       if !wasInside { start = nil }
       return wasInside
     case 9, 10, 12, 13, 32: skip(1)
@@ -239,14 +240,14 @@ public struct StatementReader {
       return
     }
     if word == "begin" { hasBody = true }
-    // PostgreSQL's triggers have no body: a function is executed.
+    // PostgreSQL's triggers have no body, because they call a function.
     if word == "execute", state == StatementReader.inTrigger, !hasBody {
       state = StatementReader.inStatement
     } else {
       move(StatementReader.token(word))
     }
   }
-  /// The `$tag$` that begins at a place; nil where none does.
+  /// Returns the `$tag$` that begins at a position, or nil if there is none.
   private func tag(_ first: Int) -> [UInt8]? {
     var end = first + 1
     guard !(48...57).contains(byte(end)) else { return nil }
@@ -269,7 +270,7 @@ public struct StatementReader {
     byte == 95 || byte == 36 || byte >= 128 || (48...57).contains(byte) || (65...90).contains(byte)
       || (97...122).contains(byte)
   }
-  /// A word that may mean something here.
+  /// Returns the keyword at this position, if it affects where the statement ends.
   private static func keyword(_ word: ArraySlice<UInt8>) -> String {
     word.count <= 9 ? String(decoding: word, as: UTF8.self).lowercased() : ""
   }
@@ -349,7 +350,8 @@ extension StatementReader {
     if word.count > 2, word.first == word.last, [34, 39, 96].contains(word.first) {
       word = word.dropFirst().dropLast()
     }
-    (delimiter, at) = (Array(word), rest.endIndex)
+    delimiter = Array(word)
+    at = rest.endIndex
     return true
   }
   /// Follows a change of `sql_mode`, which dumps make around each routine, trigger and event.

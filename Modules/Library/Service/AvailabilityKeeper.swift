@@ -17,7 +17,9 @@ final class AvailabilityKeeper: Sendable {
   private let tasks = Guarded<[Task<Void, Never>]>([])
 
   init(_ cluster: Cluster, _ deployment: Deployment, directory: String) {
-    (self.cluster, self.deployment, path) = (cluster, deployment, directory + "/availability.json")
+    self.cluster = cluster
+    self.deployment = deployment
+    path = directory + "/availability.json"
   }
 
   /// Reads the file, starts sampling, and adds the summary to every status.
@@ -88,7 +90,8 @@ final class AvailabilityKeeper: Sendable {
         return state.record.summary(now: now).unavailableSeconds
       }
       guard outage != savedOutage || ContinuousClock.now > savedAt + .seconds(60) else { continue }
-      (savedAt, savedOutage) = (.now, outage)
+      savedAt = .now
+      savedOutage = outage
       await onThread { [self] in save() }
     }
   }

@@ -28,7 +28,8 @@ extension BackupSource {
     adding lost: LostCommitFiles? = nil
   ) throws -> (origin: VolumeOrigin, rejection: BackupSinkError?) {
     var new = described
-    (new.isBegun, new.backupSources) = (nil, sources.isEmpty ? nil : sources.map(\.location))
+    new.isBegun = nil
+    new.backupSources = sources.isEmpty ? nil : sources.map(\.location)
     new.setKey(new.key, reading: keyNames)
     try new.checkKeyLocation(in: directory)
     if new.key != nil { try new.keyring()?.prepare() }

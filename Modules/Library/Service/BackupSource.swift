@@ -71,7 +71,10 @@ package struct BackupSource: Sendable {
   }
   private init(_ history: BackupHistory, sources: [BackupDestination], keys: [String], onNote: @escaping Listener) {
     keyNames = keys
-    (self.history, file, self.sources, self.onNote) = (history, nil, sources, onNote)
+    self.history = history
+    file = nil
+    self.sources = sources
+    self.onNote = onNote
   }
 
   /// Finds a backup.
@@ -90,7 +93,8 @@ package struct BackupSource: Sendable {
     self.onNote = onNote
     let (place, file) = try Self.destination(written, keys: keys)
     keyNames = keys + (file?.keyNames ?? [])
-    (self.file, self.sources) = (file, sources + (file?.sourceDestinations(in: written) ?? []))
+    self.file = file
+    self.sources = sources + (file?.sourceDestinations(in: written) ?? [])
     guard let file else {
       history = try Self.find(name, in: place, onNote)
       return
@@ -106,13 +110,15 @@ package struct BackupSource: Sendable {
       history = named
       return
     }
-    (directory, end) = (written, status == nil ? Self.end(of: file, state, in: written) : .running)
+    directory = written
+    end = status == nil ? Self.end(of: file, state, in: written) : .running
     if status != nil, let point {
       // A commit that is already stored does not wait for a backup that is stalled.
       let isNeeded = point == .latest || status?.backup?.history == nil && own == nil
       do {
         let archived = try Self.archive(in: written, seconds: isNeeded ? 0 : 3)
-        (end, own) = (.archived(archived), hexadecimal(archived.history, digits: 16))
+        end = .archived(archived)
+        own = hexadecimal(archived.history, digits: 16)
       } catch { if isNeeded { throw Self.notArchived(error, place) } }
     }
     history = try Self.find(own ?? file.identifier, in: place, onNote)

@@ -10,7 +10,9 @@ extension ClusterStatus {
       var region = Region(
         name: one.name, isPrimary: one.name == global.primary, isLocal: one.name == global.region,
         state: one.state.rawValue)
-      (region.lagMilliseconds, region.release, region.problem) = (one.lagMilliseconds, one.release, one.trouble)
+      region.lagMilliseconds = one.lagMilliseconds
+      region.release = one.release
+      region.problem = one.trouble
       return region
     }
   }
@@ -39,7 +41,8 @@ extension ClusterStatus {
       let machines = Set(nodes.filter { $0.zone == name }.compactMap(\.machine))
       let machine = name == own.name ? FleetStatus.machine(at: own.listen) : machines.count == 1 ? machines.first : nil
       var host = FleetStatus.Host(name: name, machine: machine ?? name)
-      (host.isReachable, host.canRunWriter) = (true, machine == nil ? nil : true)
+      host.isReachable = true
+      host.canRunWriter = machine == nil ? nil : true
       host.isWriter = instances.contains { $0.host == name && $0.role == "writer" }
       if name == own.name { host.release = release ?? FormatLevel.firstRelease }
       return host

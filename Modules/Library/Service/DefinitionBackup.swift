@@ -21,7 +21,9 @@ actor DefinitionBackup {
   private var mayInherit: Bool
 
   init(_ store: DefinitionStore, _ cluster: Cluster, _ keeper: FileKeeper) {
-    (self.store, self.cluster, self.keeper) = (store, cluster, keeper)
+    self.store = store
+    self.cluster = cluster
+    self.keeper = keeper
     let (configuration, file) = (cluster.configuration, store.started)
     place = configuration.backup.isOn ? configuration.archiving(engine: file.engine).place : nil
     mayInherit = file.isBegun == true && file.nodes != nil && file.host == nil && file.region == nil

@@ -17,7 +17,9 @@ package struct ParameterReport: Codable, Sendable {
 
   /// Describes the parameters of a file.
   package init(_ file: ClusterFile, revision: Int? = nil) {
-    (self.revision, parameters, localParameters) = (revision, file.parameters ?? [:], file.localParameters ?? [:])
+    self.revision = revision
+    parameters = file.parameters ?? [:]
+    localParameters = file.localParameters ?? [:]
   }
   /// Reads the results of `operation(changing:)`.
   package init(_ results: [String: String]) throws {

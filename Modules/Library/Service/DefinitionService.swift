@@ -131,7 +131,8 @@ final class DefinitionService: Sendable {
     }
     let (revision, own) = state.withLock { state in (state.revision, Part.allCases.compactMap { state.problems[$0] }) }
     let problems = own + (status.definitionProblems ?? [])
-    (status.definitionRevision, status.definitionProblems) = (revision, problems.isEmpty ? nil : problems)
+    status.definitionRevision = revision
+    status.definitionProblems = problems.isEmpty ? nil : problems
     return status
   }
   /// Sets or clears the problem of a part, and posts an event when one begins.

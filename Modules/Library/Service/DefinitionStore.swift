@@ -36,7 +36,10 @@ final class DefinitionStore: Sendable {
   private init(
     _ state: State, _ given: Set<String>, _ failover: ClusterHost.FailoverOptions?, in directory: String
   ) {
-    (self.directory, started, self.given, self.failover) = (directory, state.file, given, failover)
+    self.directory = directory
+    started = state.file
+    self.given = given
+    self.failover = failover
     self.state = Guarded(state)
   }
 

@@ -5,35 +5,35 @@ import BorealisSystem
 import Foundation
 import Synchronization
 
-/// Keeps `cluster.json` as the cluster is, and as people write it for the next start.
+/// Keeps `cluster.json` up to date with the cluster, and preserves the user's edits.
 final class FileKeeper: Sendable {
   private struct State: Sendable {
     /// What this process knows of the cluster.
     var known: ClusterFile
-    /// What the file was seen to say last.
+    /// The contents of the file when it was last read.
     var written: ClusterFile
   }
   private let state: Mutex<State>
   private let directory: String
-  /// Keeps a copy for the next host, where the volume is in shared storage.
+  /// Keeps a copy for the next host, if the volume is in shared storage.
   let shared: SharedDirectory?
   private let isCopyBehind = Atomic(false)
   private let isRetrying = Atomic(false)
 
-  /// - Parameter file: what the cluster was started with.
+  /// - Parameter file: The settings with which the cluster was started.
   init(_ file: ClusterFile, directory: String, shared: SharedDirectory? = nil) {
     self.shared = shared
     state = Mutex(State(known: file, written: file))
     self.directory = directory
   }
-  /// Has it written anew where somebody deletes it: the next start would make another cluster in its place.
+  /// Recreates the file if it is deleted, because the next start would otherwise create a new cluster.
   func keepFile(of cluster: Cluster) {
     cluster.fleet.keepFiles { [weak self] in
       defer { self?.keepCopy() }
       return self?.restore() ?? []
     }
   }
-  /// Has shared storage keep what people or servers have changed in the directory; tells the first failure of a row.
+  /// Copies the directory's changes to shared storage, and reports the first of consecutive failures.
   private func keepCopy() {
     guard let shared else { return }
     do throws(ControlError) {
@@ -59,7 +59,7 @@ final class FileKeeper: Sendable {
     }
   }
 
-  /// Writes the file of a cluster that is to be made.
+  /// Writes the file of a new cluster.
   func make() async throws {
     let result: Result<Void, any Error> = await onThread { [self] in
       state.withLock { state in Result { try state.known.save(in: directory) } }
@@ -67,10 +67,9 @@ final class FileKeeper: Sendable {
     try result.get()
     try await shared?.storeOnThread()
   }
-  /// Notes what `change` makes of what is known; durable on return.
+  /// Applies and stores a change; durable on return.
   func change(_ change: @escaping @Sendable (inout ClusterFile) -> Void) async throws {
-    // It waits for the disk: not on one of Swift's threads. And one after the other, or an older state could be written
-    // last.
+    // The write blocks, so it uses a thread of its own. Writes are serialized so that the newest state is written last.
     let result: Result<Void, any Error> = await onThread { [self] in
       state.withLock { state in
         var new = state.known
@@ -109,9 +108,9 @@ final class FileKeeper: Sendable {
     }
   }
 
-  /// Writes it; durable on return.
+  /// Writes the file; durable on return.
   ///
-  /// Where that fails, it is told and tried again every few seconds.
+  /// A failure is reported, and the write is repeated every few seconds.
   func save(_ cluster: Cluster) async throws {
     do { try await write(cluster) } catch {
       LineWriter.errors.add("warning: \(error)")
@@ -137,7 +136,7 @@ final class FileKeeper: Sendable {
   }
   private func write(_ cluster: Cluster) async throws {
     try await change { file in
-      // Within, so that the newest state is written last. The thread is none of Swift's.
+      // The state is read under the lock, so that the newest one is written last.
       guard let status = try? BorealisControl.wait({ await cluster.status() }), !status.instances.isEmpty else {
         return
       }

@@ -2,14 +2,11 @@ import BorealisSystem
 import Foundation
 import Synchronization
 
-/// Says something to people from a process that has more important things to do than to wait for them.
+/// Writes lines to a terminal or a pipe without ever blocking the cluster.
 ///
-/// A terminal that somebody has stopped (Ctrl-S), or a pager, takes nothing: a cluster goes on all the same. What waits
-/// beyond a limit is left out.
+/// A terminal that was stopped with Ctrl-S accepts no output. Lines beyond a limit are then dropped.
 package final class LineWriter: Sendable {
-  /// Standard output.
   package static let output = LineWriter(.standardOutput)
-  /// Standard error.
   package static let errors = LineWriter(.standardError)
   private static let waitingMax = 1000
 
@@ -18,7 +15,7 @@ package final class LineWriter: Sendable {
     var leftOut = 0
     var isWriting = false
 
-    /// What stands in the place of the lines that were left out, if any were.
+    /// The notice that replaces dropped lines, if there are any.
     mutating func note() -> String? {
       defer { leftOut = 0 }
       return leftOut > 0 ? "(\(leftOut) lines were dropped because the output was not being read)" : nil
@@ -29,7 +26,7 @@ package final class LineWriter: Sendable {
 
   package init(_ file: FileHandle) { self.file = file }
 
-  /// Has a text written, with a line feed behind it; returns at once.
+  /// Queues a line and returns at once.
   package func add(_ text: String) {
     let needsThread = state.withLock { state in
       guard state.waiting.count < Self.waitingMax else {
@@ -54,7 +51,7 @@ package final class LineWriter: Sendable {
       return nil
     }
   }
-  /// Waits until all is written, for a while.
+  /// Waits until all lines are written or the timeout expires.
   package func finish(milliseconds: UInt64 = 1000) async {
     for _ in 0..<(milliseconds / 10) where state.withLock({ $0.isWriting }) {
       try? await Task.sleep(for: .milliseconds(10))
@@ -62,7 +59,7 @@ package final class LineWriter: Sendable {
   }
 }
 
-/// A text without what a terminal takes for orders: who fails to log in can have any name written there.
+/// Returns a text without terminal control characters, which any client can put into the log with a failed login.
 package func printable(_ text: String) -> String {
   String(
     String.UnicodeScalarView(

@@ -8,7 +8,7 @@ struct LoadRecorder: Sendable {
   private let path: String
   private let file: FileHandle
 
-  /// Makes the trace, or goes on with one that is there; any other file is left alone.
+  /// Creates the trace or continues an existing one, and refuses any other file.
   init(_ path: String) throws(ControlError) {
     self.path = path
     let descriptor = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0o666)
@@ -32,7 +32,7 @@ struct LoadRecorder: Sendable {
     if rest > 0 { try file.truncate(atOffset: end - UInt64(rest)) }
   }
 
-  /// Writes until the cluster ends, or the file takes no more.
+  /// Writes until the cluster stops or a write fails.
   func record(_ loads: AsyncStream<LoadTrace.Moment>) async {
     for await moment in loads {
       do { try await onThread(throwing: { () throws in try file.write(contentsOf: Data(moment.text.utf8)) }) } catch {

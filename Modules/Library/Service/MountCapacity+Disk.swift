@@ -2,7 +2,7 @@ import Borealis
 import Foundation
 
 extension MountCapacity {
-  /// What the disk with the nodes' directory has for each copy.
+  /// The space for each copy on the disk of the nodes' directory.
   package init(ofDiskWith directory: String, copies: Int = AuroraPolicy().copies) {
     let copies = UInt64(copies)
     let found = try? FileManager.default.attributesOfFileSystem(forPath: directory)

@@ -21,7 +21,8 @@
       // A missing server is reported before the volume of a new cluster is created.
       if settings.file.isBegun == true { _ = try MySQLInstallation.find(flavor) }
       var options = MySQLOptions(flavor: flavor)
-      (options.hasAddressForEach, options.encryptsLocally) = (settings.hasAddressForEach, settings.encryptsLocally)
+      options.hasAddressForEach = settings.hasAddressForEach
+      options.encryptsLocally = settings.encryptsLocally
       options.host = settings.host ?? options.host
       options.superuser = settings.file.superuser ?? options.superuser
       options.database = settings.file.database ?? options.database

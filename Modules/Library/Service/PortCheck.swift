@@ -3,7 +3,7 @@ import BorealisControl
 import Foundation
 import BorealisSystem
 
-/// Looks whether the ports of a cluster can be had, before its servers are made.
+/// Checks that a cluster's ports are free before its servers are created.
 enum PortCheck {
   /// Refuses a cluster whose endpoints could not listen.
   static func check(_ file: ClusterFile, in directory: String) throws(ControlError) {
@@ -22,13 +22,13 @@ enum PortCheck {
             ? "specify another --port" : "change \"ports\" in \(ClusterFile.path(in: directory))"))
     }
   }
-  /// What can be done about a port that cannot be had.
+  /// Returns advice for a port that is not available.
   static func advice(_ code: Int32) -> String {
     code == EACCES
       ? "Ports below 1024 usually require root privileges. Run the cluster as root"
       : "Stop the process that uses the port (`ss -ltnup` shows it)"
   }
-  /// Why nobody could listen on a port of this machine; nil where it is free.
+  /// Returns why a port of this machine is not available, or nil if it is free.
   static func failure(_ port: UInt16, isDatagram: Bool = false) -> Int32? {
     #if canImport(Darwin)
       let (stream, datagram) = (SOCK_STREAM, SOCK_DGRAM)
@@ -38,7 +38,7 @@ enum PortCheck {
     let tried = socket(AF_INET, isDatagram ? datagram : stream, 0)
     guard tried >= 0 else { return nil }
     defer { close(tried) }
-    // As the endpoints do: a connection that has ended keeps its port for a minute.
+    // The endpoints use this option too, because a closed connection keeps its port for a minute.
     var isShared: Int32 = 1
     if !isDatagram { setsockopt(tried, SOL_SOCKET, SO_REUSEADDR, &isShared, socklen_t(MemoryLayout<Int32>.size)) }
     var address = sockaddr_in()
@@ -50,7 +50,7 @@ enum PortCheck {
         bind(tried, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
       }
     }
-    // Two may be bound to a port, and only one listens.
+    // Two sockets can be bound to a port, but only one can listen.
     guard bound != 0 || !isDatagram && listen(tried, 1) != 0 else { return nil }
     return errno
   }

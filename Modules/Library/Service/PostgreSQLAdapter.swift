@@ -12,12 +12,14 @@ import Foundation
 struct PostgreSQLAdapter: ServerAdapter {
   func makeEngine(_ settings: ServerSettings) throws -> any DatabaseServerEngine {
     var options = PostgreSQLOptions()
-    (options.hasAddressForEach, options.encryptsLocally) = (settings.hasAddressForEach, settings.encryptsLocally)
+    options.hasAddressForEach = settings.hasAddressForEach
+    options.encryptsLocally = settings.encryptsLocally
     options.host = settings.host ?? options.host
     options.superuser = settings.file.superuser ?? options.superuser
     if let ports = settings.ports { options.ports = ports }
     options.parameters = settings.file.engineParameters
-    (options.freeSpace, options.majorVersion) = (settings.freeSpace, settings.file.initialVersion)
+    options.freeSpace = settings.freeSpace
+    options.majorVersion = settings.file.initialVersion
     options.onLog = settings.onLog
     options.isInDeployment = { [directory = Files.parent(of: settings.folder)] in BlueGreen.Record.exists(in: directory)
     }

@@ -26,7 +26,9 @@
     private var received = 0
 
     init(message: String, tls: ServerTLSSession?, isDenied: Bool) {
-      (self.message, self.tls, self.isDenied) = (message, tls, isDenied)
+      self.message = message
+      self.tls = tls
+      self.isDenied = isDenied
     }
 
     func answer(_ bytes: [UInt8]) -> (reply: [UInt8], isOver: Bool) {

@@ -10,7 +10,7 @@ package struct ServerEngine: Sendable {
   package let kind: EngineKind
   /// The cluster's name.
   package let cluster: String
-  /// Whether its endpoints lead to the servers of other machines, too.
+  /// Whether its endpoints also route to the servers of other machines.
   package let isOfHost: Bool
   let adapter: any ServerAdapter
   /// The addresses of a managed cluster as they were at the start, or nil if no service manages it.
@@ -33,7 +33,7 @@ package struct ServerEngine: Sendable {
     #endif
   }
 
-  /// Makes the engine that a cluster's file names; nil for SQLite, which needs none.
+  /// Creates the engine that a cluster's file names, or returns nil for SQLite.
   ///
   /// - Parameters:
   ///   - showsLog: Whether to show every line of the servers' logs instead of only the failures.
@@ -72,8 +72,12 @@ package struct ServerEngine: Sendable {
         if showsLog || showsFailures && isFailure(instance, line) { LineWriter.errors.add("\(instance)  \(line)") }
       })
     engine = try adapter.makeEngine(settings)
-    (self.kind, self.adapter, cluster, isOfHost) = (kind, adapter, file.identifier, !isLocal)
-    (self.network, database) = (network, file.database)
+    self.kind = kind
+    self.adapter = adapter
+    cluster = file.identifier
+    isOfHost = !isLocal
+    self.network = network
+    database = file.database
     listenNames = file.listenNames
     endpointHost = (listenNames.isEmpty ? nil : file.listen) ?? engine.options.host
     try ClusterFile.check(serverNames: file.serverNames ?? [])

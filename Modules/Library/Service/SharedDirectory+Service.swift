@@ -2,9 +2,9 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisSystem
 
-// What `borealis up` does with shared storage. Its calls block, so they are made on threads of their own.
+// The operations of a running cluster on shared storage, which block and therefore use threads of their own.
 extension SharedDirectory {
-  /// Takes the storage of the cluster in a directory, and tells the terminal what it waits for; nil for one on files.
+  /// Takes the storage of the cluster in a directory and reports any wait, or returns nil for local files.
   static func take(_ directory: String, telling given: StorageAddress?) async throws -> SharedDirectory? {
     let telling = Task {
       guard (try? await Task.sleep(for: .seconds(2))) != nil else { return }
@@ -16,14 +16,14 @@ extension SharedDirectory {
     return shared
   }
 
-  /// Makes this the place of a cluster's volume, unless its policy does not fit.
+  /// Makes this the location of a cluster's volume, unless its policy does not fit.
   func lend(to described: inout Storage) async throws {
     let policy = described.replication
     try await onThread(throwing: { [self] () throws(ControlError) in try check(policy) })
     described.place = place
   }
 
-  /// Gives what tells a server's mount the room of the storage, or nil where that is not known; blocks.
+  /// Returns a function for the storage's free space, or nil if that is unknown; blocks.
   func watchRoom() -> (@Sendable () -> MountCapacity)? {
     guard let room = storage.watchRoom() else { return nil }
     return {
@@ -32,7 +32,7 @@ extension SharedDirectory {
     }
   }
 
-  /// Has the storage keep what the directory says now; durable on return.
+  /// Updates the copy of the directory in the storage; durable on return.
   func storeOnThread() async throws { try await onThread(throwing: { [self] () throws(ControlError) in try store() }) }
 
   func storeOrWarn() async {
@@ -40,7 +40,7 @@ extension SharedDirectory {
     do { try await storeOnThread() } catch { LineWriter.errors.add("warning: \(error)") }
   }
 
-  /// Why the cluster has ended, where that is because another process has taken it.
+  /// The error with which the cluster stops if another process has taken it over.
   var takeover: ControlError? {
     guard storage.isTaken else { return nil }
     return ControlError(
@@ -50,6 +50,6 @@ extension SharedDirectory {
       """, .taken)
   }
 
-  /// Lets other hosts have the cluster.
+  /// Releases the storage for other hosts.
   func end() async { await onThread { [self] in storage.release() } }
 }

@@ -7,10 +7,10 @@ import Synchronization
 
 /// A start of the cluster that waits for other users of its storage, and that can be canceled.
 struct StartAttempt: Sendable {
-  /// How long others may go on using the storage: a statement of `borealis sql`, for instance.
+  /// How long to wait for another user of the storage, such as a statement of `borealis sql`.
   private static let patience = Duration.seconds(20)
 
-  /// Makes one try.
+  /// Makes one attempt.
   private let attempt: @Sendable () async throws(ClusterError) -> Deployment
   private let start: ClusterStart
   private let stopping: StopSignal
@@ -31,7 +31,7 @@ struct StartAttempt: Sendable {
       let once = FirstResult(continuation)
       Task {
         do { once.resume(.success(try await begin())) } catch {
-          // Who has given it up says when all of it has ended.
+          // The caller that has canceled the start reports when it has ended.
           if !start.isGivenUp { once.resume(.failure(error)) }
         }
       }
@@ -39,8 +39,7 @@ struct StartAttempt: Sendable {
         await stopping.wait()
         guard !once.isOver else { return }
         let end = Task { await start.giveUp() }
-        // Before there are instances, the end of this process leaves nothing behind: it need not wait for storage that
-        // does not come.
+        // Before any instance exists, the process can exit without waiting for unavailable storage.
         try? await Task.sleep(for: .milliseconds(500))
         if start.hasInstances { await end.value }
         once.resume(.success(nil))
@@ -56,9 +55,9 @@ struct StartAttempt: Sendable {
     while true {
       do throws(ClusterError) { return try await attempt() } catch {
         guard case .storage(let failure) = error, failure.code == .locked, !start.isGivenUp else { throw error }
-        // Storage nodes of other machines have waited by themselves.
+        // The connection to remote storage nodes has already waited.
         guard failure.advice == nil || FileManager.default.fileExists(atPath: failure.detail) else { throw error }
-        // The place that is locked.
+        // The location that is locked.
         let who = ProcessTable.holder(ofLock: failure.detail + "/lock") ?? "another process"
         guard ContinuousClock.now - begin < Self.patience else {
           throw ControlError(

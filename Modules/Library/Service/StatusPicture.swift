@@ -2,10 +2,10 @@ import Borealis
 import Foundation
 
 extension ClusterStatus {
-  /// Whether its instances are servers that clients of other processes connect to.
+  /// Whether its instances are database servers.
   private var isServed: Bool { instances.contains { $0.address != nil } || endpoints.contains { $0.address != nil } }
   private var hasVersions: Bool { instances.contains { $0.engineVersion != nil } }
-  /// The cluster as people want to see it.
+  /// The status as `borealis status` prints it.
   package var picture: String {
     var lines = [
       "cluster \(identifier)   engine \(engine)   replication \(replication)   epoch \(epoch)   VDL \(vdl)   "
@@ -103,7 +103,7 @@ extension ClusterStatus {
         ["process", "name", "release", "highest format level"],
         processes.map { [$0.kind, $0.name, $0.release, "\($0.highestFormatLevel)"] })
   }
-  /// What each instance has and uses; the bar is its greatest size.
+  /// The capacity and the usage of each instance; the full bar is its maximum size.
   private var loadLines: [String] {
     let rows = instances.compactMap { instance -> [String]? in
       guard let load = instance.load else { return nil }
@@ -137,7 +137,7 @@ extension ClusterStatus.Instance {
   }
 }
 
-/// Columns as wide as they have to be.
+/// Returns the lines of a table whose columns fit their contents.
 package func table(_ header: [String], _ rows: [[String]]) -> [String] {
   let widths = header.indices.map { i in ([header] + rows).map { $0[i].count }.max() ?? 0 }
   func line(_ cells: [String]) -> String {

@@ -23,7 +23,7 @@ package final class StopSignal: @unchecked Sendable {
       source.resume()
     }
   }
-  /// Whether somebody wants the end.
+  /// Whether a stop has been requested.
   package var isRaised: Bool { state.withLock { $0.raised } }
   package func raise() {
     let waiting = state.withLock { state in

@@ -6,7 +6,7 @@ import BorealisSQLShell
 import BorealisSystem
 import Foundation
 
-/// A clone in a temporary directory that runs for one command: to look at the past, or to rehearse a restore.
+/// A clone in a temporary directory that runs for one command, to query the past or to rehearse a restore.
 package struct TemporaryClone {
   package let directory: String
 
@@ -19,7 +19,8 @@ package struct TemporaryClone {
       path: "borealis-past-\(UUID().uuidString.prefix(8))"
     ).path
     var file = ClusterFile(identifier: "past", readers: readers, size: InstanceClass.localSmall.name)
-    (file.replication, file.backupTo) = ("single", ClusterFile.noBackup)
+    file.replication = "single"
+    file.backupTo = ClusterFile.noBackup
     (file.engine, file.key) = (try source.card().engine, try source.inheritedKey())
     if let definition = try source.definition() { file.adoptServerSettings(of: definition) }
     try adjust(&file)
@@ -39,7 +40,7 @@ package struct TemporaryClone {
     }
     defer {
       up.signal(SIGTERM)
-      // Nothing is removed from under a mount.
+      // The directory is not removed while something is mounted in it.
       while up.waitForEnd(milliseconds: 1000) == nil {}
     }
     while (try? ControlClient(directory: directory)) == nil {
@@ -53,7 +54,7 @@ package struct TemporaryClone {
     return try body(TemporaryClone(directory: directory))
   }
 
-  /// What the engine's own check finds wrong.
+  /// Returns the problems that the engine's own check finds.
   package func check() throws -> [String] {
     guard let file = try ClusterFile.load(from: directory), let server = try ServerEngine(file, in: directory) else {
       var found: [String] = []

@@ -4,14 +4,14 @@ import BorealisControl
 import BorealisSystem
 import Foundation
 
-/// `borealis up` becomes the one that runs the cluster in a directory.
+/// Takes the lease of a cluster's directory.
 enum UpLease {
-  /// How long the end of another process is waited for: one with gigabytes of memory takes seconds after kill -9.
+  /// How long to wait for another process to exit, which takes seconds after a kill if it has gigabytes of memory.
   private static let patience = Duration.seconds(30)
 
-  /// Waits for a process that is about to end; who runs the cluster already is left alone.
+  /// Takes the lease, after waiting for a process that is exiting.
   ///
-  /// - Throws: an error with reason `.taken` where another process runs it.
+  /// - Throws: `.taken` if another process runs the cluster.
   static func take(_ directory: String) async throws -> ClusterLease {
     let begin = ContinuousClock.now
     var isTold = false
@@ -43,15 +43,14 @@ enum UpLease {
     }
   }
 
-  /// Refuses a directory that was copied file by file while its cluster ran, where that is certain, and warns where it
-  /// may be.
+  /// Refuses a directory that was certainly copied file by file while its cluster ran, and warns if it may have been.
   static func checkCopy(_ directory: String, _ file: ClusterFile) throws {
     guard ClusterLease.isCopy(directory) else { return }
     let advice = "copy the directory while the cluster is stopped, or from a snapshot of the whole file system"
     let home = file.serverFolder(in: directory)
     for instance in names(in: home) {
       for life in names(in: "\(home)/\(instance)") where Int(life) != nil {
-        // A mount is no part of a snapshot: only who copied from the running cluster has its files here.
+        // A disk snapshot does not include a mount, so only a file copy of the running cluster has files here.
         guard !names(in: "\(home)/\(instance)/\(life)/data-mount").isEmpty else { continue }
         throw ControlError(
           "\(directory) was copied while the cluster was running, so its files are inconsistent. Remove it, and "

@@ -4,16 +4,16 @@ import BorealisSystem
 import Foundation
 import Synchronization
 
-/// Adds what a cluster uses to `usage.json`, once a minute: kill -9 loses the last minute of the bill.
+/// Adds a cluster's usage to `usage.json` once a minute, so a kill loses at most the last minute.
 final class UsageKeeper: Sendable {
   private let cluster: Cluster
   private let directory: String
-  /// What the file has of this run; held while the file is written.
+  /// The usage of this run that the file contains; it is locked during a write.
   private let saved = Guarded(Usage())
 
   init(_ cluster: Cluster, directory: String) { (self.cluster, self.directory) = (cluster, directory) }
 
-  /// Saves until the task is cancelled, and tells the first failure of each row of them.
+  /// Saves until the task is canceled, and reports the first of consecutive failures.
   func run() async {
     var isFailing = false
     while (try? await Task.sleep(for: .seconds(60))) != nil { isFailing = await !saveOrWarn(isQuiet: isFailing) }
@@ -26,12 +26,12 @@ final class UsageKeeper: Sendable {
     }
     return true
   }
-  /// Durable on return; what could not be written is added the next time.
+  /// Saves the usage durably; what could not be written is added the next time.
   func save() async throws(ControlError) {
     let usage = await cluster.usage
     try await onThread(throwing: { [self] () throws(ControlError) in
       try saved.withLock { saved throws(ControlError) in
-        // Somebody who asked later was here first.
+        // A later call has already saved newer values.
         guard usage.seconds > saved.seconds else { return }
         var (file, new) = (try UsageFile.load(from: directory), usage)
         new.add(saved, times: -1)

@@ -31,6 +31,7 @@ package struct CommitCounter: Sendable {
   }
   /// Replaces the commits in `statistics`, which cover only the connections of this process.
   package func describe(in statistics: inout EngineStatistics) {
-    (statistics.commits, statistics.commitNanoseconds) = (commits, nanoseconds)
+    statistics.commits = commits
+    statistics.commitNanoseconds = nanoseconds
   }
 }

@@ -82,7 +82,7 @@ extension DatabaseServerEngine {
   ) throws(MountError) -> any MountedFileSystem {
     let path = directory + "/data-mount"
     if !SystemFiles.exists(path) || SystemFiles.names(in: path).isEmpty {
-      // Left as it is where something is mounted there: that is the mounter's to clean away.
+      // A mount point is left for the mounter to clean up.
       try? SystemFiles.makeDirectory(path, mode: 0o755)
     }
     var options = MountOptions()

@@ -17,7 +17,10 @@ extension EngineActivity {
         }
       }
       var session = ActiveSession(waitType: text(0), waitEvent: text(1), statement: text(2))
-      (session.user, session.database, session.application, session.client) = (text(3), text(4), text(5), text(6))
+      session.user = text(3)
+      session.database = text(4)
+      session.application = text(5)
+      session.client = text(6)
       return session
     }
     committingSessions = sessions.count { session in

@@ -22,7 +22,8 @@ package final class LiveParameters: Sendable {
   /// Starts with `parameters`, or throws the first error of `check`.
   package init(_ parameters: [String: String], check: @escaping Check) throws(ServerError) {
     for (name, value) in parameters.sorted(by: { $0.key < $1.key }) { try check(name, value) }
-    (state, self.check) = (Guarded((parameters, [])), check)
+    state = Guarded((parameters, []))
+    self.check = check
   }
 
   /// The parameters with which the next server starts.
@@ -65,7 +66,8 @@ package final class LiveParameters: Sendable {
           let pending = try server.reload(parameters: parameters, after: entry.loaded)
           state.withLock { state in
             guard let i = state.entries.firstIndex(where: { $0.server === server }) else { return }
-            (state.entries[i].loaded, state.entries[i].pending) = (parameters, pending)
+            state.entries[i].loaded = parameters
+            state.entries[i].pending = pending
           }
         } catch { if server.isRunning { failure = error } }
       }

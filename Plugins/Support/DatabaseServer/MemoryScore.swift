@@ -1,17 +1,16 @@
 import BorealisSystem
 
-/// Whom Linux ends first when memory is full.
+/// Controls which process Linux kills first when memory runs out.
 ///
-/// It takes the largest process. Without a word from us that is this one, with the storage of the whole cluster, for
-/// one query that takes too much.
+/// By default it kills the largest process, so one large query would end this one and with it the cluster's storage.
 public enum MemoryScore {
   private static let file = "/proc/self/oom_score_adj"
-  /// What Debian gives PostgreSQL's first process, too.
+  /// Debian gives PostgreSQL's postmaster the same score.
   private static let protected = -900
 
-  /// Lets the system end others before this process, where it may: as root.
+  /// Makes the system kill other processes before this one, if this one runs as root.
   ///
-  /// Programs that it starts inherit that; PostgreSQL takes it back for each connection.
+  /// Child processes inherit the score, and PostgreSQL resets it for each connection.
   public static func protect() {
     guard geteuid() == 0, (own ?? protected) > protected else { return }
     let descriptor = open(file, O_WRONLY | O_CLOEXEC)
@@ -20,8 +19,7 @@ public enum MemoryScore {
     let text = "\(protected)"
     _ = write(descriptor, text, text.utf8.count)
   }
-  /// What has PostgreSQL's processes, but for the first, count as any other; nothing where this process is not
-  /// protected.
+  /// The environment that resets the score of PostgreSQL's backends; it is empty if this process is not protected.
   ///
   /// Source: PostgreSQL's manual, "Linux Memory Overcommit".
   package static var environmentOfServers: [String] {

@@ -111,7 +111,7 @@ package struct ServerCertificates: Hashable, Sendable {
     return blocks(of: text)
   }
 
-  /// Whether it is safe to write a name into OpenSSL's settings.
+  /// Returns whether a name is safe in a certificate's list of names.
   private static func isName(_ name: String) -> Bool {
     !name.isEmpty
       && name.utf8.allSatisfy {

@@ -19,7 +19,7 @@ package final class ServerConnection<
   package typealias Opener = @Sendable (Attachment, @escaping @Sendable () -> Void) async throws(SQLError) -> Thread
 
   package static var keepsClosedThread: Bool { false }
-  /// How long a connection waits for an instance that is given other storage, in milliseconds.
+  /// How long a connection waits for an instance whose storage is being replaced, in milliseconds.
   private static var changeMilliseconds: UInt64 { 30_000 }
 
   package let state = ConnectionState<Thread>()
@@ -32,7 +32,9 @@ package final class ServerConnection<
     to owner: any EngineInstance, _ instanceState: InstanceState<Attachment, Own>, opener: @escaping Opener
   ) async throws(SQLError) {
     try instanceState.admitConnection()
-    (self.owner, self.instanceState, self.opener) = (owner, instanceState, opener)
+    self.owner = owner
+    self.instanceState = instanceState
+    self.opener = opener
     do throws(SQLError) { try await open() } catch { throw told(error, instanceState.isTerminated) }
   }
   deinit { close() }
@@ -54,7 +56,7 @@ package final class ServerConnection<
       throw error
     }
   }
-  /// Does nothing, since `end` cuts the socket, and with it the statement.
+  /// Does nothing, because `end` closes the socket, which ends the statement.
   package func interrupt(_ thread: Thread) {}
   package func end(_ thread: Thread) { thread.close() }
 
@@ -83,7 +85,7 @@ package final class ServerConnection<
       throw lost("the instance has stopped", sql, isOutcomeUnknown: true)
     } catch let error as SQLError { throw told(error, isEnded) }
   }
-  /// An error as the caller is to see it: that the instance has ended is the reason for all others.
+  /// Returns the error for the caller; if the instance has ended, that replaces any other error.
   private func told(_ error: SQLError, _ isEnded: Bool) -> SQLError {
     guard isEnded, error.code != .connectionLost else { return error }
     return SQLError(

@@ -5,31 +5,31 @@ import BorealisFileSystem
 import BorealisSystem
 import Synchronization
 
-/// Where clusters and instances have their directories, and who uses which of them.
+/// The directories of clusters and instances, and which runs of the instances use them.
 ///
 ///     DIRECTORY/CLUSTER/secrets/                  superuser-password, cluster-password, ca.crt, ca.key, databases
 ///     DIRECTORY/CLUSTER/user-id                   the private user ID of the servers, for operators
 ///     DIRECTORY/CLUSTER/service-user              optional: an account that the operator has chosen instead
-///     DIRECTORY/CLUSTER/INSTANCE/address          where it listens, kept over restarts
-///     DIRECTORY/CLUSTER/INSTANCE/certificates/    its certificate: to make one takes longer than to start a server
-///     DIRECTORY/CLUSTER/INSTANCE/log              what its servers say; log.1 is the one before
+///     DIRECTORY/CLUSTER/INSTANCE/address          its listening address, which survives restarts
+///     DIRECTORY/CLUSTER/INSTANCE/certificates/    its key and certificate
+///     DIRECTORY/CLUSTER/INSTANCE/log              the log of its servers; log.1 is the previous one
 ///     DIRECTORY/CLUSTER/INSTANCE/0/data-mount/    the mount
 ///     DIRECTORY/CLUSTER/INSTANCE/0/server/        the server's configuration
-///     DIRECTORY/CLUSTER/INSTANCE/0/socket/        its socket; in /tmp where that path is too long for one
+///     DIRECTORY/CLUSTER/INSTANCE/0/socket/        its socket, which is in /tmp if this path is too long
 ///
-/// A life of an instance has the first of 0, 1, … that no other life in this process has: one that was abandoned may
-/// still run when the next one of its name starts.
+/// Each run of an instance uses the first of 0, 1, … that is free, because an abandoned run may still exist when the
+/// next one starts.
 package final class ServerDirectories: Sendable {
   private let root: String
-  /// Directories of lives, and the home of each instance that ever had one here.
+  /// The directories of runs, and the home directory of each instance that has run in this process.
   private let taken = Mutex<Set<String>>([])
   /// The identity of each cluster's servers, once one has started here.
   private let accounts = Mutex<[String: ServerAccount]>([:])
-  /// Secrets are made by one at a time.
+  /// Serializes the creation of secrets.
   private let turn = Mutex<Void>(())
-  /// Addresses are chosen by one at a time.
+  /// Serializes the choice of addresses.
   private let addressing = Mutex<Void>(())
-  /// Logs are written by one at a time: two lives of an instance have the same one.
+  /// Serializes writes to logs, because two runs of an instance share one.
   private let logging = Mutex<Void>(())
   private let madePasswords = Atomic(0)
   private let leftovers: Leftovers
@@ -70,13 +70,13 @@ package final class ServerDirectories: Sendable {
     }
   }
 
-  /// Takes a directory for a life of an instance.
+  /// Reserves a directory for a run of an instance.
   ///
-  /// The first time, what a process that was killed has left in the others is taken away; blocks meanwhile.
+  /// The first call removes what a killed process has left in the other directories, and blocks meanwhile.
   package func claim(_ cluster: String, _ instance: InstanceIdentifier, _ mounter: any FileSystemMounter) -> String {
     let home = home(cluster, instance)
     return taken.withLock { taken in
-      // Of a process that ended before; while their mount is there, they can be told by it.
+      // The servers of an earlier process are recognized by their mount, so they are ended first.
       if !taken.contains(where: { $0.hasPrefix(home + "/") }) { leftovers.killProcesses(home) }
       var number = 0
       while !taken.insert("\(home)/\(number)").inserted { number += 1 }
@@ -88,20 +88,20 @@ package final class ServerDirectories: Sendable {
       return "\(home)/\(number)"
     }
   }
-  /// Takes away what a process that was killed has left in a directory that no life of this one may ever have.
+  /// Removes what a killed process has left in a directory that this process may never use.
   private func clean(_ path: String, _ mounter: any FileSystemMounter) {
-    // Where it is to mount something, the mounter takes a dead mount away, and refuses if a process serves one: an
-    // empty file system for a moment is enough.
+    // Before it mounts, the mounter removes a dead mount and refuses a live one, so mounting an empty file system
+    // briefly is enough.
     guard let nothing = try? VolumeFileSystem.format(on: InMemoryPageSpace()),
       let mount = try? mounter.mount(nothing, at: path + "/data-mount", options: MountOptions())
     else { return }
     leftovers.removeFiles(path + "/server")
     mount.abort()
   }
-  /// Gives it back: nothing of that life runs any more.
+  /// Releases the directory of a run that has ended.
   package func release(_ path: String) { _ = taken.withLock { $0.remove(path) } }
 
-  /// Bytes of a log after which the next one is begun.
+  /// The size in bytes at which a log is rotated.
   private static let logBytesMax = 16 << 20
   /// Adds a line to the log of an instance's servers.
   package func log(_ line: String, of cluster: String, _ instance: InstanceIdentifier) {
@@ -112,7 +112,7 @@ package final class ServerDirectories: Sendable {
 
   // MARK: Secrets
 
-  /// The superuser's password, made where there is none; new, until `passwordIsSet`: the database may have another one.
+  /// Returns the superuser's password, and creates one if necessary, which counts as new until `passwordIsSet`.
   ///
   /// The text is empty if the database has a password that must be kept although it is not known here.
   package func password(of cluster: String) throws(ServerError) -> (text: String, isNew: Bool) {
@@ -123,14 +123,14 @@ package final class ServerDirectories: Sendable {
       }
       if SystemFiles.exists(secrets(of: cluster) + "/" + ServerSecrets.unknownMark) { return ("", true) }
       try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
-      // First: a start that fails, or this process's end, leaves it.
+      // The marker is written first, so that it survives a failed start or a crash.
       try SystemFiles.write("", to: unset(cluster), mode: 0o600)
       return (try makePassword(in: path, of: cluster), true)
     }
   }
   package static func randomPassword() -> String {
     let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789")
-    // 190 bits of the system's own randomness; letters and digits need no quoting anywhere.
+    // The password has 190 random bits, in letters and digits because they need no quoting.
     return String((0..<32).map { _ in letters[Int.random(in: letters.indices)] })
   }
   private func readSecret(_ path: String, of cluster: String) throws(ServerError) -> String? {
@@ -149,7 +149,7 @@ package final class ServerDirectories: Sendable {
       let path = secrets(of: cluster) + "/cluster-password"
       if let text = try readSecret(path, of: cluster) { return text }
       try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
-      // The writer has to be told.
+      // The writer must set the password.
       madePasswords.wrappingAdd(1, ordering: .relaxed)
       return try makePassword(in: path, of: cluster)
     }
@@ -158,9 +158,9 @@ package final class ServerDirectories: Sendable {
   package var clusterPasswordCount: Int { madePasswords.load(ordering: .relaxed) }
   /// The database has the password.
   package func passwordIsSet(of cluster: String) { SystemFiles.removeAll(unset(cluster)) }
-  /// There while the database may have another password than the file.
+  /// The marker that exists while the database may have another password than the file.
   private func unset(_ cluster: String) -> String { secrets(of: cluster) + "/superuser-password-unset" }
-  /// A server's certificates, signed by the cluster's authority, which is made where there is none.
+  /// Returns a server's certificates, signed by the cluster's authority, which is created if necessary.
   package func certificates(
     of cluster: String, names: [String], in path: String, owner: ServiceUser?
   ) throws(ServerError) -> ServerCertificates {
@@ -185,7 +185,7 @@ package final class ServerDirectories: Sendable {
   package func address(
     of cluster: String, _ instance: InstanceIdentifier, _ options: any ServerOptions, taken: [EngineAddress] = []
   ) throws(ServerError) -> EngineAddress {
-    // One after the other: several are started side by side, and each sees what was given to those before.
+    // Servers start in parallel, so the lock lets each one see the addresses of the others.
     try addressing.withLock { _ throws(ServerError) in try nextAddress(of: cluster, instance, options, taken) }
   }
   private func nextAddress(
@@ -202,7 +202,7 @@ package final class ServerDirectories: Sendable {
       let range = options.ports.map { " from \($0.lowerBound) to \($0.upperBound)" } ?? ""
       throw ServerError(.notStarted, "instance \(instance)", "no free port\(range) is available on \(options.host)")
     }
-    // Who has the place of before only for now does not keep the instance from it for ever.
+    // A process that uses the former address only temporarily must not displace the instance for good.
     if before == nil {
       try SystemFiles.makeDirectory(home(cluster, instance), mode: 0o711)
       try SystemFiles.write("\(new)\n", to: path, mode: 0o644)
@@ -229,16 +229,16 @@ package final class ServerDirectories: Sendable {
     else { return nil }
     return EngineAddress(host: String(line[..<colon]), port: port)
   }
-  /// An address of the loopback network that no other instance of this cluster has, with the standard port; nil where
-  /// that is taken on all of them, or this system has but one.
+  /// Returns a loopback address with the standard port that no other instance of this cluster has, or nil if none is
+  /// free.
   private func ownAddress(_ cluster: String, port: UInt16, _ taken: [EngineAddress]) -> EngineAddress? {
-    // Clusters are apart by their directories' names: FNV-1a, the same at each start.
+    // An FNV-1a hash of the directory separates clusters, and is the same at each start.
     let hash = "\(root)/\(cluster)".utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
     let network = "127.\(1 + hash % 254).\(hash >> 8 & 255)"
     let others = knownAddresses(cluster)
     let free = (1...64).lazy.map { EngineAddress(host: "\(network).\($0)", port: port) }
       .filter { !taken.contains($0) && ListeningAddress.isFree($0.host, $0.port) }
-    // Those of instances that were removed long ago are taken when there is nothing else.
+    // The addresses of removed instances are reused only if no other one is free.
     return free.first { !others.contains($0) } ?? free.first
   }
 }

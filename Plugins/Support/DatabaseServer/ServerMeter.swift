@@ -4,10 +4,10 @@ import BorealisSystem
 
 /// Measures a server's processes through `/proc`, without a control group.
 package struct ServerMeter: Sendable {
-  /// Time between two looks at their memory, which takes a file for each.
+  /// The interval between measurements of memory, each of which reads a file for every process.
   private static let memoryMilliseconds: UInt64 = 5000
 
-  /// The processes of the machine, and whether each is the server's: only new ones are looked at.
+  /// Whether each process of the machine belongs to the server; only new processes are examined.
   private var isOwn: [pid_t: Bool] = [:]
   private var usage = EngineUsage()
   private var nextMemory = Instant.zero
@@ -28,7 +28,7 @@ package struct ServerMeter: Sendable {
 
   /// The time of the server's processes, those that have ended too, and of the threads that serve its mount.
   package mutating func measure(_ server: pid_t, mountThreads: [Int32], sharedBytes: UInt64) -> EngineUsage {
-    // Those that have ended come first: one that ends in between is missed once, and never counted twice.
+    // Exited processes are read first, so one that exits in between is missed once and never counted twice.
     var time = Self.endedNanoseconds(below: server)
     let processes = [server] + children(of: server)
     for pid in processes { time += ProcessorTime.ofProcess(pid) ?? 0 }
@@ -42,7 +42,7 @@ package struct ServerMeter: Sendable {
   }
   private static func endedNanoseconds(below server: pid_t) -> UInt64 {
     guard let text = SystemFiles.text(of: "/proc/\(server)/stat"), let end = text.lastIndex(of: ")") else { return 0 }
-    // proc(5): the 16th and 17th field, of which two were before.
+    // These are the 16th and 17th fields of proc(5), after two that were removed.
     let ticks = text[end...].split(separator: " ").dropFirst(14).prefix(2).compactMap { UInt64($0) }.reduce(0, +)
     return ticks * (1_000_000_000 / UInt64(max(1, sysconf(Int32(_SC_CLK_TCK)))))
   }

@@ -19,14 +19,14 @@ package protocol ServerSession: SQLSession, AnyObject {
 }
 
 extension ServerSession {
-  /// Runs `body` as one transaction: it is committed, or, where `body` throws, rolled back.
+  /// Runs `body` in a transaction, which is rolled back if `body` throws and committed otherwise.
   package func transaction<T>(_ kind: TransactionKind, _ body: (any SQLSession) throws -> T) throws -> T {
     guard !isInTransaction else {
       throw SQLError(
         .invalidArgument, "a transaction is already in progress; commit it or roll it back first", instance: instance)
     }
     try begin(kind)
-    // The end of what only reads has no outcome that could be unknown.
+    // A read-only transaction cannot have an unknown outcome.
     let wasReadOnly = isReadOnly
     isReadOnly = wasReadOnly || kind == .read
     defer { isReadOnly = wasReadOnly }

@@ -33,9 +33,9 @@ package final class ServerSessionThread<Session: ServerSession & SendableMetatyp
     return thread
   }
 
-  /// Runs `body` on the thread, and gives what it gives.
+  /// Runs `body` on the thread, and returns its result.
   ///
-  /// When the task is cancelled, the server is asked to end the statement that runs.
+  /// If the task is canceled, the server is asked to cancel the running statement.
   package func perform<T: Sendable>(_ body: @escaping @Sendable (Session) throws -> T) async throws -> T {
     try await queue.perform(
       closed: SQLError(.connectionLost, "the connection is closed"), cancelled: cancelled, interruption(), body)
@@ -46,9 +46,9 @@ package final class ServerSessionThread<Session: ServerSession & SendableMetatyp
     queue.close()
     cutter.cut()
   }
-  /// Runs a statement that gives its rows as they are asked for.
+  /// Runs a statement whose rows are fetched on demand.
   ///
-  /// - Parameter finished: see `RowFeed`; it is told whether a transaction is open then.
+  /// - Parameter finished: Receives whether a transaction is open at the end; see `RowFeed`.
   package func feed(
     _ sql: String, parameters: [SQLValue],
     finished: @escaping @Sendable (_ isInTransaction: Bool, _ error: SQLError?) -> SQLError?

@@ -40,8 +40,12 @@ package struct UserLogin: Sendable {
   package let database: String?
 
   package init(host: String, port: UInt16, authority: String, user: String, password: String, database: String?) {
-    (self.host, self.port, self.authority) = (host, port, authority)
-    (self.user, self.password, self.database) = (user, password, database)
+    self.host = host
+    self.port = port
+    self.authority = authority
+    self.user = user
+    self.password = password
+    self.database = database
   }
 }
 

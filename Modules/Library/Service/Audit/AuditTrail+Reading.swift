@@ -34,7 +34,9 @@ struct AuditChainCheck {
     if number == head?.number, hash != head?.hash {
       add(problem: "record \(number) differs from the one that was stored")
     }
-    (first, last, count) = (first ?? number, (number, hash), count + 1)
+    first = first ?? number
+    last = (number, hash)
+    count = count + 1
     keptFrom = max(keptFrom, record.keptFrom ?? 1)
   }
   mutating func add(problem: String) { if problems.count < 100 { problems.append(problem) } }

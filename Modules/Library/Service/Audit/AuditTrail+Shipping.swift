@@ -26,13 +26,16 @@ struct AuditHead: Codable, Equatable, Sendable {
   mutating func append(_ records: [AuditRecord]) -> [(name: String, bytes: [UInt8])] {
     var (objects, bytes, first) = ([(name: String, bytes: [UInt8])](), [UInt8](), number + 1)
     for (index, var record) in records.enumerated() {
-      (record.number, record.previous) = (number + 1, hash)
+      record.number = number + 1
+      record.previous = hash
       let line = Array(StoredJSON.encode(record).utf8)
-      (number, hash) = (number + 1, Crypto.sha256(line).hexDigits)
+      number = number + 1
+      hash = Crypto.sha256(line).hexDigits
       bytes += line + [10]
       guard bytes.count >= 4 << 20 || index == records.count - 1 else { continue }
       objects.append(("\(hexadecimal(first, digits: 16))-\(hexadecimal(record.time, digits: 16))", bytes))
-      (bytes, first) = ([], number + 1)
+      bytes = []
+      first = number + 1
     }
     return objects
   }

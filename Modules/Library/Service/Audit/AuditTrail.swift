@@ -24,7 +24,10 @@ public struct AuditRecord: Codable, Equatable, Sendable {
 
   package init(_ kind: String, caller: String, _ text: String, error: String? = nil) {
     func limited(_ text: String) -> String { String(decoding: text.utf8.prefix(16 << 10), as: UTF8.self) }
-    (self.kind, self.caller, self.text, self.error) = (kind, limited(caller), limited(text), error.map(limited))
+    self.kind = kind
+    self.caller = limited(caller)
+    self.text = limited(text)
+    self.error = error.map(limited)
   }
 }
 
@@ -43,7 +46,10 @@ package final class AuditTrail: Sendable {
     var otherKeys: [String]
 
     package init(name: String, location: String?, key: String?, otherKeys: [String]) {
-      (self.name, self.location, self.key, self.otherKeys) = (name, location, key, otherKeys)
+      self.name = name
+      self.location = location
+      self.key = key
+      self.otherKeys = otherKeys
     }
   }
   struct State: Sendable {
@@ -68,8 +74,11 @@ package final class AuditTrail: Sendable {
 
   /// Opens the trail of a cluster; nothing is written until there is a record.
   package init(_ file: ClusterFile, in directory: String) throws(ControlError) {
-    (name, folder, secrets) = (file.identifier, directory + "/audit", file.secretFolder(in: directory))
-    (keyring, retentionDays) = (try file.keyring(), file.auditDays ?? 90)
+    name = file.identifier
+    folder = directory + "/audit"
+    secrets = file.secretFolder(in: directory)
+    keyring = try file.keyring()
+    retentionDays = file.auditDays ?? 90
     openDestination = {
       let backup = try file.backup(in: directory)
       return backup.isOn ? backup.place ?? .beside(directory) : nil
@@ -83,7 +92,10 @@ package final class AuditTrail: Sendable {
       throw ControlError("\(directory) contains neither a cluster nor a service, or it cannot be read; check the path")
     }
     let settings: Settings = try StoredJSON.decode(text, at: path, advice: "restart the service")
-    (name, folder, secrets, retentionDays) = (settings.name, directory + "/audit", SecretFolder(directory), 90)
+    name = settings.name
+    folder = directory + "/audit"
+    secrets = SecretFolder(directory)
+    retentionDays = 90
     keyring = settings.key == nil ? nil : try KeyName.keyring(settings.key, others: settings.otherKeys)
     openDestination = { try settings.location.map { try BackupDestination(saved: $0) } }
   }

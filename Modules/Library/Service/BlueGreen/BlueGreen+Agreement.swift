@@ -103,8 +103,14 @@ extension ClusterFile {
   fileprivate func comparableSettings(in directory: String) throws -> [String: String] {
     var file = resolvingPaths(in: directory)
     // These move with the roles, say where the copy came from, or are compared in another form below.
-    (file.ports, file.proxy, file.backupSources, file.otherKeys, file.initialVersion) = (nil, nil, nil, nil, nil)
-    (file.parameters, file.localParameters, file.instances) = (nil, nil, [])
+    file.ports = nil
+    file.proxy = nil
+    file.backupSources = nil
+    file.otherKeys = nil
+    file.initialVersion = nil
+    file.parameters = nil
+    file.localParameters = nil
+    file.instances = []
     file.endpoints.sort { $0.name < $1.name }
     file.allow?.sort()
     let object = try JSONSerialization.jsonObject(with: JSONEncoder().encode(file)) as? [String: Any] ?? [:]

@@ -63,7 +63,8 @@ extension BlueGreen {
     guard let definition = try source.definition() else { throw ControlError("\(blue.directory) has no definition") }
     var file = blue.file.resolvingPaths(in: blue.directory)
     (file.ports, file.proxy, file.key, file.otherKeys) = (nil, nil, try source.inheritedKey(), nil)
-    (file.parameters, file.localParameters) = (blue.file.engineParameters, nil)
+    file.parameters = blue.file.engineParameters
+    file.localParameters = nil
     var parameters = file.parameters ?? [:]
     if blue.file.archivesWAL {
       onProgress("note: archive_mode is off in the new cluster; set it again after the switch")

@@ -26,7 +26,9 @@ extension BlueGreen {
       }
       let address = try Self.writerAddress(in: directory)
       server = try BlueGreenServer(AdminClient(postgreSQL, cluster: file.identifier, at: address))
-      (self.directory, self.file, self.engine) = (directory, file, engine)
+      self.directory = directory
+      self.file = file
+      self.engine = engine
       lock = open(directory + "/blue-green.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
       guard lock >= 0, flock(lock, LOCK_EX | LOCK_NB) == 0 else {
         throw ControlError("another `borealis blue-green` command is using \(directory); wait for it to finish")

@@ -23,7 +23,9 @@ final class BlueGreenWatch: Sendable {
 
   init?(_ settings: DefinitionService, _ engine: ServerEngine) {
     guard let engine = engine.engine as? PostgreSQLEngine else { return nil }
-    (cluster, directory, self.engine) = (settings.cluster, settings.store.directory, engine)
+    cluster = settings.cluster
+    directory = settings.store.directory
+    self.engine = engine
   }
 
   func start(with hooks: inout ManagementService.Hooks) {

@@ -29,7 +29,8 @@ final class EngineService: Sendable {
 
   init?(_ settings: DefinitionService) {
     guard let engine = settings.engine else { return nil }
-    (self.settings, self.engine) = (settings, engine)
+    self.settings = settings
+    self.engine = engine
   }
 
   /// Adds the versions to each status, and the operations to `hooks`.

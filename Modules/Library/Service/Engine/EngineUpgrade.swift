@@ -22,7 +22,9 @@ package struct EngineUpgrade {
   package var program = ToolProgram.path
 
   package init(_ directory: String, to version: Int, onProgress: @escaping (String) -> Void) {
-    (self.directory, self.version, self.onProgress) = (directory, version, onProgress)
+    self.directory = directory
+    self.version = version
+    self.onProgress = onProgress
   }
 
   /// Checks the cluster, and upgrades a clone of it; returns the cluster's major version and the clone's downtime.

@@ -21,7 +21,8 @@ package struct MaintenanceCheck {
     earlier = try observe().status
     Thread.sleep(forTimeInterval: 1)
     let seen = try observe()
-    (status, global) = (seen.status, seen.global)
+    status = seen.status
+    global = seen.global
   }
 
   // MARK: Machines

@@ -28,7 +28,8 @@ package struct MaintenanceLock {
   /// Returns nil if the directory does not belong to a host of a multi-host cluster.
   package init?(_ file: ClusterFile, in directory: String) throws(ControlError) {
     guard let store = try file.hostOptions(in: directory)?.failover?.store else { return nil }
-    (self.store, key) = (store, "/borealis/\(file.identifier)/maintenance")
+    self.store = store
+    key = "/borealis/\(file.identifier)/maintenance"
   }
 
   /// Returns the machine that holds the lock, or nil if it is free.

@@ -18,7 +18,8 @@ package struct ProgressWait {
       let kinds = found.map { $0.filter { !$0.isNumber } }
       if kinds != shown || .now >= shownAt + .seconds(10) {
         for obstacle in found { tell("waiting: \(printable(obstacle))") }
-        (shown, shownAt) = (kinds, .now)
+        shown = kinds
+        shownAt = .now
       }
       Thread.sleep(forTimeInterval: 0.5)
     }

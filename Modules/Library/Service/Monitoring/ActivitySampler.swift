@@ -29,7 +29,9 @@ final class ActivitySampler: Sendable {
   private let pending = Guarded<(sampled: Set<String>, inProgress: Set<String>, loads: [String: Load])>(([], [], [:]))
 
   init(_ file: ClusterFile, in directory: String, slowQueryTime: Duration) {
-    (self.directory, self.slowQueryTime, logFolder) = (directory, slowQueryTime, file.serverFolder(in: directory))
+    self.directory = directory
+    self.slowQueryTime = slowQueryTime
+    logFolder = file.serverFolder(in: directory)
     secrets = file.secretFolder(in: directory)
     let dialect = file.engineKind.dialect
     syntax = dialect == .postgresql ? .postgreSQL : dialect == .mysql ? .mySQL : .sqlite

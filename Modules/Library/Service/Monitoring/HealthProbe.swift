@@ -18,7 +18,8 @@ package struct HealthProbe: Sendable {
 
   package init(directory: String, timeout: Duration, awaitsTransitions: Bool = true) {
     self.awaitsTransitions = awaitsTransitions
-    (self.directory, self.timeout) = (directory, min(timeout, .days(1)))
+    self.directory = directory
+    self.timeout = min(timeout, .days(1))
   }
 
   /// Blocks for at most the timeout and one second, even if the directory's file system hangs.

@@ -56,7 +56,8 @@ package struct MetricSampler: Sendable {
         let loads = Task.isCancelled ? [:] : activity.sample(reading, of: cluster, at: sampler.time)
         sampler.sample(reading, loads, deployment.region?.status)
         published.withLock { [current = sampler.current] in $0 = current }
-        (sampledAt, wasPaused) = (now, reading.instances.contains(where: \.isPaused))
+        sampledAt = now
+        wasPaused = reading.instances.contains(where: \.isPaused)
       }
       wokeAt = now
       if Task.isCancelled || sampledAt == now && (wasPaused || now >= writtenAt + writeInterval) {
@@ -64,7 +65,9 @@ package struct MetricSampler: Sendable {
         if !isWritten, !isFailing, !Task.isCancelled {
           LineWriter.errors.add("warning: cannot write to \(directory)/metrics, so the history of metrics has a gap")
         }
-        (sampler.samples, writtenAt, isFailing) = (MetricHistory.Samples(), now, !isWritten)
+        sampler.samples = MetricHistory.Samples()
+        writtenAt = now
+        isFailing = !isWritten
         if Task.isCancelled { return await activity.finish() }
       }
       // Waking at the middle of each second of the wall clock gives every second exactly one sample.

@@ -73,7 +73,10 @@ package struct ReaderComparison {
     guard let file = try ClusterFile.load(from: directory) else {
       throw ControlError("\(ClusterFile.path(in: directory)) is missing")
     }
-    (self.directory, self.status, self.writer, self.report) = (directory, status, writer, report)
+    self.directory = directory
+    self.status = status
+    self.writer = writer
+    self.report = report
     let engine = file.engineKind.name
     postgreSQL = engine == "postgresql" ? try ServerEngine(file, in: directory)?.engine as? PostgreSQLEngine : nil
     dialect =
@@ -138,7 +141,8 @@ package struct ReaderComparison {
   /// Gives both sessions a snapshot with the same state of a table.
   private func takeSnapshots(of table: String, _ pair: Pair, lock: consuming Session) throws {
     var pair = pair
-    (pair.writer.seconds, pair.reader.seconds) = (ComparisonDialect.lockSeconds, ComparisonDialect.lockSeconds)
+    pair.writer.seconds = ComparisonDialect.lockSeconds
+    pair.reader.seconds = ComparisonDialect.lockSeconds
     for statement in dialect.lock(table) { try lock.query(statement) }
     try catchUp(pair, seconds: ComparisonDialect.lockSeconds)
     for statement in dialect.snapshot(table) {

@@ -46,14 +46,16 @@ final class AccessService: Sendable {
   /// Applies the settings to new connections, and throws if a server does not enforce them; blocks.
   func update(_ file: ClusterFile, machines: [String]) throws {
     var rules = AccessRules()
-    (rules.loginPort, rules.acceptsTokens) = (responder.port, file.iamCredentials != nil)
+    rules.loginPort = responder.port
+    rules.acceptsTokens = file.iamCredentials != nil
     if let allow = file.allow {
       // A client on this machine reaches the proxy from the proxy's own address.
       let proxy = [file.proxy?.host, file.proxy?.readerHost].compactMap { $0.flatMap(NetworkRange.init) }
       rules.networks = try ClusterFile.networks(allow) + ownAddresses(file, machines) + proxy
     }
     state.withLock { state in
-      (state.file, state.machines) = (file, machines)
+      state.file = file
+      state.machines = machines
       let path = file.iamCredentials.map { $0.hasPrefix("/") ? $0 : "\(directory)/\($0)" }
       if state.keys?.path != path { state.keys = path.map(AccessKeys.init) }
     }

@@ -22,7 +22,9 @@ actor KeyService {
   init?(_ settings: DefinitionService, _ audit: AuditTrail, onRevoked: @escaping @Sendable (KeyProviderError) -> Void) {
     let cluster = settings.cluster
     guard let keyring = cluster.configuration.encryption as? Keyring, keyring.keyName != nil else { return nil }
-    (self.settings, self.keyring, self.audit) = (settings, keyring, audit)
+    self.settings = settings
+    self.keyring = keyring
+    self.audit = audit
     applied = cluster.fleet.machineKeys?.all.last.flatMap { $0.name == keyring.keyName ? $0 : nil }
     watch = KeyWatch(
       keyring,

@@ -28,7 +28,9 @@ struct BindRequest: Equatable {
       let name = Self.element(0x04, from: &bind).flatMap({ String(validating: $0, as: UTF8.self) }),
       let password = Self.element(0x80, from: &bind).flatMap({ String(validating: $0, as: UTF8.self) })
     else { return nil }
-    (messageID, self.name, self.password) = (Array(id), name, password)
+    messageID = Array(id)
+    self.name = name
+    self.password = password
   }
   /// Returns the response, with the result `invalidCredentials` if there is a refusal.
   func response(refusal: String?) -> [UInt8] {
@@ -53,7 +55,8 @@ final class LoginResponder: Sendable {
 
   init() throws(ControlError) {
     var address = sockaddr_in()
-    (address.sin_family, address.sin_addr.s_addr) = (sa_family_t(AF_INET), INADDR_LOOPBACK.bigEndian)
+    address.sin_family = sa_family_t(AF_INET)
+    address.sin_addr.s_addr = INADDR_LOOPBACK.bigEndian
     var size = socklen_t(MemoryLayout<sockaddr_in>.size)
     #if canImport(Glibc)
       let listener = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
@@ -69,7 +72,8 @@ final class LoginResponder: Sendable {
       defer { close(listener) }
       throw ControlError("cannot listen on 127.0.0.1 to check logins: \(Files.reason()); enable the loopback interface")
     }
-    (self.listener, port) = (listener, UInt16(bigEndian: address.sin_port))
+    self.listener = listener
+    port = UInt16(bigEndian: address.sin_port)
   }
 
   func start(_ check: @escaping Check) {

@@ -21,7 +21,8 @@ struct LoginToken {
     guard let colon = authority.lastIndex(of: ":"), let port = UInt16(authority[colon...].dropFirst()),
       ["", "/"].contains(text[..<question].dropFirst(authority.count))
     else { throw malformed }
-    (host, self.port) = (authority[..<colon].lowercased().filter { $0 != "[" && $0 != "]" }, port)
+    host = authority[..<colon].lowercased().filter { $0 != "[" && $0 != "]" }
+    self.port = port
     for pair in text[question...].dropFirst().split(separator: "&") {
       let name = pair.prefix { $0 != "=" }
       guard let value = String(pair.dropFirst(name.count + 1)).removingPercentEncoding,
@@ -76,8 +77,12 @@ struct LoginToken {
     guard stamp.wholeMatch(of: /[0-9]{8}T[0-9]{6}Z/) != nil else { return nil }
     func number(_ start: Int, _ count: Int = 2) -> Int32 { Int32(stamp.dropFirst(start).prefix(count)) ?? 0 }
     var parts = tm()
-    (parts.tm_year, parts.tm_mon, parts.tm_mday) = (number(0, 4) - 1900, number(4) - 1, number(6))
-    (parts.tm_hour, parts.tm_min, parts.tm_sec) = (number(9), number(11), number(13))
+    parts.tm_year = number(0, 4) - 1900
+    parts.tm_mon = number(4) - 1
+    parts.tm_mday = number(6)
+    parts.tm_hour = number(9)
+    parts.tm_min = number(11)
+    parts.tm_sec = number(13)
     return timegm(&parts)
   }
 }

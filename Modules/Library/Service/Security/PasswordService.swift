@@ -51,7 +51,9 @@ actor PasswordService {
   private(set) var problem: String?
 
   init(_ settings: DefinitionService, _ engine: ServerEngine) {
-    (self.settings, self.engine, secrets) = (settings, engine, engine.engine.secrets(of: engine.cluster))
+    self.settings = settings
+    self.engine = engine
+    secrets = engine.engine.secrets(of: engine.cluster)
   }
   private var cluster: Cluster { settings.cluster }
   private var superuser: String { engine.engine.options.superuser }

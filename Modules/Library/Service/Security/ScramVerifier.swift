@@ -13,7 +13,9 @@ struct ScramVerifier: Equatable {
       (1...1_000_000).contains(iterations), let salt = Crypto.bytes(base64: parts[2]),
       let storedKey = Crypto.bytes(base64: parts[3])
     else { return nil }
-    (self.iterations, self.salt, self.storedKey) = (iterations, salt, storedKey)
+    self.iterations = iterations
+    self.salt = salt
+    self.storedKey = storedKey
   }
   /// Returns whether a password fits, as it is or in the normal form that PostgreSQL hashes; blocks.
   func matches(_ password: String) -> Bool {

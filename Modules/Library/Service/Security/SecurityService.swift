@@ -28,7 +28,10 @@ final class SecurityService: Sendable {
     _ settings: DefinitionService, _ access: AccessService?, _ audit: AuditTrail, stop: @escaping @Sendable () -> Void
   ) {
     let state = Guarded(State())
-    (self.settings, self.access, self.audit, self.state) = (settings, access, audit, state)
+    self.settings = settings
+    self.access = access
+    self.audit = audit
+    self.state = state
     access?.currentDefinition.current = { [store = settings.store] in store.snapshot }
     passwords = settings.engine.map { PasswordService(settings, $0) }
     keys = KeyService(settings, audit) { error in
@@ -78,14 +81,17 @@ final class SecurityService: Sendable {
     var (status, security) = (status, status.security ?? ClusterStatus.Security())
     let (file, accessProblems) = state.withLock { ($0.applied, $0.accessProblems) }
     let (report, rotation) = (keys?.watch.report, await passwords?.rotation)
-    (security.keyCheckedAt, security.keyProblem) = (report?.checkedAt, report?.problem.map { "\($0)" })
-    (security.allowedNetworks, security.acceptsIAMTokens) = (file?.allow, file?.iamCredentials != nil)
+    security.keyCheckedAt = report?.checkedAt
+    security.keyProblem = report?.problem.map { "\($0)" }
+    security.allowedNetworks = file?.allow
+    security.acceptsIAMTokens = file?.iamCredentials != nil
     if let engine = access?.engine, file?.allow == nil {
       let host = engine.endpointHost
       let isLoopback = engine.network?.isLoopback ?? (host.hasPrefix("127.") || ["localhost", "::1"].contains(host))
       security.isOpenToAllNetworks = !isLoopback
     }
-    (security.nextPasswordRotation, security.previousPasswordExpires) = (rotation?.next, rotation?.overlapEnds)
+    security.nextPasswordRotation = rotation?.next
+    security.previousPasswordExpires = rotation?.overlapEnds
     var problems = accessProblems + [audit.problem, await passwords?.problem].compactMap(\.self)
     problems += await keys?.problems ?? []
     // Every host reports the problems of the storage machines.
