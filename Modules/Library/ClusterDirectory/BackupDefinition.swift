@@ -39,6 +39,7 @@ package struct BackupDefinition: Sendable {
     self.original.parameters = nil
     self.original.localParameters = nil
     if !original.engineParameters.isEmpty { self.original.parameters = original.engineParameters }
+    // This makes the keys of encrypted secrets known; without them, only those secrets are left out.
     _ = try? original.keyring()
     secretFiles = ServerSecrets(in: original.secretFolder(in: directory).path).read()
     secretFiles[ServerSecrets.unsetMark] = nil

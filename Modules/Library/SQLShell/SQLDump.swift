@@ -18,6 +18,7 @@ struct SQLDump {
   func run(matching pattern: String? = nil) throws {
     let isOurs = !executor.isInTransaction
     if isOurs { try executor.execute("BEGIN") }
+    // The transaction has only read, so a failed commit loses nothing.
     defer { if isOurs { try? executor.execute("COMMIT") } }
     try dump(pattern)
   }

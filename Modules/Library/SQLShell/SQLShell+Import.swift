@@ -64,6 +64,7 @@ extension SQLShell {
       if isOurs { try executor.execute("COMMIT") }
       output("imported \(rows) row\(rows == 1 ? "" : "s") into \(table)\n")
     } catch {
+      // The error of the import is reported instead of that of the rollback.
       if isOurs { try? executor.execute("ROLLBACK") }
       throw error
     }

@@ -101,6 +101,7 @@ final class AvailabilityKeeper: Sendable {
     if let record = Files.text(of: path).flatMap({ AvailabilityRecord(text: $0) }) {
       return state.withLock { $0.record = record }
     }
+    // If the file cannot be kept for inspection, the next save replaces it.
     try? Files.move(path, to: path + ".unreadable")
     LineWriter.errors.add("warning: \(path) cannot be read, so the record of availability starts again")
   }

@@ -62,6 +62,7 @@ extension BackupSource {
       try target.commit()
       return held
     } catch {
+      // The original error matters more than a failed cleanup.
       try? shared?.storage.remove()
       release(hold: hold)
       target.discard()

@@ -103,6 +103,7 @@ extension DefinitionService {
   /// Checks the edits of parameters in `cluster.json`, the parameters that wait for a restart, and the password file.
   func reviewParameters() async {
     guard let engine else { return }
+    // The closure throws nothing.
     try? await inTurn { [self] in
       await reviewEdits(engine)
       await reviewRestart(engine)

@@ -68,6 +68,7 @@ final class DefinitionStore: Sendable {
       // The first update completes one that a crash interrupted, whose changes must not count as edits.
       state.update(&file)
       state.definition.merge(newest)
+      // A full disk must not prevent the start, and `synchronize(_:)` saves the state later.
       if !isNew, state != saved, saved != nil { try? state.save(in: directory) }
       state.update(&file)
       tell(file, differsFrom: described, given: given)

@@ -40,6 +40,7 @@ package final class LineWriter: Sendable {
     }
     guard needsThread else { return }
     _ = WorkerThread("output") { [self] in
+      // Output that nobody reads is dropped.
       while let text = next() { try? file.write(contentsOf: Data((text + "\n").utf8)) }
     }
   }

@@ -85,6 +85,7 @@ package enum ProxyOperation {
       state.withLock { $0.task }?.cancel()
       access?.isProxyConnecting.current = nil
       access?.admitsProxyToken.current = nil
+      // The closure throws nothing.
       try? await settings.inTurn { [self] in
         state.withLock { ($0.isStopped, $0.applied) = (true, nil) }
         // The open transactions of the clients get a moment to finish.
@@ -115,6 +116,7 @@ package enum ProxyOperation {
         return state.withLock { $0.isStopped || $0.applied == wanted } ? .none : .some(wanted)
       }
       guard await change() != nil else { return }
+      // The closure throws nothing.
       try? await settings.inTurn { [self] in
         guard let wanted = await change() else { return }
         state.withLock { $0.applied = wanted }

@@ -32,6 +32,7 @@ extension ServerSession {
     defer { isReadOnly = wasReadOnly }
     let value: T
     do { value = try body(self) } catch {
+      // The original error is reported instead of that of the rollback.
       if !isLost { _ = try? execute("ROLLBACK", parameters: []) }
       throw error
     }

@@ -76,6 +76,7 @@ extension AuditTrail {
   /// Stores the pending records in the destination; durable on return.
   package func ship() async throws {
     let lock = try await onThread(throwing: { [self] () -> Int32? in
+      // A gap that cannot be recorded stays counted for the next attempt.
       try? addGap()
       guard ["pending", "sending"].contains(where: { Files.exists("\(folder)/\($0)") }) else { return nil }
       let descriptor = try openOwn("lock", O_RDWR)

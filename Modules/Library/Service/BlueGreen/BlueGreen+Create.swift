@@ -104,6 +104,7 @@ extension BlueGreen {
   /// Stops and removes a cluster that this command has created.
   private func discard(_ directory: String) {
     if let client = try? ControlClient(directory: directory, duringStart: true) {
+      // The process may exit before it replies.
       _ = try? client.ask(ControlRequest(.stop))
       guard client.waitForEnd(seconds: 300) else { return }
     }

@@ -104,6 +104,7 @@ package struct BlueGreen {
       try copyPasswords(from: old, to: new)
       try old.server.copySequences(to: new.server)
     } catch {
+      // The switch must be undone even if this cleanup fails.
       try? comparison.stopWatching()
       try settle(&record, production: old, standby: new)
       throw ControlError("the switch was undone, and \(record.production) is still production: \(error)")

@@ -59,6 +59,7 @@ final class SecurityService: Sendable {
     if let keys, cluster.fleet.machineKeys != nil {
       tasks.append(
         settings.repeating { [settings] in
+          // A failure leaves this host behind, so the next round tries again.
           if await keys.isBehind { try? await settings.inTurn { try await keys.follow() } }
         })
     }

@@ -6,7 +6,7 @@ import BorealisSQLShell
 import BorealisService
 import Foundation
 
-/// What `borealis up` is told of a cluster that is to be made; later `cluster.json` says it.
+/// The options that describe a new cluster; for an existing one, `cluster.json` applies.
 struct FirstStartOptions: ParsableArguments {
   @Option(help: "The name of the cluster. Default: demo.") var name: String?
   @Option(help: "The database engine: \(EngineKind.names). Default: sqlite.") var engine: String?
@@ -153,13 +153,7 @@ struct FirstStartOptions: ParsableArguments {
         "--class", "use `borealis modify \(word) INSTANCE --class \(ShellWord.quoted(size))` to resize an instance")
     }
     if let spares, spares != known.spares {
-      ignored(
-        "--spares",
-        """
-        its spare count is \(known.spares); to increase it, stop the cluster and edit \"spares\" in \
-        \(ClusterFile.path(in: directory))
-        """
-      )
+      ignored("--spares", "its spare count is \(known.spares); use `--set spares=\(spares)` to increase it")
     }
     if let port, port > 0, known.engineKind.isServer, known.ports?["cluster"] != port {
       ignored("--port", "stop the cluster and edit \"ports\" in \(ClusterFile.path(in: directory))")
