@@ -3,16 +3,16 @@ import Foundation
 
 /// This same executable, run as a child that will be killed.
 final class ChildOfTool {
-  private let process = Process()
+  private let process: ChildProcess
   private let output = Pipe()
   private var pending = Data()
 
   /// Starts `borealis child <arguments>`.
   init(_ arguments: [String]) throws {
-    process.executableURL = URL(fileURLWithPath: SystemInfo.executable)
-    process.arguments = ["child"] + arguments
-    process.standardOutput = output
-    try process.run()
+    var program = Program.inheriting(SystemInfo.executable, ["child"] + arguments)
+    program.files = (nil, output.fileHandleForWriting.fileDescriptor, STDERR_FILENO)
+    process = try ChildProcess(program, failing: SystemError.self)
+    try output.fileHandleForWriting.close()
   }
 
   /// The next line that the child printed; nil at its end.
@@ -60,13 +60,17 @@ final class ChildOfTool {
   ///
   /// What it printed before stays readable.
   func kill() {
-    if process.isRunning { Foundation.kill(process.processIdentifier, SIGKILL) }
-    process.waitUntilExit()
+    process.signal(SIGKILL)
+    _ = wait()
   }
 
-  /// Waits for the child's own end; its exit code.
+  /// Waits until the child has ended, and returns its exit code or the number of the signal.
   func wait() -> Int32 {
-    process.waitUntilExit()
-    return process.terminationStatus
+    while true {
+      switch process.waitForEnd(milliseconds: 60_000) {
+      case .exited(let number), .killed(let number): return number
+      case nil: continue
+      }
+    }
   }
 }

@@ -26,13 +26,7 @@ struct BenchVolumeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "volume", abstract: "Measure the latency and throughput of the cluster volume on local files.")
 
-  @Flag(help: "Print one JSON object per line.") var json = false
-  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
-    "/tmp"
-  @Option(
-    help: ArgumentHelp(
-      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
-    String?
+  @OptionGroup var common: BenchOptions
   @Flag(help: "Skip the benchmarks that take minutes: open-1m, repair-256m and rss-4g. node-256g needs --only.")
   var quick = false
   @Option(
@@ -44,13 +38,12 @@ struct BenchVolumeCommand: ParsableCommand {
     help: ArgumentHelp(
       "Three comma-separated unreplicated Ceph pools for the majority policy. Requires --storage.", valueName: "pools"))
   var zonePools: String?
-  @OptionGroup var trial: TrialOption
 
   func run() throws {
     if let storage {
       #if RADOS
         let benchmarks = try CephBenchmark(storage, zonePools: zonePools).all
-        return try Benchmark.run(benchmarks, only: only, leavingOut: [], in: directory, json: json, trial.effort)
+        return try common.run(benchmarks)
       #else
         throw ValidationError(
           "cannot access \(storage): this program was built without the trait RADOS; build it with `make tool CEPH=1`")
@@ -58,9 +51,7 @@ struct BenchVolumeCommand: ParsableCommand {
     }
     guard zonePools == nil else { throw ValidationError("--zone-pools requires --storage rados:POOL") }
     let slow = ["open-1m", "repair-256m", "rss-4g"]
-    try Benchmark.run(
-      Benchmark.volume, only: only, leavingOut: (quick ? slow : []) + (trial.trial ? [] : NodeSizeBenchmark.names),
-      in: directory, json: json, trial.effort)
+    try common.run(Benchmark.volume, leavingOut: (quick ? slow : []) + (common.trial ? [] : NodeSizeBenchmark.names))
   }
 }
 
@@ -69,13 +60,7 @@ struct BenchSQLiteCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "sqlite", abstract: "Compare SQLite on a volume with SQLite on a local file.")
 
-  @Flag(help: "Print one JSON object per line.") var json = false
-  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
-    "/tmp"
-  @Option(
-    help: ArgumentHelp(
-      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
-    String?
+  @OptionGroup var common: BenchOptions
   @Flag(help: "Skip the benchmarks that take minutes: scan-1g, reader-add and the 4 GiB benchmarks.") var quick = false
   @Option(
     help: """
@@ -83,7 +68,6 @@ struct BenchSQLiteCommand: ParsableCommand {
       disk space.
       """)
   var largeSize = 4096
-  @OptionGroup var trial: TrialOption
 
   func run() throws {
     guard (24...1 << 20).contains(largeSize) else {
@@ -94,45 +78,45 @@ struct BenchSQLiteCommand: ParsableCommand {
       try SQLiteBenchmarks.large(in: $0 + "/large", mebibytes: largeSize, $1)
     }
     let slow = ["scan-1g", "scan-1g-delayed", "reader-add"] + names
-    try Benchmark.run(
-      Benchmark.sqlite + [large], only: only, leavingOut: quick ? slow : [], in: directory, json: json, trial.effort)
+    try common.run(Benchmark.sqlite + [large], leavingOut: quick ? slow : [])
   }
 }
 
-/// `--trial`, which every benchmark has.
-struct TrialOption: ParsableArguments {
-  @Flag(help: "Do one hundredth of the work, to check that the benchmarks run. The results are not meaningful.")
-  var trial = false
-  var effort: Effort { trial ? .trial : .full }
-}
-
-/// One benchmark: the names it yields and how it runs in a directory of its own.
+/// One benchmark: the names of its results, and how it runs in a directory.
 struct Benchmark: Sendable {
   let names: [String]
   let run: @Sendable (String, Effort) throws -> [Measurement]
+}
 
-  /// Runs those that are wanted, and prints what they yield.
-  static func run(
-    _ benchmarks: [Benchmark], only: String?, leavingOut slow: [String], in directory: String, json: Bool,
-    _ effort: Effort
-  ) throws {
+/// The options that every benchmark command has.
+struct BenchOptions: ParsableArguments, Sendable {
+  @Flag(help: "Print one JSON object per line.") var json = false
+  @Option(help: "The directory in which to create temporary files, which are removed afterwards.")
+  var directory = "/tmp"
+  @Option(
+    help: ArgumentHelp(
+      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names"))
+  var only: String?
+  @Flag(help: "Do one hundredth of the work, to check that the benchmarks run. The results are not meaningful.")
+  var trial = false
+
+  var effort: Effort { trial ? .trial : .full }
+  func isWanted(_ name: String) -> Bool { only?.split(separator: ",").contains { name.hasPrefix($0) } ?? true }
+
+  /// Runs the requested benchmarks, or all but the slow ones, and prints their results.
+  func run(_ benchmarks: [Benchmark], leavingOut slow: [String] = []) throws {
     if effort.isTrial { tell("note: a trial only checks that the benchmarks run; its results are not meaningful") }
     #if DEBUG
       tell("note: this is a debug build; its results are not meaningful")
     #endif
-    let work = try makeWorkDirectory(in: directory, "borealis-bench")
+    let work = try makeWorkDirectory(in: URL(fileURLWithPath: directory).standardizedFileURL.path, "borealis-bench")
     defer {
       // What is mounted in it is files of a volume, which its end removes.
       let mounts = (try? String(contentsOfFile: "/proc/self/mounts", encoding: .utf8)) ?? ""
       if !mounts.contains(work) { try? FileManager.default.removeItem(atPath: work) }
     }
-    let wanted = only?.split(separator: ",").map(String.init)
-    for benchmark in benchmarks {
-      let isWanted = benchmark.names.contains { name in
-        guard let wanted else { return !slow.contains(name) }
-        return wanted.contains { name.hasPrefix($0) }
-      }
-      guard isWanted else { continue }
+    for benchmark in benchmarks
+    where benchmark.names.contains(where: { only == nil ? !slow.contains($0) : isWanted($0) }) {
       tell("... \(benchmark.names.joined(separator: ", "))")
       for measurement in try benchmark.run(work, effort) {
         print(json ? Measurement.json(measurement) : measurement.row)
@@ -140,7 +124,9 @@ struct Benchmark: Sendable {
       fflush(nil)
     }
   }
+}
 
+extension Benchmark {
   static let sqlite: [Benchmark] = [
     Benchmark(names: ["commit-1-delete", "commit-1-wal", "commit-8-wal"]) {
       try SQLiteBenchmarks.commit(in: $0 + "/commit", $1)

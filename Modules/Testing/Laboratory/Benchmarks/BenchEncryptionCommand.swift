@@ -10,16 +10,13 @@ struct BenchEncryptionCommand: ParsableCommand {
     commandName: "encryption", abstract: "Compare an encrypted cluster with one that is not encrypted.",
     discussion: "Both run SQLite on six copies in local files, with the default backup. They take turns.")
 
-  @Flag(help: "Print one JSON object per line.") var json = false
-  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
-    "/tmp"
-  @OptionGroup var trial: TrialOption
+  @OptionGroup var common: BenchOptions
 
   func run() throws {
     let benchmark = Benchmark(names: ["encrypted-commit", "encrypted-load", "encrypted-scan"]) { work, effort in
       try blocking { try await EncryptionBenchmark(in: work, effort).run() }
     }
-    try Benchmark.run([benchmark], only: nil, leavingOut: [], in: directory, json: json, trial.effort)
+    try common.run([benchmark])
   }
 }
 

@@ -12,15 +12,8 @@ struct BenchGlobalCommand: ParsableCommand {
     commandName: "global",
     abstract: "Measure the replication lag, overhead, switchover and failover of a global database.")
 
-  @Flag(help: "Print one JSON object per line.") var json = false
-  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
-    "/tmp"
-  @Option(
-    help: ArgumentHelp(
-      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
-    String?
+  @OptionGroup var common: BenchOptions
   @Option(help: "The database size for the switchover and failover benchmarks, in megabytes.") var megabytes = 1000
-  @OptionGroup var trial: TrialOption
 
   func validate() throws { guard megabytes > 0 else { throw ValidationError("--megabytes must be at least 1") } }
   func run() throws {
@@ -36,8 +29,7 @@ struct BenchGlobalCommand: ParsableCommand {
         try wait { try await GlobalBenchmarks.roles(effort(megabytes), in: directory + "/roles", effort) }
       },
     ]
-    let directory = URL(fileURLWithPath: directory).standardizedFileURL.path
-    try Benchmark.run(benchmarks, only: only, leavingOut: [], in: directory, json: json, trial.effort)
+    try common.run(benchmarks)
   }
 }
 

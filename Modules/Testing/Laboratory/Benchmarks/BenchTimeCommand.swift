@@ -12,18 +12,11 @@ struct BenchTimeCommand: ParsableCommand {
     commandName: "time",
     abstract: "Measure backup overhead and the duration of snapshots, clones, restores and backtracks.")
 
-  @Flag(help: "Print one JSON object per line.") var json = false
-  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
-    "/tmp"
-  @Option(
-    help: ArgumentHelp(
-      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
-    String?
+  @OptionGroup var common: BenchOptions
   @Option(help: "The size of the database, in megabytes.") var megabytes = 1000
   @Option(help: "The pgbench scale factor for PostgreSQL. Each unit is 15 MB.") var scale = 20
   @Option(help: "The duration of each pgbench run, in seconds. There are four runs with a backup and four without.")
   var seconds = 10
-  @OptionGroup var trial: TrialOption
 
   func validate() throws {
     guard megabytes > 0, scale > 0, seconds > 0 else {
@@ -31,8 +24,7 @@ struct BenchTimeCommand: ParsableCommand {
     }
   }
   func run() throws {
-    let (megabytes, scale, seconds) = (megabytes, trial.effort(scale), trial.effort(seconds))
-    let wanted = only?.split(separator: ",").map(String.init)
+    let (megabytes, scale, seconds) = (megabytes, common.effort(scale), common.effort(seconds))
     let benchmarks = [
       Benchmark(names: ["backup-commits", "backup-p99", "backup-behind"]) { directory, effort in
         try wait { try await TimeBenchmarks.cost(in: directory, effort) }
@@ -45,18 +37,17 @@ struct BenchTimeCommand: ParsableCommand {
         try wait { try await SparseBenchmark.run(gibibytes: effort(1024), in: directory) }
       },
       Benchmark(names: PostgreSQLTimeBenchmarks.names) { directory, effort in
-        guard wanted != nil || (try? PostgreSQLInstallation.find()) != nil else {
+        guard common.only != nil || (try? PostgreSQLInstallation.find()) != nil else {
           tell("note: skipping the PostgreSQL benchmarks because PostgreSQL is not installed")
           return []
         }
         let options = PGBenchOptions(
           seconds: seconds, scale: scale, runs: effort(4), effort: effort, interruption: Interruption()
-        ) { name in wanted?.contains { name.hasPrefix($0) } ?? true }
+        ) { [common] in common.isWanted($0) }
         return try wait { try await PostgreSQLTimeBenchmarks.run(options, in: directory + "/postgresql") }
       }.stating(scale: scale),
     ]
-    let directory = URL(fileURLWithPath: directory).standardizedFileURL.path
-    try Benchmark.run(benchmarks, only: only, leavingOut: [], in: directory, json: json, trial.effort)
+    try common.run(benchmarks)
   }
 }
 

@@ -15,13 +15,7 @@ struct BenchFleetCommand: ParsableCommand {
       load.
       """)
 
-  @Flag(help: "Print one JSON object per line.") var json = false
-  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
-    "/tmp"
-  @Option(
-    help: ArgumentHelp(
-      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
-    String?
+  @OptionGroup var common: BenchOptions
   @Option(help: "The number of machine failures in host-lost-sqlite and host-lost-postgresql.") var runs = 30
   @Option(
     help: """
@@ -29,7 +23,6 @@ struct BenchFleetCommand: ParsableCommand {
       PostgreSQL, which replays its log.
       """)
   var seconds: Int?
-  @OptionGroup var trial: TrialOption
 
   func validate() throws {
     guard (1...10_000).contains(runs), (1...3600).contains(seconds ?? 1) else {
@@ -38,7 +31,7 @@ struct BenchFleetCommand: ParsableCommand {
   }
   func run() throws {
     let interruption = Interruption()
-    let (runs, isAsked) = (trial.effort(runs), only != nil)
+    let (runs, isAsked) = (common.effort(runs), common.only != nil)
     let commits = [6, 3].map { processes in
       Benchmark(names: FleetBenchmarks.commitNames(processes: processes)) { directory, effort in
         try FleetBenchmarks.commit(processes: processes, in: directory + "/commit", effort, interruption)
@@ -60,8 +53,7 @@ struct BenchFleetCommand: ParsableCommand {
         return [try benchmark.run(in: directory + "/" + engine)]
       }
     }
-    let directory = URL(fileURLWithPath: directory).standardizedFileURL.path
-    try Benchmark.run(commits + [read] + losses, only: only, leavingOut: [], in: directory, json: json, trial.effort)
+    try common.run(commits + [read] + losses)
   }
 
   /// What is missing for machines with hosts of an engine; nil where nothing is.

@@ -25,13 +25,7 @@ struct BenchMySQLCommand: ParsableCommand {
       pool, with the disk writes and the disk space until all deferred work is done.
       """)
 
-  @Flag(help: "Print one JSON object per line.") var json = false
-  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
-    "/tmp"
-  @Option(
-    help: ArgumentHelp(
-      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
-    String?
+  @OptionGroup var common: BenchOptions
   @Option(help: "The engine: mysql or mariadb.") var engine = "mysql"
   @Option(help: "The duration of each sysbench run, in seconds. Each configuration gets two runs.") var seconds = 30
   @Option(help: "The number of sysbench clients.") var clients = 32
@@ -42,7 +36,6 @@ struct BenchMySQLCommand: ParsableCommand {
   var rounds = 3
   @Option(help: "The duration of the transactions in the sustained- benchmarks, in seconds.") var sustainedSeconds = 240
   @Option(help: "The number of rows in the sustained- benchmarks. A million take 240 MB.") var sustainedRows = 6_400_000
-  @OptionGroup var trial: TrialOption
 
   func validate() throws {
     guard ["mysql", "mariadb"].contains(engine) else { throw ValidationError("--engine must be mysql or mariadb") }
@@ -56,8 +49,7 @@ struct BenchMySQLCommand: ParsableCommand {
   }
   func run() throws {
     #if MySQL
-      let path = URL(fileURLWithPath: directory).standardizedFileURL.path
-      try Benchmark.run(MySQLBenchmarks(self).all, only: only, leavingOut: [], in: path, json: json, trial.effort)
+      try common.run(MySQLBenchmarks(self).all)
     #else
       throw ValidationError("this program was built without the trait MySQL; build it with `make tool`")
     #endif

@@ -22,14 +22,14 @@
     private let wanted: [String]?
 
     init(_ command: BenchMySQLCommand) throws {
-      let effort = command.trial.effort
+      let effort = command.common.effort
       installation = try MySQLInstallation.find(command.engine == "mysql" ? .mysql : .mariadb)
       sysbenchPath = try Self.find("sysbench")
       (seconds, runs, rounds) = (effort(command.seconds), effort(command.runs), effort(command.rounds))
       (clients, gibibytes) = (command.clients, command.gibibytes)
       sustained = (effort(command.sustainedSeconds), command.sustainedRows)
       self.effort = effort
-      wanted = command.only?.split(separator: ",").map(String.init)
+      wanted = command.common.only?.split(separator: ",").map(String.init)
     }
     /// Returns the path of an installed program.
     static func find(_ name: String) throws -> String {

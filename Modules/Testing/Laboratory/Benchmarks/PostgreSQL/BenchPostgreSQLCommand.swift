@@ -23,13 +23,7 @@ struct BenchPostgreSQLCommand: ParsableCommand {
       reads and a bulk load, with the disk writes and the disk space until all deferred work is done.
       """)
 
-  @Flag(help: "Print one JSON object per line.") var json = false
-  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
-    "/tmp"
-  @Option(
-    help: ArgumentHelp(
-      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
-    String?
+  @OptionGroup var common: BenchOptions
   @Option(
     help: """
       The duration of each pgbench run, in seconds. Each server gets two runs, and read-only workloads run in \
@@ -50,7 +44,6 @@ struct BenchPostgreSQLCommand: ParsableCommand {
   @Option(help: "The duration of the transactions in the sustained- benchmarks, in seconds.") var sustainedSeconds = 240
   @Option(help: "The scale factor of the sustained- benchmarks. Each unit requires 150 MB of free disk space.")
   var sustainedScale = 100
-  @OptionGroup var trial: TrialOption
 
   func validate() throws {
     guard seconds > 0, scale > 0, loadScale > 0, runs > 0, rounds > 0, sustainedSeconds > 0, sustainedScale > 0 else {
@@ -58,14 +51,10 @@ struct BenchPostgreSQLCommand: ParsableCommand {
     }
   }
   func run() throws {
-    let path = URL(fileURLWithPath: directory).standardizedFileURL.path
-    let wanted = only?.split(separator: ",").map(String.init)
-    let effort = trial.effort
+    let effort = common.effort
     let options = PGBenchOptions(
       seconds: effort(seconds), scale: effort(scale), runs: effort(runs), effort: effort, interruption: Interruption()
-    ) { name in
-      wanted?.contains { name.hasPrefix($0) } ?? true
-    }
+    ) { [common] in common.isWanted($0) }
     let loads = Benchmark(names: PostgreSQLBenchmarks.loadNames) { [loadScale] directory, _ in
       try PostgreSQLBenchmarks.loads(options, scale: effort(loadScale), in: directory + "/loads")
     }
@@ -79,7 +68,7 @@ struct BenchPostgreSQLCommand: ParsableCommand {
       comparison: SustainedComparison(
         seconds: effort(sustainedSeconds), rounds: effort(rounds), effort: effort, interruption: options.interruption))
     let all = [deployed.stating(scale: options.scale)] + sustained.all + Benchmark.postgresql(options) + [loads]
-    try Benchmark.run(all, only: only, leavingOut: [], in: path, json: json, effort)
+    try common.run(all)
   }
 }
 

@@ -3,12 +3,11 @@ import BorealisPostgreSQL
 import BorealisSystem
 import Foundation
 
-/// HAProxy in front of one server, as it comes: what people would put there instead of our router.
-final class HAProxy: @unchecked Sendable {
-  // @unchecked: `process` is started in `init` and ended in `stop`, by one task.
+/// HAProxy with its defaults in front of one server, as the baseline of the router.
+final class HAProxy: Sendable {
   static let installLine = "apt-get install haproxy"
   let address: EngineAddress
-  private let process = Process()
+  private let process: FleetProcess
 
   /// Where it is installed; nil where it is not.
   static func find() -> String? {
@@ -36,22 +35,15 @@ final class HAProxy: @unchecked Sendable {
       server writer \(server)
 
     """.write(toFile: file, atomically: true, encoding: .utf8)
-    process.executableURL = URL(fileURLWithPath: program)
-    // In the foreground, without a word.
-    process.arguments = ["-db", "-q", "-f", file]
-    try process.run()
+    process = try FleetProcess(["-db", "-q", "-f", file], program: program)
     for _ in 0..<500 {
       // Nobody else can have the port any more: it listens.
       if ListeningAddress.freePort(on: "127.0.0.1", port) == nil { return }
-      guard process.isRunning else { break }
+      try process.check()
       try await Task.sleep(for: .milliseconds(10))
     }
     stop()
     throw BenchError("\(program) did not start listening on \(address)")
   }
-  func stop() {
-    guard process.isRunning else { return }
-    kill(process.processIdentifier, SIGKILL)
-    process.waitUntilExit()
-  }
+  func stop() { process.kill() }
 }
