@@ -87,7 +87,7 @@ public final class SessionExecutor: SQLExecutor {
   }
   /// Returns a number that changes when this session sees a commit of another one.
   private var dataVersion: UInt32 {
-    var version: UInt32 = 0
+    var version = UInt32(0)
     _ = sqlite3_file_control(session.handle, "main", SQLITE_FCNTL_DATA_VERSION, &version)
     return version
   }
