@@ -159,7 +159,9 @@ def check_swift(path: Path, build: Path, work: Path) -> int:
         for folder in ("Modules", "Plugins"):
             for module_map in sorted((ROOT / folder).rglob("module.modulemap")):
                 arguments += ["-Xcc", f"-fmodule-map-file={module_map}"]
-        for module_map in sorted(build.glob("CBorealis*.build/module.modulemap")):
+        # SwiftPM writes the maps of C targets there, unless a package has its own.
+        packaged = (build / "../../checkouts").glob("*/Sources/*/include/module.modulemap")
+        for module_map in sorted([*packaged, *build.glob("*.build/module.modulemap")]):
             arguments += ["-Xcc", f"-fmodule-map-file={module_map}"]
         run_tool([*arguments, str(work / "main.swift")])
     return len(blocks)
