@@ -52,9 +52,13 @@ extension InstanceClass {
     + family(
       "db.r6i", sizes + [("12xlarge", 48, 384), ("16xlarge", 64, 512), ("24xlarge", 96, 768), ("32xlarge", 128, 1024)])
     + family("db.r7g", sizes + [("12xlarge", 48, 384), ("16xlarge", 64, 512)])
+    + family("db.r7i", sizes + largeSizes) + family("db.r8g", sizes + largeSizes)
 
   private static let sizes: [(String, Int, UInt64)] = [
     ("large", 2, 16), ("xlarge", 4, 32), ("2xlarge", 8, 64), ("4xlarge", 16, 128), ("8xlarge", 32, 256),
+  ]
+  private static let largeSizes: [(String, Int, UInt64)] = [
+    ("12xlarge", 48, 384), ("16xlarge", 64, 512), ("24xlarge", 96, 768), ("48xlarge", 192, 1536),
   ]
   private static func family(_ name: String, _ sizes: [(String, Int, UInt64)]) -> [InstanceClass] {
     sizes.map { InstanceClass("\(name).\($0.0)", processors: $0.1, memory: .gibibytes($0.2)) }
