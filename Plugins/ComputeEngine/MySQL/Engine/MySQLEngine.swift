@@ -38,11 +38,11 @@
       for (option, name, limit) in [("superuser", options.superuser, 32), ("database", options.database, 64)] {
         guard (1...limit).contains(name.count),
           name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber) || $0 == "_" }),
-          ![Accounts.clusterUser, "root", "mysql", "sys"].contains(name.lowercased())
+          ![Accounts.clusterUser, "mysql", "sys"].contains(name.lowercased())
         else {
           throw ServerError(
             .refusedParameter, option,
-            "use 1 to \(limit) letters, digits and underscores, and none of \(Accounts.clusterUser), root, mysql and sys"
+            "use 1 to \(limit) letters, digits and underscores, and none of \(Accounts.clusterUser), mysql and sys"
           )
         }
       }

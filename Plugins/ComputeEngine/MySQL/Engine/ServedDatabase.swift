@@ -212,6 +212,8 @@
       var statements: [String] = []
       if record.setup == 0 {
         statements += [server.configuration.installation.dropInitialAccounts]
+        // That also removes the local account of a master user named root, together with its excess privileges.
+        if engine.options.superuser == "root" { statements += server.configuration.accounts.ownStatements }
         statements += ["CREATE DATABASE IF NOT EXISTS `\(engine.options.database)`"]
       }
       if record.setup < SystemObjects.version { statements += SystemObjects(flavor: data.flavor).statements }
