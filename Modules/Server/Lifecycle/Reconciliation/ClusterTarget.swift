@@ -28,7 +28,8 @@ struct ClusterTarget: Equatable, Sendable {
     // A copy must not act on behalf of its source, for example by consuming its subscriptions.
     let defaults = record.origin == nil ? [:] : (try? EngineKind.named(record.engine))?.copyParameters ?? [:]
     let isSecondary = global.map { $0.members.first != record.id } ?? false
-    parameters = isSecondary ? nil : defaults.merging(catalog.parameters(of: record)) { $1 }
+    let chosen = AuroraParameters.translated(catalog.parameters(of: record), for: record.engine)
+    parameters = isSecondary ? nil : defaults.merging(chosen) { $1 }
   }
 
   /// The instances that are not being deleted.

@@ -41,6 +41,8 @@ extension InstalledEngine {
   /// Values that could prevent a start are tried on a server with an empty database in `folder`, which takes seconds.
   func check(_ changes: [String: String], over current: [String: String], in folder: String) throws(LifecycleError) {
     let known = try parameters()
+    let changes = AuroraParameters.translated(changes, for: engine)
+    let current = AuroraParameters.translated(current, for: engine)
     let merged = current.merging(changes) { $1 }
     do throws(ServerError) {
       for (name, value) in changes.sorted(by: { $0.key < $1.key }) {

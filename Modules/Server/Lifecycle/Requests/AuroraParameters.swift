@@ -1,0 +1,23 @@
+/// The parameters of Aurora's groups that the installed servers lack or do not let users set.
+enum AuroraParameters {
+  private static let (on, off): (Set<String>, Set<String>) = (["1", "on", "true"], ["0", "off", "false"])
+  /// The values that a cluster has in any case, by the engine's name in RDS.
+  private static let inEffect: [String: [String: Set<String>]] = [
+    "aurora-postgresql": ["ssl": on, "rds.force_ssl": off, "rds.logical_replication": on.union(off)],
+    "aurora-mysql": [
+      "binlog_format": ["row"], "log_output": ["file"], "general_log": off, "aurora_parallel_query": off,
+      "lower_case_table_names": ["0"], "character_set_client": ["utf8mb4"], "character_set_connection": ["utf8mb4"],
+      "character_set_database": ["utf8mb4"], "character_set_results": ["utf8mb4"],
+    ],
+  ]
+
+  /// Returns the parameters of a group as the server gets them.
+  static func translated(_ parameters: [String: String], for engine: String) -> [String: String] {
+    let known = inEffect[InstalledEngine.rdsName(of: engine)] ?? [:]
+    var result = parameters.filter { known[$0.key]?.contains($0.value.lowercased()) != true }
+    if engine == "postgresql", on.contains(parameters["rds.logical_replication"]?.lowercased() ?? "") {
+      result["wal_level"] = "logical"
+    }
+    return result
+  }
+}
