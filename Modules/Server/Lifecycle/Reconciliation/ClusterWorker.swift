@@ -24,7 +24,7 @@ final class ClusterWorker: Sendable {
   /// The events of a cluster that are recorded although they are not warnings, with their categories.
   private static let categories = [
     "failoverCompleted": "failover", "paused": "serverless", "resumed": "serverless", "readersScaled": "notification",
-    "backtracked": "backtrack", "parametersChanged": "configuration change",
+    "failoverBegan": "failover", "backtracked": "backtrack", "parametersChanged": "configuration change",
   ]
 
   private let id: String
