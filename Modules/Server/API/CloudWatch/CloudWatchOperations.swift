@@ -18,7 +18,10 @@
         ) { try await getMetricStatistics($0) },
         AWSOperation(
           .cloudWatch, "GetMetricData",
-          members: ["MetricDataQueries", "StartTime", "EndTime", "NextToken", "ScanBy", "MaxDatapoints"]
+          // `LabelOptions` affects only dynamic labels, which are refused.
+          members: [
+            "MetricDataQueries", "StartTime", "EndTime", "NextToken", "ScanBy", "MaxDatapoints", "LabelOptions",
+          ]
         ) { request in
           let data = try MetricDataRequest(request, among: metricSelections(in: request.region))
           return await onThread { data.page() }
