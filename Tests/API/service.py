@@ -2,6 +2,7 @@
 
 import configparser
 import contextlib
+import datetime
 import json
 import os
 import shlex
@@ -61,6 +62,12 @@ def refused(code: str, operation: Callable[..., object], **arguments: object) ->
         expect(error.response["ResponseMetadata"]["HTTPStatusCode"] < 500, f"clients would retry: {error}")
         return error.response["Error"]["Message"]
     raise Failure(f"{operation.__name__} accepted {arguments}, but {code} was expected")
+
+
+def window(hours: int) -> str:
+    """Returns a maintenance window of two hours that begins after a number of hours."""
+    start = datetime.datetime.now(datetime.UTC) + datetime.timedelta(hours=hours)
+    return "-".join(f"{time:%a:%H:%M}" for time in (start, start + datetime.timedelta(hours=2)))
 
 
 def free_port() -> int:

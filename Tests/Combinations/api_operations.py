@@ -113,7 +113,9 @@ def delete_instance(d: API, number: int) -> None:
 @operation("instances")
 def modify_instance(d: API, number: int) -> None:
     name, size = pick(sorted(d.production.instances), number), pick((SMALL_CLASS, "db.t4g.large"), number // 3)
-    d.rds("modify_db_instance", DBInstanceIdentifier=name, DBInstanceClass=size, ApplyImmediately=True)
+    d.rds("modify_db_instance", DBInstanceIdentifier=name, DBInstanceClass=size, ApplyImmediately=bool(number % 2))
+    if not number % 2:
+        d.rds("modify_db_instance", DBInstanceIdentifier=name, ApplyImmediately=True)
     d.production.instances[name] = size
     d.settle()
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from workload import UPGRADE_SOURCE, connect, environment, equal, expect, installation, path_with_package, sites, value
 
-from service import DATABASE, PASSWORD, USER, Service, refused, wait_until  # isort: skip
+from service import DATABASE, PASSWORD, USER, Service, refused, wait_until, window  # isort: skip
 
 ROLE = "arn:aws:iam::000000000000:role/proxy"
 
@@ -54,17 +54,32 @@ def engine_versions(binary: str) -> None:
     with environment(PATH=path_with_package(folder)), Service(binary) as service:
         rds = service.rds
         oldest = UPGRADE_SOURCE
+        for name, version in (("old", oldest.split(".")[0]), ("new", "17")):
+            group = {"DBParameterGroupFamily": f"aurora-postgresql{version}", "Description": "-"}
+            rds.create_db_parameter_group(DBParameterGroupName=name, **group)
+        timeout = {"ParameterName": "transaction_timeout", "ParameterValue": "1h", "ApplyMethod": "immediate"}
+        rds.modify_db_parameter_group(DBParameterGroupName="new", Parameters=[timeout])
         login = service.create("shop", instances=2, EngineVersion=oldest)
+        first = {"DBInstanceIdentifier": "shop-1"}
+        refused("InvalidParameterCombination", rds.modify_db_instance, **first, DBParameterGroupName="new")
+        rds.modify_db_instance(**first, DBParameterGroupName="old")
         login.sql("CREATE TABLE t AS SELECT 7 AS n, 'now'::regproc AS p")
         equal(login.sql("SHOW server_version").split()[0], oldest)
         change = {"DBClusterIdentifier": "shop", "EngineVersion": "17.9", "ApplyImmediately": True}
         refused("InvalidParameterCombination", rds.modify_db_cluster, **change)
-        rds.modify_db_cluster(**change, AllowMajorVersionUpgrade=True)
+        upgrade = change | {"AllowMajorVersionUpgrade": True}
+        refused("InvalidParameterCombination", rds.modify_db_cluster, **upgrade)
+        upgrade["DBInstanceParameterGroupName"] = "new"
+        rds.modify_db_cluster(**upgrade)
         wait_until("an event explains the failure", lambda: any("rehearsal" in one for one in service.events()))
         equal(service.wait("shop")["EngineVersion"], oldest)
         login.sql("ALTER TABLE t DROP p")
-        rds.modify_db_cluster(**change, AllowMajorVersionUpgrade=True)
-        equal(service.wait("shop")["EngineVersion"], "17.9")
+        rds.modify_db_cluster(**upgrade | {"ApplyImmediately": False, "PreferredMaintenanceWindow": window(48)})
+        equal(service.wait("shop")["PendingModifiedValues"], {"EngineVersion": "17.9"})
+        equal(service.instance("shop-1")["DBParameterGroups"][0]["DBParameterGroupName"], "old")
+        rds.modify_db_cluster(DBClusterIdentifier="shop", PreferredMaintenanceWindow=window(-1))
+        wait_until("the window has applied the upgrade", lambda: service.wait("shop")["EngineVersion"] == "17.9")
+        login.sees("SHOW transaction_timeout", "1h")
         equal(login.sql("SELECT n, current_setting('server_version') FROM t"), "7|17.9")
         snapshots = rds.describe_db_cluster_snapshots(DBClusterIdentifier="shop")["DBClusterSnapshots"]
         expect(oldest in [one["EngineVersion"] for one in snapshots], snapshots)

@@ -48,6 +48,7 @@
       tasks = [
         Task { await EnhancedMonitoring(service: service).run() }, Task { await service.audit.keepShipping() },
         Task { await APIContext(service: service).maintainMasterSecrets() },
+        Task { await APIContext(service: service).maintainDuringWindows() },
       ]
       environment = [
         ("AWS_CONFIG_FILE", configuration), ("AWS_SHARED_CREDENTIALS_FILE", credentials.path),

@@ -22,7 +22,10 @@
       value["MultiAZ"] = .bool(Set(state.instances.map(\.record.zone)).count > 1)
       value["AvailabilityZones"] = AWSValue(["a", "b", "c"].map { cluster.region + $0 })
       value["DBClusterParameterGroup"] = .string(cluster.parameterGroup ?? cluster.defaultGroupName)
-      value["DBSubnetGroup"] = stored[attribute: "DBSubnetGroupName"]
+      value["DBSubnetGroup"] = .string(stored[attribute: "DBSubnetGroupName"].string ?? "default")
+      if let change = cluster.deferredVersion {
+        value["PendingModifiedValues"] = ["EngineVersion": .string(change.version)]
+      }
       value["DeletionProtection"] = .bool(cluster.hasDeletionProtection)
       value["HttpEndpointEnabled"] = .bool(stored[attribute: "HttpEndpointEnabled"] == true)
       value["StorageType"] = cluster.isIOOptimized ? "aurora-iopt1" : stored[attribute: "StorageType"]
@@ -64,9 +67,9 @@
       value["AvailabilityZone"] = .string(cluster.region + record.zone)
       value["StorageType"] = cluster.isIOOptimized ? "aurora-iopt1" : "aurora"
       value["PubliclyAccessible"] = .bool(!cluster.isOnLoopback)
-      value["PreferredBackupWindow"] = cluster.annotations[attribute: "PreferredBackupWindow"]
+      value["LicenseModel"] = cluster.licenseModel
       value["MultiAZ"] = false
-      value["PendingModifiedValues"] = [:]
+      value["PendingModifiedValues"] = record.deferredClass.map { ["DBInstanceClass": .string($0)] } ?? [:]
       let group: AWSValue = [
         "DBParameterGroupName": .string(record.parameterGroup ?? cluster.defaultGroupName),
         "ParameterApplyStatus": parameterStatus(of: instance, state: state),
@@ -75,9 +78,9 @@
       let subnetGroups = [cluster.annotations, record.annotations].lazy.compactMap {
         $0[attribute: "DBSubnetGroupName"].string
       }
-      if let name = subnetGroups.first {
-        value["DBSubnetGroup"] = ["DBSubnetGroupName": .string(name), "SubnetGroupStatus": "Complete"]
-      }
+      value["DBSubnetGroup"] = [
+        "DBSubnetGroupName": .string(subnetGroups.first ?? "default"), "SubnetGroupStatus": "Complete",
+      ]
       addStoredMembers(record.annotations, to: &value)
       return value
     }
@@ -105,6 +108,10 @@
       members["KmsKeyId"] = cluster.keyName == nil ? nil : cluster.keyARN
       members["IAMDatabaseAuthenticationEnabled"] = .bool(cluster.acceptsIAMTokens == true)
       members["CopyTagsToSnapshot"] = false
+      members["AutoMinorVersionUpgrade"] = false
+      members["PreferredBackupWindow"] = .string(
+        cluster.annotations[attribute: "PreferredBackupWindow"].string ?? "03:00-03:30")
+      members[MaintenanceWindow.member] = .string(MaintenanceWindow(of: cluster).text)
       value = .object(members)
     }
 
@@ -132,6 +139,9 @@
   extension ClusterRecord {
     /// The ARN of the cluster.
     var clusterARN: String { APIContext.arn("cluster", identifier, region: region) }
+
+    /// The license of the engine, in the words of RDS.
+    var licenseModel: AWSValue { engine == "postgresql" ? "postgresql-license" : "general-public-license" }
 
     /// Returns the earliest time to which the cluster can be rewound, if it is known.
     func earliestBacktrack(in state: ClusterState) -> UInt64? {

@@ -45,6 +45,8 @@
         try context.keyName(in: request), request["VpcSecurityGroupIds"].strings
       )
       settings.allowsMajorUpgrade = request["AllowMajorVersionUpgrade"] == true
+      settings.instanceParameterGroup = request.given("DBInstanceParameterGroupName")
+      if current != nil { settings.timing = request.timing }
       settings.acceptsIAMTokens = request["EnableIAMDatabaseAuthentication"].bool
       let wasManaged = current.flatMap { context.service.catalog.masterSecret(of: $0) } != nil
       let isManaged = request["ManageMasterUserPassword"].bool ?? wasManaged

@@ -12,7 +12,7 @@
       ]
       let modification = [
         "NewDBClusterIdentifier", "ApplyImmediately", "AllowMajorVersionUpgrade", "RotateMasterUserPassword",
-        "CloudwatchLogsExportConfiguration",
+        "CloudwatchLogsExportConfiguration", "DBInstanceParameterGroupName",
       ]
       let deletion = ["SkipFinalSnapshot", "FinalDBSnapshotIdentifier", "DeleteAutomatedBackups"]
       return [
@@ -78,7 +78,10 @@
     private func deleteCluster(_ request: AWSRequest) async throws -> ClusterRecord {
       let (cluster, snapshot) = (try namedCluster(request), request.given("FinalDBSnapshotIdentifier"))
       guard (request["SkipFinalSnapshot"] == true) == (snapshot == nil) else {
-        throw AWSError.rdsCombination("Specify either FinalDBSnapshotIdentifier or SkipFinalSnapshot, but not both.")
+        throw AWSError.rdsCombination(
+          snapshot == nil
+            ? "FinalDBSnapshotIdentifier is required unless SkipFinalSnapshot is specified."
+            : "Specify either FinalDBSnapshotIdentifier or SkipFinalSnapshot, but not both.")
       }
       let days = request["DeleteAutomatedBackups"].bool.map { $0 ? 0 : cluster.backupRetentionDays } ?? 1
       return try await service.deleteCluster(

@@ -17,7 +17,9 @@
         "DBClusterIdentifier", "AvailabilityZone", "Tags", "StorageEncrypted", "KmsKeyId",
         "EnableCloudwatchLogsExports",
       ]
-      let modification = ["NewDBInstanceIdentifier", "ApplyImmediately", "CloudwatchLogsExportConfiguration"]
+      let modification = [
+        "NewDBInstanceIdentifier", "ApplyImmediately", "CloudwatchLogsExportConfiguration", "AllowMajorVersionUpgrade",
+      ]
       return [
         AWSOperation(.rds, "CreateDBInstance", members: settings + creation) { try await createInstance($0) },
         AWSOperation(.rds, "ModifyDBInstance", members: settings + modification) { request in
@@ -68,6 +70,7 @@
       var settings = InstanceSettings(
         promotionTier: request["PromotionTier"].int, parameterGroup: request.given("DBParameterGroupName"))
       settings.attributes = annotations.attributes
+      settings.timing = request.timing
       return settings
     }
 

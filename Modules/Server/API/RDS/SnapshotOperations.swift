@@ -74,7 +74,7 @@
         try request.given("DBClusterSnapshotIdentifier").map { _ in [try namedSnapshot(request)] }
         ?? service.catalog.snapshots.filter { $0.region == request.region }
       let snapshots = candidates.filter {
-        filters.admit($0.source) && filters.admit("snapshot-type", ["manual"])
+        filters.admit(source(of: $0)) && filters.admit("snapshot-type", ["manual"])
           && filters.admit("db-cluster-snapshot-id", [$0.identifier, $0.rdsARN("cluster-snapshot")])
       }
       return try request.page(snapshots, as: "DBClusterSnapshots", key: \.identifier, describe: dbClusterSnapshot)
@@ -150,12 +150,17 @@
       }
     }
 
+    /// Returns the snapshot's cluster with its current name, if it still exists.
+    private func source(of snapshot: SnapshotRecord) -> ClusterRecord {
+      service.catalog.cluster(id: snapshot.source.id) ?? snapshot.source
+    }
+
     private func dbClusterSnapshot(_ snapshot: SnapshotRecord) -> AWSValue {
       var value = snapshot.commonMembers
       value["DBClusterSnapshotIdentifier"] = .string(snapshot.identifier)
       value["DBClusterSnapshotArn"] = .string(snapshot.rdsARN("cluster-snapshot"))
       value["SourceDBClusterSnapshotArn"] = snapshot.annotations[attribute: "SourceDBClusterSnapshotArn"]
-      value["DBClusterIdentifier"] = .string(snapshot.source.identifier)
+      value["DBClusterIdentifier"] = .string(source(of: snapshot).identifier)
       value["DbClusterResourceId"] = .string(snapshot.source.id)
       value["ClusterCreateTime"] = AWSValue(nanoseconds: snapshot.source.created)
       value["AvailabilityZones"] = AWSValue(["a", "b", "c"].map { snapshot.region + $0 })
@@ -186,6 +191,7 @@
         "Engine": .string(InstalledEngine.rdsName(of: source.engine)), "EngineVersion": .string(source.engineVersion),
         "MasterUsername": .string(source.masterUsername), "Port": AWSValue(Int(source.port)), "AllocatedStorage": 1,
         "IAMDatabaseAuthenticationEnabled": .bool(source.acceptsIAMTokens == true), "KmsKeyId": source.keyARN,
+        "LicenseModel": source.licenseModel,
       ]
     }
   }

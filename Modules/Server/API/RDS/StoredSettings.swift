@@ -31,6 +31,9 @@
       where request[member] != .null {
         values[member] = request[member] == "" ? AWSValue.null : request[member]
       }
+      if let window = request.given(MaintenanceWindow.member) {
+        values[MaintenanceWindow.member] = .string(window.lowercased())
+      }
       if let name = request.given("DBSubnetGroupName")?.lowercased() {
         guard context.hasSubnetGroup(name, region: request.region) else {
           throw AWSError("DBSubnetGroupNotFoundFault", "Subnet group \(name.prefix(256)) was not found.")
@@ -73,12 +76,9 @@
       {
         throw AWSError.rdsValue("PreferredBackupWindow is not valid. Use the form 07:00-09:00.")
       }
-      if let window = request.given("PreferredMaintenanceWindow") {
-        let ends = window.prefix(32).lowercased().split(separator: "-", omittingEmptySubsequences: false)
-        let time = /(mon|tue|wed|thu|fri|sat|sun):([01][0-9]|2[0-3]):[0-5][0-9]/
-        guard ends.count == 2, ends.allSatisfy({ $0.wholeMatch(of: time) != nil }) else {
-          throw AWSError.rdsValue("PreferredMaintenanceWindow is not valid. Use the form sun:05:00-sun:06:00.")
-        }
+      if let window = request.given(MaintenanceWindow.member), MaintenanceWindow(window) == nil {
+        throw AWSError.rdsValue(
+          "PreferredMaintenanceWindow is not valid. Use the form sun:05:00-sun:06:00.")
       }
       let (groups, zones) = (request["VpcSecurityGroupIds"].strings ?? [], request["AvailabilityZones"].strings ?? [])
       guard groups.count <= 16, groups.allSatisfy({ $0.utf8.count <= 255 }), zones.count <= 3 else {

@@ -35,6 +35,12 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
     /// The database has been available, so a directory without it is an error.
     case created
   }
+  /// A change of the engine version, with the parameter groups that take effect together with a major upgrade.
+  package struct VersionChange: Codable, Equatable, Sendable {
+    package var version: String
+    var clusterGroup: String?
+    var instanceGroup: String?
+  }
   /// The request to delete the cluster.
   struct Deletion: Codable, Equatable, Sendable {
     /// The time until which the backup is kept even if nothing depends on it.
@@ -98,6 +104,10 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   /// The backtracks that were requested, the oldest first.
   public internal(set) var backtracks: [BacktrackRecord] = []
 
+  /// The change that waits for the maintenance window.
+  package internal(set) var deferredVersion: VersionChange?
+  /// The major upgrade that is in progress.
+  var upgrade: VersionChange?
   var isStopped = false
   var origin: Origin?
   var phase = Phase.new
@@ -146,6 +156,8 @@ public struct InstanceRecord: Codable, Equatable, Sendable {
   let host: Int
   /// The name of an `InstanceClass`, or `serverlessClass`.
   public internal(set) var instanceClass: String
+  /// The class that waits for the maintenance window or a reboot.
+  package internal(set) var deferredClass: String?
   /// The memory in MiB that the instance gets if the service's budget does not allow that of its class.
   var memoryLimit: Int?
   /// The promotion tier, from 0 to 15.

@@ -33,6 +33,7 @@ extension StepRunner {
     try supervisor.change { catalog in
       catalog.update(cluster: record.id) { current in
         if let index = current.commands.firstIndex(of: command) { current.commands.remove(at: index) }
+        if case .upgrade = command { current.upgrade = nil }
         guard case .backtrack(let id) = command else { return }
         current.update(backtrack: id, to: failure == nil ? .completed : .failed)
       }
@@ -97,7 +98,15 @@ extension StepRunner {
     }
     // pg_upgrade does not keep the changes to the predefined roles.
     try process.perform(ManagedOperation.masterUser(name: record.masterUsername, password: nil, database: nil))
-    try update { $0.engineVersion = version }
+    let catalog = supervisor.store.current
+    var refusal: (any Error)?
+    try update { cluster in
+      cluster.engineVersion = version
+      do { if let change = cluster.upgrade { try cluster.setGroups(of: change, in: catalog) } } catch {
+        refusal = error
+      }
+    }
+    if let refusal { post("The parameter groups of the new version were not applied: \(refusal)", "failure") }
     return nil
   }
 

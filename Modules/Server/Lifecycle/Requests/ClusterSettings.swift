@@ -1,6 +1,15 @@
 import Borealis
 import BorealisSystem
 
+/// When a change that restarts a server is applied.
+package enum ChangeTiming: Sendable {
+  case immediate
+  /// The change is only checked and stored.
+  case deferred
+  /// The change is applied at once, together with those that were deferred.
+  case withDeferred
+}
+
 /// The settings of a cluster that can be chosen at its creation and changed later.
 ///
 /// A nil value selects the default for a new cluster, and keeps the current value for an existing one.
@@ -13,6 +22,8 @@ public struct ClusterSettings: Sendable {
   public var port: Int?
   /// The name of the cluster parameter group.
   public var parameterGroup: String?
+  /// The name of the parameter group that all instances get, for example one for the version of a major upgrade.
+  public var instanceParameterGroup: String?
   /// The backup retention period, from 1 to 35 days.
   public var backupRetentionDays: Int?
   /// How far back a backtrack may go: at most 72 hours and the retention period, or 0 to disable backtracks.
@@ -33,6 +44,7 @@ public struct ClusterSettings: Sendable {
   public var securityGroups: [String]?
   /// For how long the previous master password stays valid after a change, in seconds.
   package var passwordOverlapSeconds: Int?
+  package var timing = ChangeTiming.immediate
   /// A front end's own edit, which is part of the same atomic change and receives the changed cluster.
   package var edit: (@Sendable (inout Catalog, ClusterRecord) throws -> Void)?
 
@@ -57,15 +69,10 @@ public struct ClusterSettings: Sendable {
 
   /// Validates the settings and writes them to a cluster; blocks.
   func apply(to cluster: inout ClusterRecord, in catalog: Catalog) throws(LifecycleError) {
-    if let engineVersion, engineVersion != cluster.engineVersion { try apply(engineVersion, to: &cluster, in: catalog) }
+    try applyVersionAndGroups(to: &cluster, in: catalog)
     if let port = try checkedPort(), port != cluster.port {
       try Self.check(port: port, of: cluster, in: catalog)
       cluster.port = port
-    }
-    if let parameterGroup {
-      cluster.parameterGroup = try catalog.checkParameterGroup(
-        parameterGroup, kind: .cluster, region: cluster.region, engine: cluster.engine)
-      try catalog.checkParameters(of: cluster)
     }
     try applySecurity(to: &cluster, in: catalog)
     if let serverless { cluster.serverless = try Self.checked(serverless) }
@@ -81,12 +88,24 @@ public struct ClusterSettings: Sendable {
     try cluster.checkReplication()
   }
 
-  private func apply(_ version: String, to cluster: inout ClusterRecord, in catalog: Catalog) throws(LifecycleError) {
+  private func applyVersionAndGroups(to cluster: inout ClusterRecord, in catalog: Catalog) throws(LifecycleError) {
+    let resumed = engineVersion == nil && timing == .withDeferred ? cluster.deferredVersion : nil
+    if engineVersion != nil || resumed != nil { cluster.deferredVersion = nil }
+    var change = resumed ?? ClusterRecord.VersionChange(version: engineVersion ?? cluster.engineVersion)
+    change.clusterGroup = parameterGroup ?? change.clusterGroup
+    change.instanceGroup = instanceParameterGroup ?? change.instanceGroup
+    guard change.version != cluster.engineVersion else { return try cluster.setGroups(of: change, in: catalog) }
     let isRunning = cluster.phase == .created && ClusterTarget(cluster, in: catalog).shouldRun
-    let requested = try InstalledEngine.find(rdsEngine: InstalledEngine.rdsName(of: cluster.engine), version: version)
-    guard allowsMajorUpgrade, let old = cluster.majorVersion, let new = Int(requested.majorVersion), new > old else {
-      try InstalledEngine.checkChange(from: cluster.engineVersion, to: version, of: cluster.engine)
-      cluster.engineVersion = version
+    let requested = try InstalledEngine.find(
+      rdsEngine: InstalledEngine.rdsName(of: cluster.engine), version: change.version)
+    guard allowsMajorUpgrade || resumed != nil, let old = cluster.majorVersion, let new = Int(requested.majorVersion),
+      new > old
+    else {
+      try InstalledEngine.checkChange(from: cluster.engineVersion, to: change.version, of: cluster.engine)
+      try cluster.setGroups(of: change, in: catalog)
+      // A cluster that does not run has no server to restart.
+      guard timing != .deferred || !isRunning else { return cluster.deferredVersion = .init(version: change.version) }
+      cluster.engineVersion = change.version
       if isRunning, !cluster.commands.contains(.patch) { cluster.commands.append(.patch) }
       return
     }
@@ -94,7 +113,15 @@ public struct ClusterSettings: Sendable {
     guard isRunning, cluster.commands.isEmpty else {
       throw cluster.stateError("must be available and have an instance to be upgraded.")
     }
-    cluster.commands.append(.upgrade(to: version))
+    // The groups of the new version may have parameters that the current one lacks, so they wait for the upgrade.
+    var upgraded = cluster
+    upgraded.engineVersion = change.version
+    change.clusterGroup = change.clusterGroup ?? cluster.parameterGroup
+    change.instanceGroup = change.instanceGroup ?? cluster.instances.lazy.compactMap(\.parameterGroup).first
+    try upgraded.setGroups(of: change, in: catalog, checkingCurrent: true)
+    guard timing != .deferred else { return cluster.deferredVersion = change }
+    cluster.upgrade = change
+    cluster.commands.append(.upgrade(to: change.version))
   }
 
   private func applySecurity(to cluster: inout ClusterRecord, in catalog: Catalog) throws(LifecycleError) {
@@ -148,6 +175,21 @@ public struct ClusterSettings: Sendable {
 }
 
 extension ClusterRecord {
+  /// Gives the cluster and its instances the parameter groups that a change names.
+  ///
+  /// Unless `checkingCurrent`, a group that is already in use is not checked, because earlier releases accepted more.
+  mutating func setGroups(of change: VersionChange, in catalog: Catalog, checkingCurrent: Bool = false)
+    throws(LifecycleError)
+  {
+    if let name = change.clusterGroup, checkingCurrent || name.lowercased() != parameterGroup {
+      parameterGroup = try catalog.checkParameterGroup(name, kind: .cluster, for: self)
+    }
+    if let name = change.instanceGroup {
+      let group = try catalog.checkParameterGroup(name, kind: .instance, for: self)
+      for index in instances.indices { instances[index].parameterGroup = group }
+    }
+    if change.clusterGroup ?? change.instanceGroup != nil { try catalog.checkParameters(of: self) }
+  }
   /// Throws if the cluster is replicated between Regions and has settings that replication does not allow.
   func checkReplication() throws(LifecycleError) {
     guard replication != nil, backtrackWindowSeconds > 0 || serverless?.minimum == 0 else { return }

@@ -14,6 +14,7 @@ public struct InstanceSettings: Sendable {
   public var tags: [String: String]?
   /// The settings that a front end stores and returns, which are added to the existing ones.
   package var attributes: [String: String] = [:]
+  package var timing = ChangeTiming.immediate
 
   /// Creates settings.
   public init(promotionTier: Int? = nil, parameterGroup: String? = nil, tags: [String: String]? = nil) {
@@ -26,9 +27,9 @@ public struct InstanceSettings: Sendable {
       try Catalog.check(promotionTier, in: 0...15, as: "The promotion tier")
       cluster.instances[index].promotionTier = promotionTier
     }
-    if let parameterGroup {
+    if let parameterGroup, parameterGroup.lowercased() != cluster.instances[index].parameterGroup {
       cluster.instances[index].parameterGroup = try catalog.checkParameterGroup(
-        parameterGroup, kind: .instance, region: cluster.region, engine: cluster.engine)
+        parameterGroup, kind: .instance, for: cluster)
       try catalog.checkParameters(of: cluster)
     }
     if let tags { cluster.instances[index].annotations.tags = tags }
@@ -103,9 +104,10 @@ extension LifecycleService {
       if let identifier, identifier.lowercased() != instance.identifier {
         instance.identifier = try unusedInstanceIdentifier(identifier, in: cluster.region)
       }
-      if let instanceClass, instanceClass != instance.instanceClass {
-        instance.instanceClass = instanceClass
-        instance.memoryLimit = try memoryLimit(of: instance, in: cluster, catalog: catalog)
+      if let wanted = instanceClass ?? (settings.timing == .withDeferred ? instance.deferredClass : nil) {
+        let changed = try resized(instance, to: wanted, in: cluster, catalog: catalog)
+        let waits = settings.timing == .deferred && wanted != instance.instanceClass
+        if waits { instance.deferredClass = wanted } else { instance = changed }
       }
       cluster.instances[index] = instance
       try settings.apply(to: &cluster, at: index, in: catalog)
@@ -115,11 +117,15 @@ extension LifecycleService {
     return changed
   }
 
-  /// Restarts the server of an instance, which applies the parameters that need a reboot.
+  /// Restarts the server of an instance, which applies a deferred class and the parameters that need a reboot.
   public func rebootInstance(_ instance: InstanceRecord, of cluster: ClusterRecord) async throws(LifecycleError) {
-    try await submit { catalog in
+    try await submit { [self] catalog in
       var cluster = try catalog.started(cluster)
-      guard cluster.instances[try cluster.index(ofChangeable: instance)].hasBeenAvailable else {
+      let index = try cluster.index(ofChangeable: instance)
+      if let wanted = cluster.instances[index].deferredClass {
+        cluster.instances[index] = try resized(cluster.instances[index], to: wanted, in: cluster, catalog: catalog)
+      }
+      guard cluster.instances[index].hasBeenAvailable else {
         throw instance.stateError("has not started yet. It can be rebooted when it is available.")
       }
       guard !cluster.commands.contains(.reboot(instance: instance.id)) else {
@@ -144,6 +150,18 @@ extension LifecycleService {
     }
   }
 
+  /// Returns an instance with another class and no deferred one.
+  private func resized(_ instance: InstanceRecord, to name: String, in cluster: ClusterRecord, catalog: Catalog)
+    throws(LifecycleError) -> InstanceRecord
+  {
+    var result = instance
+    result.deferredClass = nil
+    guard name != instance.instanceClass else { return result }
+    result.instanceClass = name
+    result.memoryLimit = try memoryLimit(of: result, in: cluster, catalog: catalog)
+    return result
+  }
+
   private func unusedInstanceIdentifier(_ identifier: String, in region: String) throws(LifecycleError) -> String {
     let identifier = try Catalog.check(identifier: identifier, of: .instance)
     guard (try? instance(identifier, in: region)) == nil else {
@@ -155,7 +173,8 @@ extension LifecycleService {
 
   /// Checks the class of an instance, and returns its memory in MiB if that is less than the class has.
   ///
-  /// An instance gets at most half of the unused budget, so that later instances fit too.
+  /// The instances of one class in a cluster are equal. The first one gets at most a quarter of the unused budget, so
+  /// that the others fit too.
   private func memoryLimit(of instance: InstanceRecord, in cluster: ClusterRecord, catalog: Catalog)
     throws(LifecycleError) -> Int?
   {
@@ -171,14 +190,17 @@ extension LifecycleService {
     }
     let others = catalog.clusters.flatMap(\.instances).filter { $0.id != instance.id && !$0.isDeleting }
     let unused = others.reduce(Int(options.memory.value >> 20)) { $0 - ($1.memoryLimit ?? $1.classMemory ?? 0) }
-    let minimum = 256
+    let equal = cluster.instances.first {
+      $0.id != instance.id && !$0.isDeleting && $0.instanceClass == instance.instanceClass
+    }
+    let minimum = equal.map { $0.memoryLimit ?? wanted } ?? 256
     guard unused >= minimum else {
       throw LifecycleError(
         .insufficientCapacity, .instance,
         "An instance needs \(minimum) MiB, but only \(max(0, unused)) MiB of the service's memory budget of "
           + "\(options.memory) are unused. Delete or shrink an instance, use db.serverless, or raise the budget.")
     }
-    let granted = max(minimum, unused / 2)
+    let granted = equal == nil ? max(minimum, unused / 4) : minimum
     return granted < wanted ? granted : nil
   }
 

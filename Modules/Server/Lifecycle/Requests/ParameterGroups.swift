@@ -31,16 +31,18 @@ extension Catalog {
     return group
   }
 
-  /// Checks that a group suits an engine, and returns its name, or nil if it is a default group.
-  package func checkParameterGroup(_ name: String, kind: ParameterGroupRecord.Kind, region: String, engine: String)
+  /// Checks that a group suits the engine and version of a cluster, and returns its name, or nil for a default group.
+  func checkParameterGroup(_ name: String, kind: ParameterGroupRecord.Kind, for cluster: ClusterRecord)
     throws(LifecycleError) -> String?
   {
-    let group = try parameterGroup(name, kind: kind, region: region)
-    guard group.family.hasPrefix(InstalledEngine.rdsName(of: engine)) else {
+    let group = try parameterGroup(name, kind: kind, region: cluster.region)
+    // One installed server runs all versions of aurora-mysql, so their families have the same parameters.
+    let family = InstalledEngine.rdsName(of: cluster.engine) + (cluster.majorVersion.map(String.init) ?? "")
+    guard group.family.hasPrefix(family) else {
       throw LifecycleError(
         .invalidCombination, kind.resource,
-        "The parameter group \(group.name) has the family \(group.family), so it cannot be used with "
-          + "\(InstalledEngine.rdsName(of: engine)); use a group of that engine.")
+        "The parameter group \(group.name) has the family \(group.family), so it cannot be used with \(family); "
+          + "specify a \(kind) parameter group of that family.")
     }
     return group.isDefault ? nil : group.name
   }
@@ -91,7 +93,10 @@ extension Catalog {
   fileprivate func clusters(using group: ParameterGroupRecord) -> [ClusterRecord] {
     clusters.filter { cluster in
       let names = group.kind == .cluster ? [cluster.parameterGroup] : cluster.instances.map(\.parameterGroup)
-      return cluster.region == group.region && names.contains(group.name)
+      let next = [cluster.upgrade, cluster.deferredVersion].map {
+        group.kind == .cluster ? $0?.clusterGroup : $0?.instanceGroup
+      }
+      return cluster.region == group.region && (names + next).contains { $0?.lowercased() == group.name }
     }
   }
 

@@ -1,0 +1,99 @@
+#!/usr/bin/env python3
+"""configurations.py BINARY [SCENARIO...]: sends what real configurations send, and expects the answers of RDS."""
+
+import datetime
+import subprocess
+
+from service import MYSQL, POSTGRESQL, SMALL, Service, equal, expect, refused, run_scenarios, wait_until, window
+
+SHOP = {"DBClusterIdentifier": "shop"}
+
+
+def set_group(service: Service, name: str, family: str, values: dict[str, str]) -> None:
+    group = {"DBClusterParameterGroupName": name}
+    service.rds.create_db_cluster_parameter_group(**group, DBParameterGroupFamily=family, Description="-")
+    listed = [{"ParameterName": k, "ParameterValue": v, "ApplyMethod": "pending-reboot"} for k, v in values.items()]
+    service.rds.modify_db_cluster_parameter_group(**group, Parameters=listed)
+    found = service.rds.describe_db_cluster_parameters(**group, Source="user")["Parameters"]
+    equal({one["ParameterName"]: one["ParameterValue"] for one in found}, values)
+
+
+def deferred(service: Service) -> None:
+    """A new class waits for a reboot, the window or ApplyImmediately, also across a crash of the service."""
+    rds, one = service.rds, {"DBInstanceIdentifier": "shop-1"}
+    shop = service.create("shop", instances=2, PreferredMaintenanceWindow=window(48))
+    expect(service.instance("shop-1")["PreferredMaintenanceWindow"].islower(), "RDS returns the window in lowercase")
+    limits = [service.login("shop", end).sql("SHOW max_connections") for end in ("Endpoint", "ReaderEndpoint")]
+    equal(limits[0], limits[1])
+
+    def classes() -> tuple[str, dict[str, str]]:
+        service.wait("shop")
+        found = service.instance("shop-1")
+        return found["DBInstanceClass"], found["PendingModifiedValues"]
+
+    started = shop.sql("SELECT pg_postmaster_start_time()")
+    refused("InvalidParameterValue", rds.modify_db_instance, **one, DBInstanceClass="db.huge")
+    rds.modify_db_instance(**one, DBInstanceClass="db.r8g.large", AllowMajorVersionUpgrade=True)
+    service.restart()
+    equal(classes(), ("db.t4g.medium", {"DBInstanceClass": "db.r8g.large"}))
+    equal(shop.sql("SELECT pg_postmaster_start_time()"), started)
+    rds.reboot_db_instance(**one)
+    equal(classes(), ("db.r8g.large", {}))
+    rds.modify_db_instance(**one, DBInstanceClass="local.small")
+    rds.modify_db_instance(**one, DBInstanceClass="db.r8g.large")
+    equal(classes(), ("db.r8g.large", {}))
+    rds.modify_db_instance(**one, DBInstanceClass="db.t4g.medium")
+    rds.modify_db_instance(**one, ApplyImmediately=True)
+    equal(classes(), ("db.t4g.medium", {}))
+    rds.modify_db_instance(**one, DBInstanceClass="local.small")
+    rds.modify_db_cluster(**SHOP, PreferredMaintenanceWindow=window(-1))
+    wait_until("the window has applied the class", lambda: classes() == ("local.small", {}))
+
+    rds.failover_db_cluster(**SHOP)
+    wait_until("the failover is an event", lambda: len(service.events(EventCategories=["failover"])) >= 2)
+    equal(service.events(EventCategories=["failure"]), [])
+
+
+def answers(service: Service) -> None:
+    """Descriptions have the members that RDS always returns, and Aurora's parameters are accepted."""
+    rds = service.rds
+    family = rds.describe_db_engine_versions(Engine=POSTGRESQL)["DBEngineVersions"][0]["DBParameterGroupFamily"]
+    set_group(service, "logical", family, {"rds.logical_replication": "1", "ssl": "1"})
+    off = [{"ParameterName": "ssl", "ParameterValue": "0", "ApplyMethod": "pending-reboot"}]
+    group = {"DBClusterParameterGroupName": "logical"}
+    refused("InvalidParameterValue", rds.modify_db_cluster_parameter_group, **group, Parameters=off)
+    equal(service.create("shop", MasterUsername="root", **group).sql("SHOW wal_level"), "logical")
+    instance = service.instance("shop-1")
+    equal(instance["DBSubnetGroup"]["DBSubnetGroupName"], "default")
+    for found in (instance, service.cluster("shop")):
+        equal({"PreferredBackupWindow", "PreferredMaintenanceWindow", "AutoMinorVersionUpgrade"} - set(found), set())
+    rds.create_db_cluster_snapshot(**SHOP, DBClusterSnapshotIdentifier="kept")
+    rds.modify_db_cluster(**SHOP, NewDBClusterIdentifier="store", ApplyImmediately=True)
+    (snapshot,) = rds.describe_db_cluster_snapshots(DBClusterIdentifier="store")["DBClusterSnapshots"]
+    equal((snapshot["DBClusterIdentifier"], snapshot["LicenseModel"]), ("store", "postgresql-license"))
+    now, metric = datetime.datetime.now(datetime.UTC), {"Namespace": "AWS/RDS", "MetricName": "CPUUtilization"}
+    service.client("cloudwatch").get_metric_data(
+        MetricDataQueries=[{"Id": "a", "MetricStat": {"Metric": metric, "Period": 60, "Stat": "Sum"}}],
+        StartTime=now - datetime.timedelta(hours=1),
+        EndTime=now,
+        LabelOptions={"Timezone": "+0100"},
+    )
+
+
+def mysql_root(service: Service) -> None:
+    """A master user named root has no more privileges than any other, also after a reboot and on a reader."""
+    set_group(service, "usual", "aurora-mysql8.0", {"binlog_format": "ROW", "character_set_client": "utf8mb4"})
+    shop = service.create("shop", MYSQL, 2, MasterUsername="root", DBClusterParameterGroupName="usual")
+    shop.sql("CREATE TABLE t (n INT PRIMARY KEY); INSERT INTO t VALUES (7)")
+    service.rds.reboot_db_instance(DBInstanceIdentifier="shop-1")
+    service.wait("shop")
+    service.login("shop", "ReaderEndpoint").sees("SELECT n FROM t", "7")
+    shop.denied("SET GLOBAL read_only = ON", "denied")
+    equal(shop.sql("SELECT count(*) FROM mysql.user WHERE user = 'root' AND 'Y' IN (Super_priv, File_priv)"), "0")
+    (directory,) = service.cluster_directories()
+    command = [service.binary, "sql", "--cluster", directory, "SELECT n + 35 FROM t"]
+    expect("42" in subprocess.run(command, capture_output=True, text=True, check=True).stdout, "no row was returned")
+
+
+if __name__ == "__main__":
+    run_scenarios(deferred, answers, mysql_root, options=(*SMALL, "--memory", "4GiB"))
