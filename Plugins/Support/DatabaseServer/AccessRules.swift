@@ -11,16 +11,26 @@ package struct AccessRules: Hashable, Sendable {
   /// Whether all clients are refused, because the server may still accept a password that is no longer valid.
   package var isClosed = false
 
+  /// Whether clients on the loopback interface must use TLS, too.
+  package var requiresTLS = false
+
   package init() {}
+  /// Creates the rules that follow from the parameters with which Aurora requires TLS.
+  package init(parameters: [String: String]) {
+    requiresTLS = parameters.contains { name, value in
+      ["rds.force_ssl", "require_secure_transport"].contains(name.lowercased())
+        && !["0", "off", "false"].contains(value.lowercased())
+    }
+  }
 }
 
 /// The access rules of an engine, which can change while its servers run.
 package final class LiveAccess: Sendable {
-  private let rules = Guarded(AccessRules())
+  private let rules: Guarded<AccessRules>
   /// The rules that were last applied, by process ID; the lock is held while they are applied.
   private let applied = Guarded<[Int32: AccessRules]>([:])
 
-  package init() {}
+  package init(parameters: [String: String]) { rules = Guarded(AccessRules(parameters: parameters)) }
 
   /// The rules with which the next server starts.
   package var current: AccessRules { rules.withLock { $0 } }

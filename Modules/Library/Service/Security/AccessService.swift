@@ -45,7 +45,7 @@ final class AccessService: Sendable {
 
   /// Applies the settings to new connections, and throws if a server does not enforce them; blocks.
   func update(_ file: ClusterFile, machines: [String]) throws {
-    var rules = AccessRules()
+    var rules = AccessRules(parameters: file.engineParameters)
     rules.loginPort = responder.port
     rules.acceptsTokens = file.iamCredentials != nil
     if let allow = file.allow {

@@ -3,7 +3,7 @@ enum AuroraParameters {
   private static let (on, off): (Set<String>, Set<String>) = (["1", "on", "true"], ["0", "off", "false"])
   /// The values that a cluster has in any case, by the engine's name in RDS.
   private static let inEffect: [String: [String: Set<String>]] = [
-    "aurora-postgresql": ["ssl": on, "rds.force_ssl": off, "rds.logical_replication": on.union(off)],
+    "aurora-postgresql": ["ssl": on, "rds.logical_replication": on.union(off)],
     "aurora-mysql": [
       "binlog_format": ["row"], "log_output": ["file"], "general_log": off, "aurora_parallel_query": off,
       "lower_case_table_names": ["0"], "character_set_client": ["utf8mb4"], "character_set_connection": ["utf8mb4"],

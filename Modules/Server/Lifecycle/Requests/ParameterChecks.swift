@@ -77,7 +77,8 @@ extension InstalledEngine {
     func refusal(_ detail: String) -> ServerError { ServerError(.refusedParameter, name, detail) }
     guard value.utf8.count <= 4096 else { throw refusal("the value is longer than 4096 bytes; shorten it") }
     guard let definition else {
-      if engine == "postgresql", Self.modules.contains(where: { name.hasPrefix($0 + ".") }) { return }
+      let isOfModule = name == "rds.force_ssl" || Self.modules.contains { name.hasPrefix($0 + ".") }
+      if engine == "postgresql", isOfModule { return }
       throw refusal("the installed server has no parameter of this name, so it would have no effect; remove it")
     }
     guard definition.isModifiable else {

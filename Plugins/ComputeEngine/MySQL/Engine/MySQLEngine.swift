@@ -19,7 +19,7 @@
     package let directories: ServerDirectories
     package let parameters: LiveParameters
     package let liveNames = LiveNames()
-    package let access = LiveAccess()
+    package let access: LiveAccess
     /// Whether the server of a reader is being replaced, which readers do one at a time.
     let isReplacing = Guarded(false)
 
@@ -35,6 +35,7 @@
       throws(ServerError)
     {
       parameters = try LiveParameters(options.parameters, check: ServerSettings.check)
+      access = LiveAccess(parameters: options.parameters)
       for (option, name, limit) in [("superuser", options.superuser, 32), ("database", options.database, 64)] {
         guard (1...limit).contains(name.count),
           name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber) || $0 == "_" }),

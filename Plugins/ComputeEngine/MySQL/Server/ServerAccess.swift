@@ -68,7 +68,7 @@
       try checkLibrary(for: rules)
       if hasAccessControl { try configuration.writeAllowList(rules) }
       // The plugin cannot tell whether a connection is encrypted, so the server has to refuse all that are not.
-      let value = configuration.requiresTLS || rules.acceptsTokens ? "ON" : "OFF"
+      let value = configuration.requiresTLS || rules.acceptsTokens || rules.requiresTLS ? "ON" : "OFF"
       do throws(SQLError) { try admin.query("SET GLOBAL require_secure_transport = \(value)") } catch {
         throw ServerError(.program, "server of \(instance)", "could not require TLS: \(error.message)")
       }

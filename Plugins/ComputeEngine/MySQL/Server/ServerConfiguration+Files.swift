@@ -51,7 +51,7 @@
         "server_id": "\(serverID)", "slow_query_log_file": slowLog,
         "relay_log": settings.isReader ? files + "/relay" : "relay",
         "innodb_buffer_pool_size": "\(reserveBufferPool(for: capacity))",
-        "require_secure_transport": requiresTLS || access.acceptsTokens ? "ON" : "OFF",
+        "require_secure_transport": requiresTLS || access.acceptsTokens || access.requiresTLS ? "ON" : "OFF",
       ]
       if settings.flavor == .mysql {
         all["innodb_temp_tablespaces_dir"] = files

@@ -80,6 +80,8 @@
       if parameters["character_set_server"] != nil { all["collation_server"] = nil }
       if parameters["max_connections"] != nil { all["max_user_connections"] = nil }
       for (key, value) in parameters { all[name(key)] = value }
+      // The access rules set this one, because other reasons can require TLS too.
+      all["require_secure_transport"] = nil
       return all.filter { fixed[$0.key] == nil }
     }
 
@@ -131,7 +133,7 @@
         """
         basedir datadir tmpdir socket port bind_address pid_file user chroot init_file log_error log_error_services \
         log_output general_log* slow_query_log_file log_slow_query_file secure_file_priv plugin* early_plugin_load ssl* \
-        require_secure_transport auto_generate_certs admin_* extra_port mysqlx* host_cache_size partial_revokes \
+        auto_generate_certs admin_* extra_port mysqlx* host_cache_size partial_revokes \
         innodb_directories innodb_data_home_dir innodb_log_group_home_dir innodb_undo_directory innodb_temp_data_* \
         innodb_temp_tablespaces_dir innodb_tmpdir innodb_buffer_pool_filename innodb_buffer_pool_instances aria_log_* \
         mandatory_roles rewriter* defaults_* daemonize initialize* bootstrap upgrade help version* core_file \

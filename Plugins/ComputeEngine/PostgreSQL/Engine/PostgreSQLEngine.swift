@@ -18,7 +18,7 @@ public struct PostgreSQLEngine: ComputeEngine {
   /// The parameters of the servers, which start as `options.parameters` and can change while they run.
   package let parameters: LiveParameters
   package let liveNames = LiveNames()
-  package let access = LiveAccess()
+  package let access: LiveAccess
 
   /// Creates the engine without accessing the disk.
   ///
@@ -33,6 +33,7 @@ public struct PostgreSQLEngine: ComputeEngine {
     at directory: String, mounter: any FileSystemMounter, options: PostgreSQLOptions = PostgreSQLOptions()
   ) throws(PostgreSQLError) {
     parameters = try LiveParameters(options.parameters, check: ServerParameter.check)
+    access = LiveAccess(parameters: options.parameters)
     guard options.superuser != ClusterRole.name else {
       throw PostgreSQLError(
         .refusedParameter, "superuser",

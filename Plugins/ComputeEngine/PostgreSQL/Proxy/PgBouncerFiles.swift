@@ -31,7 +31,8 @@ struct PgBouncerFiles: Sendable {
     }
     return secrets.map { "\(SystemFiles.version(of: $0).hashValue)" } + engine.serverNames(of: start.cluster)
       + (engine.access.current.networks?.map(\.description) ?? ["all"])
-      + ["\(engine.access.current.acceptsTokens)", "\(SystemClock.wallClock / 86_400_000_000_000)"]
+      + ["\(engine.access.current.acceptsTokens)", "\(engine.access.current.requiresTLS)"]
+      + ["\(SystemClock.wallClock / 86_400_000_000_000)"]
   }
 
   /// Writes all files; `formerRoles` have had session pooling, which PgBouncer would otherwise keep.
@@ -91,11 +92,12 @@ struct PgBouncerFiles: Sendable {
       of: start.cluster, names: engine.serverNames(of: start.cluster) + [address.host], in: directory + "/tls",
       owner: account?.user)
     let options = engine.options
+    let requiresTLS = settings.requiresIAM || engine.access.current.requiresTLS
     let isLocal = !options.encryptsLocally && options.host.hasPrefix("127.") && options.addresses.isEmpty
     return [
-      ("client_tls_sslmode", settings.requiresTLS || settings.requiresIAM ? "require" : "allow"),
+      ("client_tls_sslmode", settings.requiresTLS || requiresTLS ? "require" : "allow"),
       ("client_tls_cert_file", certificates.certificate), ("client_tls_key_file", certificates.key),
-      ("server_tls_sslmode", isLocal && !settings.requiresIAM ? "disable" : "verify-ca"),
+      ("server_tls_sslmode", isLocal && !requiresTLS ? "disable" : "verify-ca"),
       ("server_tls_ca_file", certificates.authority),
     ]
   }

@@ -20,7 +20,10 @@ extension ServerConfiguration {
       let members = "+" + PostgreSQLEngine.tokenGroup
       rules += [("hostssl", members, certificates == nil ? nil : ldap("token")), ("host", members, "reject")]
     }
-    rules += [(nil, "+" + PostgreSQLEngine.rotationGroup, ldap("password:\(instance)")), (nil, "all", "scram-sha-256")]
+    let type = access.requiresTLS ? "hostssl" : nil
+    rules += [
+      (type, "+" + PostgreSQLEngine.rotationGroup, ldap("password:\(instance)")), (type, "all", "scram-sha-256"),
+    ]
     return rules.flatMap { rule in
       sources.compactMap { source in
         rule.method.map { "\(rule.type ?? source.type)  all,replication  \(rule.role)  \(source.address)  \($0)" }
