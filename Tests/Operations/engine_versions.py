@@ -90,7 +90,7 @@ def mysql_patch(binary: str) -> None:
     with Fleet(binary, "mariadb") as fleet:
         place = start(fleet.place("shop"), "--engine", "mariadb", *SINGLE)
         expect(
-            "no connection proxy" in place.ask("proxy add", fails=True),
+            "not support a connection proxy" in place.ask("proxy add", fails=True),
             "the refusal does not say that there is no proxy",
         )
         expect(None not in versions(place), "the status has no versions")
