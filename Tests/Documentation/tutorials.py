@@ -160,7 +160,7 @@ def check_swift(path: Path, build: Path, work: Path) -> int:
             for module_map in sorted((ROOT / folder).rglob("module.modulemap")):
                 arguments += ["-Xcc", f"-fmodule-map-file={module_map}"]
         # SwiftPM writes the maps of C targets there, unless a package has its own.
-        packaged = (build / "../../checkouts").glob("*/Sources/*/include/module.modulemap")
+        packaged = (build / "../../checkouts").glob("swift-*/Sources/*/include/module.modulemap")
         for module_map in sorted([*packaged, *build.glob("*.build/module.modulemap")]):
             arguments += ["-Xcc", f"-fmodule-map-file={module_map}"]
         run_tool([*arguments, str(work / "main.swift")])
