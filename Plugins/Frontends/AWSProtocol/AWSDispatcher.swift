@@ -112,7 +112,7 @@
         operation, AWSRequest(region: region, input: input), waits: request.isFromWaiter, caller: caller)
       do {
         let checked = try service.model.output(output == .null ? [:] : output, as: shapes.output)
-        return wire.response(checked, of: name, as: shapes.output, in: service.model)
+        return wire.response(checked, of: name, as: shapes.output, of: service)
       } catch {
         throw bug("the output member \(error.path.joined(separator: ".")) of \(name) \(error.problem)")
       }
@@ -172,7 +172,7 @@
         switch (self, error.kind) {
         case (.dataAPI, _): "BadRequestException"
         case (_, .malformed): wire == .query ? "MalformedQueryString" : "SerializationException"
-        case (.autoScaling, _): "ValidationException"
+        case (.autoScaling, _), (.kms, _): "ValidationException"
         case (.secretsManager, _), (.logs, _): "InvalidParameterException"
         case (.insights, _): "InvalidArgumentException"
         case (_, .invalidValue): "InvalidParameterValue"

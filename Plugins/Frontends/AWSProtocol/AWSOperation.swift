@@ -1,7 +1,7 @@
 #if API
   /// The services that the API implements, by the name in a signature's scope.
   package enum AWSService: String, CaseIterable, Sendable {
-    case rds, sts, logs
+    case rds, sts, logs, ec2, iam, kms
     case insights = "pi"
     case cloudWatch = "monitoring"
     case autoScaling = "application-autoscaling"

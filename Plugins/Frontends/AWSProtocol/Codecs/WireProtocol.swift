@@ -28,7 +28,7 @@
         text.flatMap { isPost && $0.hasPrefix(prefix) ? String($0.dropFirst(prefix.count)) : nil }
       }
       switch (self, service) {
-      case (.query, .rds), (.query, .sts), (.query, .cloudWatch):
+      case (.query, .rds), (.query, .sts), (.query, .cloudWatch), (.query, .ec2), (.query, .iam):
         guard request.path == "/", isPost || request.head.method == .GET else { return (nil, .null) }
         var input = try QueryCodec.parse(Array(request.query.utf8) + [UInt8(ascii: "&")] + body)
         let action = input["Action"].string
@@ -38,7 +38,8 @@
         input["Action"] = .null
         input["Version"] = .null
         return (action, input)
-      case (.json, .cloudWatch), (.json, .autoScaling), (.json, .secretsManager), (.json, .insights), (.json, .logs):
+      case (.json, .cloudWatch), (.json, .autoScaling), (.json, .secretsManager), (.json, .insights), (.json, .logs),
+        (.json, .kms):
         let operation = name(in: request.head.headers.first(name: "x-amz-target"), after: model.targetPrefix + ".")
         return (operation, body.isEmpty ? [:] : try JSONCodec.parse(body))
       case (.cbor, .cloudWatch):
@@ -52,11 +53,15 @@
     }
 
     /// Encodes an output that `ServiceModel.output(_:as:)` has returned.
-    func response(_ output: AWSValue, of operation: String, as shape: Shape, in model: ServiceModel) -> HTTPResponse {
-      let id = UUID().uuidString.lowercased()
+    func response(_ output: AWSValue, of operation: String, as shape: Shape, of service: AWSService) -> HTTPResponse {
+      let (id, model) = (UUID().uuidString.lowercased(), service.model)
       guard self == .query else { return response(200, output, id: id) }
       var writer = XMLWriter()
       writer.element(operation + "Response", namespace: model.namespace) { writer in
+        guard service != .ec2 else {
+          writer.element("requestId", text: id)
+          return writer.members(of: output, as: shape, in: model)
+        }
         writer.element(operation + "Result", output, as: shape, in: model)
         writer.element("ResponseMetadata") { $0.element("RequestId", text: id) }
       }
@@ -78,13 +83,23 @@
         return result
       }
       var writer = XMLWriter()
-      writer.element("ErrorResponse", namespace: service?.model.namespace ?? "") { writer in
+      func details(_ writer: inout XMLWriter) {
         writer.element("Error") { writer in
           writer.element("Type", text: "Sender")
           writer.element("Code", text: error.code)
           writer.element("Message", text: error.message)
         }
-        writer.element("RequestId", text: id)
+      }
+      if service == .ec2 {
+        writer.element("Response") { writer in
+          writer.element("Errors", details)
+          writer.element("RequestID", text: id)
+        }
+      } else {
+        writer.element("ErrorResponse", namespace: service?.model.namespace ?? "") { writer in
+          details(&writer)
+          writer.element("RequestId", text: id)
+        }
       }
       return response(status, Array(writer.text.utf8), id: id)
     }

@@ -41,12 +41,7 @@
         element(name) { writer in
           for item in items { writer.element(itemName, item, as: shape, in: model) }
         }
-      case (.object(let members), .structure(let structure)):
-        element(name) { writer in
-          for key in members.keys.sorted() {
-            writer.element(key, members[key] ?? .null, as: structure.members[key] ?? .string, in: model)
-          }
-        }
+      case (.object, .structure): element(name) { $0.members(of: value, as: shape, in: model) }
       case (.object(let entries), .map(let shape)):
         element(name) { writer in
           for key in entries.keys.sorted() {
@@ -57,6 +52,13 @@
           }
         }
       default: break
+      }
+    }
+    /// Writes the members of a structure without an enclosing element.
+    mutating func members(of value: AWSValue, as shape: Shape, in model: ServiceModel) {
+      guard case .structure(let structure) = model.aggregate(shape) else { return }
+      for key in (value.object ?? [:]).keys.sorted() {
+        element(key, value[key], as: structure.members[key] ?? .string, in: model)
       }
     }
   }

@@ -85,7 +85,8 @@
       if let list = value.list { return list }
       guard isQuery else { throw mismatch("a list") }
       if value == "" { return [] }
-      let numbered = value.object?.count == 1 ? (value[element].object ?? value["member"].object) : nil
+      let named = value.object?.count == 1 ? (value[element].object ?? value["member"].object) : nil
+      let numbered = element.isEmpty ? value.object : named
       let items = numbered.map { items in (0..<items.count).compactMap { items[String($0 + 1)] } }
       guard let items, items.count == numbered?.count else {
         throw mismatch("a list whose elements are named \(element).1, \(element).2 and so on, without gaps")

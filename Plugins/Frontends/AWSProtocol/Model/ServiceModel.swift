@@ -28,7 +28,7 @@
   /// | `=VERSION,TARGET,NAMESPACE` | The API version, the prefix of `X-Amz-Target` and the XML namespace |
   /// | `@NAME,INPUT,OUTPUT[,PATH]` | An operation |
   /// | `!CODE,STATUS[,SHAPE]` | An error whose status is not 400, or whose shape has another name |
-  /// | `[TYPE[,ELEMENT]` and `<TYPE` | A list and a map |
+  /// | `[TYPE[,ELEMENT]` and `<TYPE` | A list, whose elements have no name in a request to EC2, and a map |
   /// | `{` and `(` | A structure and a union, which the following members belong to |
   /// | `[*]NAME[,TYPE]` | A member, which is required if it has an asterisk, and by default a string |
   struct ServiceModel: Sendable {
@@ -96,6 +96,9 @@
       case .dataAPI: .dataAPI
       case .insights: .insights
       case .logs: .logs
+      case .ec2: .ec2
+      case .iam: .iam
+      case .kms: .kms
       }
     }
   }

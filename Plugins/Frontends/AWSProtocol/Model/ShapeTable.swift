@@ -118,15 +118,101 @@
       """)
     static let logs = ServiceModel(
       """
-      =2014-03-28,Logs_20140328, @DescribeLogGroups,0,1 @DescribeLogStreams,2,3 @GetLogEvents,4,5 { accountIdentifiers,6
-      logGroupNamePrefix logGroupNamePattern nextToken limit,i includeLinkedAccounts,b logGroupClass
-      logGroupIdentifiers,7 { logGroups,8 nextToken { logGroupName logGroupIdentifier logStreamNamePrefix orderBy
-      descending,b nextToken limit,i { logStreams,9 nextToken { logGroupName logGroupIdentifier *logStreamName
-      startTime,l endTime,l nextToken limit,i startFromHead,b unmask,b { events,10 nextForwardToken nextBackwardToken [s
-      [s [11 [12 [13 { logGroupName creationTime,l retentionInDays,i metricFilterCount,i arn storedBytes,l kmsKeyId
-      dataProtectionStatus inheritedProperties,14 logGroupClass logGroupArn deletionProtectionEnabled,b
-      bearerTokenAuthenticationEnabled,b { logStreamName creationTime,l firstEventTimestamp,l lastEventTimestamp,l
-      lastIngestionTime,l uploadSequenceToken arn storedBytes,l { timestamp,l message ingestionTime,l [s
+      =2014-03-28,Logs_20140328, @CreateLogGroup,0,1 @DeleteLogGroup,2,1 @DeleteRetentionPolicy,3,1
+      @DescribeLogGroups,4,5 @DescribeLogStreams,6,7 @GetLogEvents,8,9 @ListTagsForResource,10,11
+      @PutRetentionPolicy,12,1 @TagResource,13,1 @UntagResource,14,1 { *logGroupName kmsKeyId tags,15 logGroupClass
+      deletionProtectionEnabled,b { { *logGroupName { *logGroupName { accountIdentifiers,16 logGroupNamePrefix
+      logGroupNamePattern nextToken limit,i includeLinkedAccounts,b logGroupClass logGroupIdentifiers,17 { logGroups,18
+      nextToken { logGroupName logGroupIdentifier logStreamNamePrefix orderBy descending,b nextToken limit,i {
+      logStreams,19 nextToken { logGroupName logGroupIdentifier *logStreamName startTime,l endTime,l nextToken limit,i
+      startFromHead,b unmask,b { events,20 nextForwardToken nextBackwardToken { *resourceArn { tags,15 { *logGroupName
+      *retentionInDays,i { *resourceArn *tags,15 { *resourceArn *tagKeys,21 <s [s [s [22 [23 [24 [s { logGroupName
+      creationTime,l retentionInDays,i metricFilterCount,i arn storedBytes,l kmsKeyId dataProtectionStatus
+      inheritedProperties,25 logGroupClass logGroupArn deletionProtectionEnabled,b bearerTokenAuthenticationEnabled,b {
+      logStreamName creationTime,l firstEventTimestamp,l lastEventTimestamp,l lastIngestionTime,l uploadSequenceToken
+      arn storedBytes,l { timestamp,l message ingestionTime,l [s
+      """)
+    static let ec2 = ServiceModel(
+      """
+      =2016-11-15,,http://ec2.amazonaws.com/doc/2016-11-15 @AuthorizeSecurityGroupEgress,0,1
+      @AuthorizeSecurityGroupIngress,2,3 @CreateSecurityGroup,4,5 @CreateTags,6,7 @DeleteSecurityGroup,8,9
+      @DeleteTags,10,7 @DescribeAvailabilityZones,11,12 @DescribeNetworkInterfaces,13,14
+      @DescribeSecurityGroupRules,15,16 @DescribeSecurityGroups,17,18 @ModifySecurityGroupRules,19,20
+      @RevokeSecurityGroupEgress,21,22 @RevokeSecurityGroupIngress,23,24 { TagSpecification,25 DryRun,b *GroupId
+      SourceSecurityGroupName SourceSecurityGroupOwnerId IpProtocol FromPort,i ToPort,i CidrIp IpPermissions,26 {
+      return,b securityGroupRuleSet,27 { CidrIp FromPort,i GroupId GroupName IpPermissions,26 IpProtocol
+      SourceSecurityGroupName SourceSecurityGroupOwnerId ToPort,i TagSpecification,25 DryRun,b { return,b
+      securityGroupRuleSet,27 { *GroupDescription *GroupName VpcId TagSpecification,25 DryRun,b { groupId tagSet,28
+      securityGroupArn { DryRun,b *ResourceId,29 *Tag,30 { { GroupId GroupName DryRun,b { return,b groupId { DryRun,b
+      *ResourceId,29 Tag,30 { ZoneName,31 ZoneId,32 AllAvailabilityZones,b DryRun,b Filter,33 { availabilityZoneInfo,34
+      { NextToken MaxResults,i IncludeManagedResources,b DryRun,b NetworkInterfaceId,35 Filter,33 {
+      networkInterfaceSet,36 nextToken { Filter,33 SecurityGroupRuleId,37 DryRun,b NextToken MaxResults,i {
+      securityGroupRuleSet,27 nextToken { GroupId,38 GroupName,39 NextToken MaxResults,i DryRun,b Filter,33 { nextToken
+      securityGroupInfo,40 { *GroupId *SecurityGroupRule,41 DryRun,b { return,b { SecurityGroupRuleId,37 DryRun,b
+      *GroupId SourceSecurityGroupName SourceSecurityGroupOwnerId IpProtocol FromPort,i ToPort,i CidrIp IpPermissions,26
+      { return,b unknownIpPermissionSet,42 revokedSecurityGroupRuleSet,43 { CidrIp FromPort,i GroupId GroupName
+      IpPermissions,26 IpProtocol SourceSecurityGroupName SourceSecurityGroupOwnerId ToPort,i SecurityGroupRuleId,37
+      DryRun,b { return,b unknownIpPermissionSet,42 revokedSecurityGroupRuleSet,43 [44, [45, [46,item [47,item [s, [48,
+      [s, [s, [49, [50,item [s, [51,item [s, [s, [s, [52,item [53, [54,item [55,item { ResourceType Tag,30 { IpProtocol
+      FromPort,i ToPort,i Groups,56 IpRanges,57 Ipv6Ranges,58 PrefixListIds,59 { securityGroupRuleId groupId
+      groupOwnerId isEgress,b ipProtocol fromPort,i toPort,i cidrIpv4 cidrIpv6 prefixListId referencedGroupInfo,60
+      description tagSet,28 securityGroupRuleArn { key value { Key Value { Name Value,61 { optInStatus messageSet,62
+      regionName zoneName zoneId groupName networkBorderGroup zoneType parentZoneName parentZoneId groupLongName
+      geographySet,63 subGeographySet,64 zoneState { association,65 attachment,66 availabilityZone
+      connectionTrackingConfiguration,67 description groupSet,68 interfaceType ipv6AddressesSet,69 macAddress
+      networkInterfaceId outpostArn ownerId privateDnsName publicDnsName publicIpDnsNameOptions,70 privateIpAddress
+      privateIpAddressesSet,71 ipv4PrefixSet,72 ipv6PrefixSet,73 requesterId requesterManaged,b sourceDestCheck,b status
+      subnetId tagSet,28 vpcId denyAllIgwTraffic,b ipv6Native,b ipv6Address operator,74 associatedSubnetSet,75
+      availabilityZoneId { groupId ipPermissionsEgress,42 tagSet,28 vpcId securityGroupArn ownerId groupName
+      groupDescription ipPermissions,42 { *SecurityGroupRuleId SecurityGroupRule,76 { ipProtocol fromPort,i toPort,i
+      groups,77 ipRanges,78 ipv6Ranges,79 prefixListIds,80 { securityGroupRuleId groupId isEgress,b ipProtocol
+      fromPort,i toPort,i cidrIpv4 cidrIpv6 prefixListId referencedGroupId description [81, [82, [83, [84, { groupId
+      peeringStatus userId vpcId vpcPeeringConnectionId [s, [85,item [86,item [87,item { allocationId associationId
+      ipOwnerId publicDnsName publicIp customerOwnedIp carrierIp { attachTime,t attachmentId deleteOnTermination,b
+      deviceIndex,i networkCardIndex,i instanceId instanceOwnerId status enaSrdSpecification,88 enaQueueCount,i {
+      tcpEstablishedTimeout,i udpStreamTimeout,i udpTimeout,i [89,item [90,item { dnsHostnameType publicIpv4DnsName
+      publicIpv6DnsName publicDualStackDnsName [91,item [92,item [93,item { managed,b principal hiddenByDefault,b
+      [s,item { IpProtocol FromPort,i ToPort,i CidrIpv4 CidrIpv6 PrefixListId ReferencedGroupId Description [94,item
+      [95,item [96,item [97,item { Description UserId GroupName GroupId VpcId VpcPeeringConnectionId PeeringStatus {
+      Description CidrIp { Description CidrIpv6 { Description PrefixListId { message { name { name { enaSrdEnabled,b
+      enaSrdUdpSpecification,98 { groupId groupName { ipv6Address publicIpv6DnsName isPrimaryIpv6,b { association,65
+      primary,b privateDnsName privateIpAddress { ipv4Prefix { ipv6Prefix { description userId groupName groupId vpcId
+      vpcPeeringConnectionId peeringStatus { description cidrIp { description cidrIpv6 { description prefixListId {
+      enaSrdUdpEnabled,b
+      """)
+    static let iam = ServiceModel(
+      """
+      =2010-05-08,,https://iam.amazonaws.com/doc/2010-05-08/ @AttachRolePolicy,0,1 @CreateRole,2,3 @DeleteRole,4,1
+      @DetachRolePolicy,5,1 @GetRole,6,7 @ListAttachedRolePolicies,8,9 @ListInstanceProfilesForRole,10,11
+      @ListRolePolicies,12,13 @ListRoleTags,14,15 @TagRole,16,1 @UntagRole,17,1 @UpdateAssumeRolePolicy,18,1
+      @UpdateRole,19,20 @UpdateRoleDescription,21,22 !ConcurrentModification,409 !DeleteConflict,409
+      !EntityAlreadyExists,409 !LimitExceeded,409 !NoSuchEntity,404 !ServiceFailure,500 { *RoleName *PolicyArn { { Path
+      *RoleName *AssumeRolePolicyDocument Description MaxSessionDuration,i PermissionsBoundary Tags,23 { *Role,24 {
+      *RoleName { *RoleName *PolicyArn { *RoleName { *Role,24 { *RoleName PathPrefix Marker MaxItems,i {
+      AttachedPolicies,25 IsTruncated,b Marker { *RoleName Marker MaxItems,i { *InstanceProfiles,26 IsTruncated,b Marker
+      { *RoleName Marker MaxItems,i { *PolicyNames,27 IsTruncated,b Marker { *RoleName Marker MaxItems,i { *Tags,23
+      IsTruncated,b Marker { *RoleName *Tags,23 { *RoleName *TagKeys,28 { *RoleName *PolicyDocument { *RoleName
+      Description MaxSessionDuration,i { { *RoleName *Description { Role,24 [29 { *Path *RoleName *RoleId *Arn
+      *CreateDate,t AssumeRolePolicyDocument Description MaxSessionDuration,i PermissionsBoundary,30 Tags,23
+      RoleLastUsed,31 [32 [33 [s [s { *Key *Value { PermissionsBoundaryType PermissionsBoundaryArn { LastUsedDate,t
+      Region { PolicyName PolicyArn { *Path *InstanceProfileName *InstanceProfileId *Arn *CreateDate,t *Roles,34 Tags,23
+      [24
+      """)
+    static let kms = ServiceModel(
+      """
+      =2014-11-01,TrentService, @CreateKey,0,1 @DescribeKey,2,3 @GetKeyPolicy,4,5 @GetKeyRotationStatus,6,7
+      @ListResourceTags,8,9 @PutKeyPolicy,10,11 @ScheduleKeyDeletion,12,13 @TagResource,14,11 @UntagResource,15,11
+      @UpdateKeyDescription,16,11 { Policy Description KeyUsage CustomerMasterKeySpec KeySpec Origin CustomKeyStoreId
+      BypassPolicyLockoutSafetyCheck,b Tags,17 MultiRegion,b XksKeyId { KeyMetadata,18 { *KeyId GrantTokens,19 {
+      KeyMetadata,18 { *KeyId PolicyName { Policy PolicyName { *KeyId { KeyRotationEnabled,b KeyId
+      RotationPeriodInDays,i NextRotationDate,t OnDemandRotationStartDate,t { *KeyId Limit,i Marker { Tags,17 NextMarker
+      Truncated,b { *KeyId PolicyName *Policy BypassPolicyLockoutSafetyCheck,b { { *KeyId PendingWindowInDays,i { KeyId
+      DeletionDate,t KeyState PendingWindowInDays,i { *KeyId *Tags,17 { *KeyId *TagKeys,20 { *KeyId *Description [21 {
+      AWSAccountId *KeyId Arn CreationDate,t Enabled,b Description KeyUsage KeyState DeletionDate,t ValidTo,t Origin
+      CustomKeyStoreId CloudHsmClusterId ExpirationModel KeyManager CustomerMasterKeySpec KeySpec
+      EncryptionAlgorithms,22 SigningAlgorithms,23 KeyAgreementAlgorithms,24 MultiRegion,b MultiRegionConfiguration,25
+      PendingDeletionWindowInDays,i MacAlgorithms,26 XksKeyConfiguration,27 CurrentKeyMaterialId [s [s { *TagKey
+      *TagValue [s [s [s { MultiRegionKeyType PrimaryKey,28 ReplicaKeys,29 [s { Id { Arn Region [28
       """)
     static let dataAPI = ServiceModel(
       """

@@ -33,7 +33,26 @@ OPERATIONS = {
     "autoScaling": ("application-autoscaling", ".*"),
     "secretsManager": ("secretsmanager", ".*"),
     "insights": ("pi", "GetResource.*|DescribeDimensionKeys|GetDimensionKeyDetails|ListAvailable.*"),
-    "logs": ("logs", "DescribeLogGroups|DescribeLogStreams|GetLogEvents"),
+    "logs": (
+        "logs",
+        r"""(Create|Delete|Describe)LogGroups? | DescribeLogStreams | GetLogEvents | (Put|Delete)RetentionPolicy
+        | (Tag|Untag|ListTagsFor)Resource""",
+    ),
+    "ec2": (
+        "ec2",
+        r"""(Create|Delete|Describe)SecurityGroups? | (Authorize|Revoke)SecurityGroup(Ingress|Egress)
+        | (Describe|Modify)SecurityGroupRules | (Create|Delete)Tags | Describe(AvailabilityZones|NetworkInterfaces)""",
+    ),
+    "iam": (
+        "iam",
+        r"""(Create|Get|Update|Delete|Tag|Untag)Role | UpdateRoleDescription | UpdateAssumeRolePolicy | ListRoleTags
+        | (Attach|Detach)RolePolicy | List(Attached)?RolePolicies | ListInstanceProfilesForRole""",
+    ),
+    "kms": (
+        "kms",
+        r"""(Create|Describe)Key | (Get|Put)KeyPolicy | GetKeyRotationStatus | ScheduleKeyDeletion
+        | UpdateKeyDescription | (Tag|Untag)Resource | ListResourceTags""",
+    ),
     "dataAPI": ("rds-data", "(?!ExecuteSql).*"),
 }
 FILES = {"ShapeTable+RDS.swift": ["rds"], "ShapeTable.swift": [name for name in OPERATIONS if name != "rds"]}
@@ -60,22 +79,30 @@ Licensed under the Apache License, Version 2.0.
 def table(model: dict, pattern: str) -> list[str]:
     """Returns the words of one service's table."""
     shapes = model["shapes"]
-    order: list[str] = []
+    metadata = model["metadata"]
+    # EC2 gives a member one name in requests and another in responses, so the table has those names.
+    is_ec2 = metadata["protocol"] == "ec2"
+    order: list[tuple[str, bool]] = []
 
-    def reference(use: dict | None) -> str:
+    def reference(use: dict | None, is_input: bool) -> str:
         name = use["shape"] if use else ""
         if name and shapes[name]["type"] in SCALARS:
             return SCALARS[shapes[name]["type"]]
-        if name not in order:
-            order.append(name)
-        return str(order.index(name))
+        key = (name, is_ec2 and is_input)
+        if key not in order:
+            order.append(key)
+        return str(order.index(key))
 
-    metadata = model["metadata"]
+    def wire_name(member: str, use: dict, is_input: bool) -> str:
+        assert "location" not in use and (is_ec2 or "locationName" not in use), member
+        name = use.get("locationName", member)
+        return use.get("queryName", name[0].upper() + name[1:]) if is_input else name
+
     words = [f"={metadata['apiVersion']},{metadata.get('targetPrefix', '')},{metadata.get('xmlNamespace', '')}"]
     errors = set()
     for name, operation in model["operations"].items():
         if re.fullmatch(pattern, name, re.VERBOSE):
-            given, returned = reference(operation.get("input")), reference(operation.get("output"))
+            given, returned = reference(operation.get("input"), True), reference(operation.get("output"), False)
             words.append(f"@{name},{given},{returned},{operation['http']['requestUri']}".removesuffix(",/"))
             errors |= {error["shape"] for error in operation.get("errors", [])}
     is_query = metadata["protocol"] == "query"
@@ -85,20 +112,19 @@ def table(model: dict, pattern: str) -> list[str]:
         if status != 400 or (code != name and not is_query):
             words.append(f"!{code},{status}" + ("" if is_query or code == name else f",{name}"))
     # The list grows while it is traversed.
-    for name in order:
+    for name, is_input in order:
         shape = shapes[name] if name else {"type": "structure", "members": {}}
         assert not shape.get("flattened") and not shape.get("document"), name
         if shape["type"] == "list":
-            element = shape["member"].get("locationName", "member")
-            words.append(f"[{reference(shape['member'])},{element}".removesuffix(",member"))
+            element = "" if is_input else shape["member"].get("locationName", "member")
+            words.append(f"[{reference(shape['member'], is_input)},{element}".removesuffix(",member"))
         elif shape["type"] == "map":
-            words.append(f"<{reference(shape['value'])}")
+            words.append(f"<{reference(shape['value'], is_input)}")
         else:
             words.append("(" if shape.get("union") else "{")
             for member, use in shape["members"].items():
-                assert "locationName" not in use and "location" not in use, (name, member)
                 mark = "*" if member in shape.get("required", []) else ""
-                words.append(f"{mark}{member},{reference(use)}".removesuffix(",s"))
+                words.append(f"{mark}{wire_name(member, use, is_input)},{reference(use, is_input)}".removesuffix(",s"))
     return words
 
 
