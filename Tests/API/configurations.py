@@ -58,11 +58,16 @@ def answers(service: Service) -> None:
     """Descriptions have the members that RDS always returns, and Aurora's parameters are accepted."""
     rds = service.rds
     family = rds.describe_db_engine_versions(Engine=POSTGRESQL)["DBEngineVersions"][0]["DBParameterGroupFamily"]
-    set_group(service, "logical", family, {"rds.logical_replication": "1", "ssl": "1"})
+    set_group(service, "logical", family, {"rds.logical_replication": "1", "ssl": "1", "rds.force_ssl": "1"})
     off = [{"ParameterName": "ssl", "ParameterValue": "0", "ApplyMethod": "pending-reboot"}]
     group = {"DBClusterParameterGroupName": "logical"}
     refused("InvalidParameterValue", rds.modify_db_cluster_parameter_group, **group, Parameters=off)
-    equal(service.create("shop", MasterUsername="root", **group).sql("SHOW wal_level"), "logical")
+    shop = service.create("shop", instances=2, MasterUsername="root", **group)
+    equal(shop.sql("SHOW wal_level"), "logical")
+    for login in (shop, service.login("shop", "ReaderEndpoint")):
+        expect("no encryption" in login.attempt("SELECT 1", "sslmode=disable").stderr, "TLS is not required")
+    rds.reset_db_cluster_parameter_group(**group, Parameters=[{"ParameterName": "rds.force_ssl"}])
+    wait_until("TLS is optional", lambda: shop.attempt("SELECT 1", "sslmode=disable").returncode == 0)
     instance = service.instance("shop-1")
     equal(instance["DBSubnetGroup"]["DBSubnetGroupName"], "default")
     for found in (instance, service.cluster("shop")):
@@ -80,6 +85,49 @@ def answers(service: Service) -> None:
     )
 
 
+def related(service: Service) -> None:
+    """The groups, roles, keys and log groups that modules create survive a crash, and serve their cluster."""
+    refused("UnsupportedOperationException", service.client("kms").create_key)
+    key_file = str(service.work / "service.key")
+    subprocess.run([service.binary, "key", "create", key_file], capture_output=True, check=True)
+    service.options += ("--key", "file:" + key_file)
+    service.restart()
+    ec2, iam, kms, logs = (service.client(name) for name in ("ec2", "iam", "kms", "logs"))
+    tags = [{"Key": "team", "Value": "<a & b>"}]
+    specified = [{"ResourceType": "security-group", "Tags": tags}]
+    group = {
+        "GroupId": ec2.create_security_group(GroupName="a", Description="-", TagSpecifications=specified)["GroupId"]
+    }
+    rule = {"IpProtocol": "tcp", "FromPort": 5432, "ToPort": 5432, "IpRanges": [{"CidrIp": "10.0.0.0/8"}]}
+    ec2.authorize_security_group_ingress(**group, IpPermissions=[rule])
+    refused("InvalidPermission.Duplicate", ec2.authorize_security_group_ingress, **group, IpPermissions=[rule])
+    for wrong in ({"FromPort": 6000}, {"IpRanges": [{"CidrIp": "10.0.0.0/33"}]}):
+        refused("InvalidParameterValue", ec2.authorize_security_group_ingress, **group, IpPermissions=[rule | wrong])
+    role = iam.create_role(RoleName="monitor", AssumeRolePolicyDocument='{"Statement": []}', Tags=tags)["Role"]
+    key, name = kms.create_key()["KeyMetadata"]["Arn"], "/aws/rds/cluster/shop/postgresql"
+    logs.create_log_group(logGroupName=name)
+    settings = {"KmsKeyId": key, "VpcSecurityGroupIds": [group["GroupId"]], "MonitoringRoleArn": role["Arn"]}
+    shop = service.create("shop", EnableCloudwatchLogsExports=["postgresql"], **settings)
+    service.restart()
+
+    (found,) = ec2.describe_security_groups(Filters=[{"Name": "group-name", "Values": ["a"]}])["SecurityGroups"]
+    equal((found["Tags"], found["IpPermissions"][0]["IpRanges"]), (tags, rule["IpRanges"]))
+    equal(iam.get_role(RoleName="Monitor")["Role"], role)
+    equal((service.cluster("shop")["KmsKeyId"], service.cluster("shop")["StorageEncrypted"]), (key, True))
+    shop.denied("SELECT no_such_column", "no_such_column")
+    stream = {"logGroupName": name, "logStreamName": "shop-1"}
+    wait_until("the log has the error", lambda: "no_such_column" in str(logs.get_log_events(**stream)["events"]))
+    service.rds.modify_db_cluster(**SHOP, CloudwatchLogsExportConfiguration={"DisableLogTypes": ["postgresql"]})
+    equal(logs.describe_log_streams(logGroupName=name)["logStreams"], [])
+    refused("KMSInvalidStateException", kms.schedule_key_deletion, KeyId=key)
+    refused("DependencyViolation", ec2.delete_security_group, **group)
+    service.delete("shop")
+    kms.schedule_key_deletion(KeyId=key)
+    ec2.delete_security_group(**group)
+    refused("InvalidGroup.NotFound", ec2.describe_security_groups, GroupIds=[group["GroupId"]])
+    refused("KMSKeyNotAccessibleFault", service.create, name="shop", KmsKeyId=key)
+
+
 def mysql_root(service: Service) -> None:
     """A master user named root has no more privileges than any other, also after a reboot and on a reader."""
     set_group(service, "usual", "aurora-mysql8.0", {"binlog_format": "ROW", "character_set_client": "utf8mb4"})
@@ -88,12 +136,16 @@ def mysql_root(service: Service) -> None:
     service.rds.reboot_db_instance(DBInstanceIdentifier="shop-1")
     service.wait("shop")
     service.login("shop", "ReaderEndpoint").sees("SELECT n FROM t", "7")
+    required = {"ParameterName": "require_secure_transport", "ParameterValue": "ON", "ApplyMethod": "immediate"}
     shop.denied("SET GLOBAL read_only = ON", "denied")
     equal(shop.sql("SELECT count(*) FROM mysql.user WHERE user = 'root' AND 'Y' IN (Super_priv, File_priv)"), "0")
     (directory,) = service.cluster_directories()
     command = [service.binary, "sql", "--cluster", directory, "SELECT n + 35 FROM t"]
     expect("42" in subprocess.run(command, capture_output=True, text=True, check=True).stdout, "no row was returned")
+    service.rds.modify_db_cluster_parameter_group(DBClusterParameterGroupName="usual", Parameters=[required])
+    command[-1] = "SELECT 41 + @@require_secure_transport"
+    wait_until("TLS is required", lambda: "42" in subprocess.run(command, capture_output=True, text=True).stdout)
 
 
 if __name__ == "__main__":
-    run_scenarios(deferred, answers, mysql_root, options=(*SMALL, "--memory", "4GiB"))
+    run_scenarios(deferred, answers, related, mysql_root, options=(*SMALL, "--memory", "4GiB"))

@@ -212,6 +212,31 @@ def unused_groups(d: API, number: int) -> None:
     d.rds("delete_db_security_group", DBSecurityGroupName="sg-unused")
 
 
+@operation("settings")
+def ec2_group(d: API, number: int) -> None:
+    """Gives the cluster a group of EC2, changes its rules, and takes it away, which may affect no local client."""
+
+    def ec2(name: str, **arguments: object) -> Description:
+        return d.call("ec2", name, d.production.region, **arguments)
+
+    group = {
+        "GroupId": ec2("create_security_group", GroupName=f"apps-{next(d.writers.numbers)}", Description="-")["GroupId"]
+    }
+    rules = {"IpPermissions": [{"IpProtocol": "-1", "IpRanges": [{"CidrIp": "192.0.2.0/24"}]}]}
+    former = d.on(d.production, "describe_db_clusters")["DBClusters"][0]["VpcSecurityGroups"]
+    modify(d, {}, VpcSecurityGroupIds=[group["GroupId"]])
+    added = ec2("authorize_security_group_ingress", **group, **rules)["SecurityGroupRules"][0]["SecurityGroupRuleId"]
+    other = {"IpProtocol": "-1", "CidrIpv4": "198.51.100.0/24"}
+    ec2(
+        "modify_security_group_rules",
+        **group,
+        SecurityGroupRules=[{"SecurityGroupRuleId": added, "SecurityGroupRule": other}],
+    )
+    ec2("revoke_security_group_ingress", **group, SecurityGroupRuleIds=[added])
+    modify(d, {}, VpcSecurityGroupIds=[one["VpcSecurityGroupId"] for one in former])
+    ec2("delete_security_group", **group)
+
+
 @operation("settings", may_refuse=lambda _: True)
 def invalid_request(d: API, number: int) -> None:
     requests: list[tuple[str, Description]] = [

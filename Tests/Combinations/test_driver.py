@@ -35,7 +35,13 @@ READING_REQUESTS = ("Describe", "List", "Get", "Download")
 UNRELATED_REQUESTS = {"ExecuteStatement", "BatchExecuteStatement", "BeginTransaction", "CommitTransaction"}
 UNRELATED_REQUESTS |= {"RollbackTransaction", "CreateSecret", "UpdateSecret", "PutSecretValue", "DeleteSecret"}
 UNRELATED_REQUESTS |= {"UpdateSecretVersionStage", "RestoreSecret", "CancelRotateSecret"}
-UNRELATED_REQUESTS |= {"TagResource", "UntagResource"}
+UNRELATED_REQUESTS |= {"TagResource", "UntagResource", "CreateTags", "DeleteTags"}
+# These change only resources that are stored and that no running cluster reads.
+UNRELATED_REQUESTS |= {"AuthorizeSecurityGroupEgress", "RevokeSecurityGroupEgress", "CreateLogGroup", "DeleteLogGroup"}
+UNRELATED_REQUESTS |= {"PutRetentionPolicy", "DeleteRetentionPolicy", "CreateRole", "UpdateRole", "DeleteRole"}
+UNRELATED_REQUESTS |= {"UpdateRoleDescription", "UpdateAssumeRolePolicy", "AttachRolePolicy", "DetachRolePolicy"}
+UNRELATED_REQUESTS |= {"TagRole", "UntagRole", "CreateKey", "UpdateKeyDescription", "PutKeyPolicy"}
+UNRELATED_REQUESTS |= {"ScheduleKeyDeletion"}
 
 
 def commands(command: dict[str, Any], path: tuple[str, ...] = ()) -> dict[str, dict[str, Any]]:

@@ -207,6 +207,19 @@ def security_groups(binary: str) -> None:
                 [one["DBSecurityGroupName"] for one in rds.describe_db_security_groups()["DBSecurityGroups"]],
                 ["default", "sg-apps"],
             )
+            ec2 = service.client("ec2")
+            own = {"GroupId": ec2.create_security_group(GroupName="apps", Description="-")["GroupId"]}
+            rule = {"IpProtocol": "tcp", "FromPort": 80, "ToPort": 443, "IpRanges": [{"CidrIp": "198.51.100.0/24"}]}
+            added = ec2.authorize_security_group_ingress(**own, IpPermissions=[rule])["SecurityGroupRules"][0]
+            rds.modify_db_cluster(DBClusterIdentifier="shop", VpcSecurityGroupIds=[own["GroupId"]])
+            expect(not is_admitted(), "a rule for other ports admits a client")
+            wider = {"IpProtocol": "tcp", "FromPort": 80, "ToPort": 65535, "CidrIpv4": added["CidrIpv4"]}
+            update = {"SecurityGroupRuleId": added["SecurityGroupRuleId"], "SecurityGroupRule": wider}
+            ec2.modify_security_group_rules(**own, SecurityGroupRules=[update])
+            expect(is_admitted(), "the rule has no effect")
+            refused("DependencyViolation", ec2.delete_security_group, **own)
+            ec2.revoke_security_group_ingress(**own, SecurityGroupRuleIds=[added["SecurityGroupRuleId"]])
+            expect(not is_admitted(), "a revoked rule admits a client")
     finally:
         network.close()
 

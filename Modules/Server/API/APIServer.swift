@@ -107,6 +107,7 @@
         subnetGroupOperations, tagOperations, engineOperations, globalOperations, endpointOperations, eventOperations,
         autoScalingOperations, secretOperations, dataOperations(), cloudWatchOperations, insightsOperations,
         logOperations, securityGroupOperations, rotationOperations, proxyOperations, proxyTargetOperations,
+        logGroupOperations, ec2Operations, roleOperations, keyOperations,
       ].flatMap { $0 }
     }
 

@@ -4,16 +4,12 @@
   import BorealisSystem
 
   extension APIContext {
-    private static let logGroup = "RDSOSMetrics"
+    static let monitoringLogGroup = "RDSOSMetrics"
 
-    /// The operations of CloudWatch Logs, whose only log group is that of Enhanced Monitoring.
+    /// The operations of CloudWatch Logs that read Enhanced Monitoring and the exported logs of the servers.
     var logOperations: [AWSOperation] {
       let reading = ["logGroupName", "logStreamName", "startTime", "endTime", "nextToken", "limit", "startFromHead"]
       return [
-        AWSOperation(.logs, "DescribeLogGroups", members: ["logGroupNamePrefix"]) { request in
-          let isListed = Self.logGroup.hasPrefix(request.requiredText("logGroupNamePrefix"))
-          return ["logGroups": isListed ? [["logGroupName": .string(Self.logGroup)]] : []]
-        },
         AWSOperation(.logs, "DescribeLogStreams", members: ["logGroupName", "logStreamNamePrefix"]) { request in
           try await onThread(throwing: { try describeLogStreams(request) })
         },
@@ -24,20 +20,16 @@
     }
 
     private func describeLogStreams(_ request: AWSRequest) throws -> AWSValue {
-      guard request["logGroupName"].string == Self.logGroup else { throw Self.missingLog }
-      let (monitoring, prefix) = (EnhancedMonitoring(service: service), request.requiredText("logStreamNamePrefix"))
-      let names = service.catalog.clusters.filter { $0.region == request.region }.flatMap { cluster in
-        cluster.instances.filter { $0.id.hasPrefix(prefix) && Files.exists(monitoring.path(of: $0, in: cluster)) }.map(
-          \.id)
-      }
+      let names = try streams(of: request).keys.filter { $0.hasPrefix(request.requiredText("logStreamNamePrefix")) }
       return ["logStreams": .list(names.sorted().map { ["logStreamName": .string($0)] })]
     }
 
     /// A token is `f/TIME` for the events from a time on, or `b/TIME` for those before it.
     private func getLogEvents(_ request: AWSRequest) throws -> AWSValue {
-      guard request["logGroupName"].string == Self.logGroup,
-        let (cluster, instance) = instance(resourceID: request.requiredText("logStreamName"), in: request.region)
-      else { throw Self.missingLog }
+      guard let read = try streams(of: request)[request.requiredText("logStreamName")] else {
+        throw AWSError(
+          "ResourceNotFoundException", "The log stream does not exist. DescribeLogStreams lists the streams.")
+      }
       var (start, end) = (request["startTime"].int ?? 0, request["endTime"].int ?? .max)
       var isForward = request["startFromHead"] == true
       if let token = request.given("nextToken") {
@@ -47,9 +39,7 @@
         isForward = match.1 == "f"
         if isForward { start = max(start, time) } else { end = min(end, time) }
       }
-      let all = EnhancedMonitoring(service: service).events(of: instance, in: cluster).filter {
-        $0.time >= start && $0.time < end
-      }
+      let all = try read().filter { $0.time >= start && $0.time < end }
       // This many events stay below the 1 MB of a response.
       let count = min(200, max(1, request["limit"].int ?? 200))
       let page = isForward ? all.prefix(count) : all.suffix(count)
@@ -67,10 +57,28 @@
       ]
     }
 
-    private static var missingLog: AWSError {
-      AWSError(
-        "ResourceNotFoundException",
-        "The only log group is \(logGroup), and its streams are named by the DbiResourceId of an instance.")
+    /// Returns a function that reads the events for each stream of the request's log group; blocks.
+    private func streams(of request: AWSRequest) throws -> [String: () throws -> [(time: Int, message: [UInt8])]] {
+      let name = request.requiredText("logGroupName")
+      var streams: [String: () throws -> [(time: Int, message: [UInt8])]] = [:]
+      if name == Self.monitoringLogGroup {
+        let monitoring = EnhancedMonitoring(service: service)
+        for cluster in service.catalog.clusters where cluster.region == request.region {
+          for instance in service.state(of: cluster).instances.map(\.record)
+          where Files.exists(monitoring.path(of: instance, in: cluster)) {
+            streams[instance.id] = { monitoring.events(of: instance, in: cluster).map { ($0.time, Array($0.message)) } }
+          }
+        }
+      } else if let log = exportedLogs(in: request.region).first(where: { $0.group == name }) {
+        for instance in service.state(of: log.cluster).instances.map(\.record.identifier) {
+          streams[instance] = try service.logFiles(ofInstance: instance, in: request.region).first {
+            $0.name == log.file
+          }?.events
+        }
+      } else {
+        _ = try logGroups.get(name, for: request)
+      }
+      return streams
     }
   }
 #endif

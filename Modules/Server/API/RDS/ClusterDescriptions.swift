@@ -103,6 +103,7 @@
       members["MasterUsername"] = .string(cluster.masterUsername)
       members["BackupRetentionPeriod"] = AWSValue(cluster.backupRetentionDays)
       members["VpcSecurityGroups"] = .list(groups.map { ["VpcSecurityGroupId": $0, "Status": "active"] })
+      members[StoredSettings.logExports] = cluster.annotations[attribute: StoredSettings.logExports]
       members["AllocatedStorage"] = 1
       members["StorageEncrypted"] = .bool(cluster.keyName != nil)
       members["KmsKeyId"] = cluster.keyName == nil ? nil : cluster.keyARN

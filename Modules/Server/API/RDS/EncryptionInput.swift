@@ -5,7 +5,8 @@
   extension APIContext {
     /// Returns the name of the key that a request selects, or nil if it asks for no encryption.
     ///
-    /// `KmsKeyId` is a name of `borealis serve --key`, alone, as an alias or in an ARN, or the ID of such a key in KMS.
+    /// `KmsKeyId` is a name of `borealis serve --key`, alone, as an alias or in an ARN, the ID of such a key in KMS,
+    /// or a key from `CreateKey`.
     func keyName(in request: AWSRequest) throws -> String? {
       let keys = service.options.keys
       guard let id = request.given("KmsKeyId") else {
@@ -26,6 +27,7 @@
       guard
         let name = keys.sorted(by: { $0.key < $1.key }).first(where: { $0.value == "kms:" + id })?.key
           ?? keys[last].map({ _ in last })
+          ?? (try? createdKeys.get(last, for: request)).map({ _ in LifecycleService.Options.defaultKey })
       else {
         let known = keys.keys.sorted().map { "alias/" + $0 }.joined(separator: ", ")
         throw AWSError(

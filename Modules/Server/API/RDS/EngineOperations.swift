@@ -56,8 +56,9 @@
           "DBEngineDescription": engine.engine == "postgresql" ? "Borealis (PostgreSQL)" : "Borealis (MySQL)",
           "DBEngineVersionDescription": .string(engine.server), "Status": "available",
           "ValidUpgradeTarget": upgradeTargets(of: engine),
-          "SupportedEngineModes": ["provisioned"], "SupportedFeatureNames": [], "ExportableLogTypes": [],
-          "SupportsLogExportsToCloudwatchLogs": false, "SupportsReadReplica": false, "SupportsGlobalDatabases": true,
+          "SupportedEngineModes": ["provisioned"], "SupportedFeatureNames": [],
+          "ExportableLogTypes": engine.engine == "postgresql" ? ["postgresql"] : ["error", "slowquery"],
+          "SupportsLogExportsToCloudwatchLogs": true, "SupportsReadReplica": false, "SupportsGlobalDatabases": true,
           "SupportsParallelQuery": false, "SupportsBabelfish": false, "SupportsLimitlessDatabase": false,
           "ServerlessV2FeaturesSupport": ["MinCapacity": .double(0), "MaxCapacity": .double(256)],
         ]

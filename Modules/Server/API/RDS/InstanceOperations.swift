@@ -65,6 +65,9 @@
     private func instanceSettings(_ request: AWSRequest, in cluster: ClusterRecord) throws -> InstanceSettings {
       var annotations = Annotations()
       try StoredSettings(request, context: self).write(to: &annotations)
+      guard annotations[attribute: StoredSettings.logExports] == .null else {
+        throw AWSError.rdsCombination("Set the log exports on the cluster instead of its instances.")
+      }
       try checkSecurity(of: cluster, agreesWith: request)
       try cluster.checkAgrees(with: request, in: ["Engine", "EngineVersion", "DBSubnetGroupName"])
       var settings = InstanceSettings(

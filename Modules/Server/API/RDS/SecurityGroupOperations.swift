@@ -3,7 +3,7 @@
   import BorealisLifecycle
 
   extension APIContext {
-    /// The operations of security groups, which `VpcSecurityGroupIds` names, because the service has no EC2 API.
+    /// The operations of RDS's own security groups, which `VpcSecurityGroupIds` can name like those of EC2.
     var securityGroupOperations: [AWSOperation] {
       let name = "DBSecurityGroupName"
       func operation(
@@ -42,7 +42,8 @@
             let catalog = service.catalog
             let named = try request.given(name).map { [try catalog.securityGroup($0, in: request.region)] }
             return try request.page(
-              named ?? catalog.securityGroups(in: request.region), as: "DBSecurityGroups", key: \.name
+              named ?? catalog.securityGroups(in: request.region).filter { $0.rules == nil }, as: "DBSecurityGroups",
+              key: \.name
             ) {
               describe($0)
             }

@@ -20,12 +20,24 @@
       "EngineLifecycleSupport": ["open-source-rds-extended-support", "open-source-rds-extended-support-disabled"],
     ]
 
+    static let logExports = "EnabledCloudwatchLogsExports"
+
     /// The values by the name of their attribute; `.null` removes an attribute.
     var values: [String: AWSValue] = [:]
+    /// The types of log whose export is turned on and off.
+    let logs: (enabled: [String], disabled: [String])
 
     /// Reads the members of a request, and refuses those that ask for a feature that does not exist.
     init(_ request: AWSRequest, context: APIContext) throws {
-      try Self.refuseMissingFeatures(request)
+      let change = request["CloudwatchLogsExportConfiguration"]
+      logs = (
+        request["EnableCloudwatchLogsExports"].strings ?? change["EnableLogTypes"].strings ?? [],
+        change["DisableLogTypes"].strings ?? []
+      )
+      guard logs.enabled.allSatisfy(APIContext.logTypes.keys.contains) else {
+        throw AWSError.rdsCombination(
+          "The types of log are \(APIContext.logTypes.keys.sorted().joined(separator: ", ")).")
+      }
       try Self.checkValues(request)
       for member in Self.plainMembers + ["VpcSecurityGroupIds", "EnablePerformanceInsights"]
       where request[member] != .null {
@@ -44,16 +56,9 @@
 
     func write(to annotations: inout Annotations) {
       for (name, value) in values { annotations[attribute: name] = value }
-    }
-
-    private static func refuseMissingFeatures(_ request: AWSRequest) throws {
-      let exports = [
-        request["EnableCloudwatchLogsExports"], request["CloudwatchLogsExportConfiguration"]["EnableLogTypes"],
-      ]
-      guard exports.allSatisfy({ $0.list?.isEmpty != false }) else {
-        throw AWSError.rdsCombination(
-          "Log export is not supported. Omit EnableCloudwatchLogsExports and EnableLogTypes.")
-      }
+      let exported = Set((annotations[attribute: Self.logExports].strings ?? []) + logs.enabled).subtracting(
+        logs.disabled)
+      annotations[attribute: Self.logExports] = exported.isEmpty ? .null : AWSValue(exported.sorted())
     }
 
     private static func checkValues(_ request: AWSRequest) throws {

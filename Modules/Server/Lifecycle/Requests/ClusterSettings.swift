@@ -143,7 +143,8 @@ public struct ClusterSettings: Sendable {
     where !cluster.isOnLoopback && (try? catalog.securityGroup(name, in: cluster.region)) == nil {
       throw LifecycleError(
         .invalidValue, .cluster,
-        "Security group \(name.prefix(255)) was not found. Create it with CreateDBSecurityGroup.")
+        "Security group \(name.prefix(255)) was not found. Create it with CreateSecurityGroup or CreateDBSecurityGroup."
+      )
     }
     cluster.securityGroups = securityGroups.isEmpty ? nil : securityGroups.map { $0.lowercased() }
   }

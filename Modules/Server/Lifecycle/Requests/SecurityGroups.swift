@@ -13,6 +13,19 @@ public struct SecurityGroupRecord: Codable, Equatable, Sendable {
   public let description: String
   /// The networks in CIDR notation.
   public internal(set) var networks: [String] = []
+  /// The rules of a group that was created through the EC2 API, or nil for any other group.
+  package var rules: [Rule]?
+
+  /// A network that may connect to the clusters whose port is in a range.
+  package struct Rule: Codable, Equatable, Sendable {
+    let network: String
+    let ports: ClosedRange<Int>
+
+    package init(network: String, ports: ClosedRange<Int>) {
+      self.network = network
+      self.ports = ports
+    }
+  }
 }
 
 extension LifecycleService {
@@ -46,6 +59,7 @@ extension LifecycleService {
     }
     try await submit { catalog in
       var group = try catalog.securityGroup(name, in: region)
+      try group.checkIsNotOfEC2()
       guard isAllowed || group.networks.contains(range) else {
         throw LifecycleError(
           .invalidValue, nil, "Security group \(group.name) has no entry \(range), so nothing was removed.")
@@ -62,6 +76,7 @@ extension LifecycleService {
   public func deleteSecurityGroup(_ name: String, in region: String) async throws(LifecycleError) {
     try await submit { catalog in
       let group = try catalog.securityGroup(name, in: region)
+      try group.checkIsNotOfEC2()
       guard group.name != SecurityGroupRecord.defaultName, catalog.clusters(using: group).isEmpty else {
         throw LifecycleError(
           .invalidState, nil, "Security group \(group.name) is the default group or is in use, so it cannot be deleted."
@@ -94,11 +109,25 @@ extension Catalog {
   func allowedNetworks(of cluster: ClusterRecord) -> [String]? {
     guard !cluster.isOnLoopback else { return nil }
     let groups = securityGroups(in: cluster.region).filter { cluster.effectiveSecurityGroups.contains($0.name) }
-    return Set(groups.flatMap(\.networks)).sorted()
+    let rules = groups.flatMap { $0.rules ?? [] }.filter { $0.ports.contains(Int(cluster.port)) }
+    return Set(groups.flatMap(\.networks) + rules.map(\.network)).sorted()
+  }
+  /// Creates or replaces a group of the EC2 API, or for nil removes it.
+  package mutating func setRules(_ rules: [SecurityGroupRecord.Rule]?, ofSecurityGroup name: String, in region: String)
+  {
+    storedSecurityGroups?.removeAll { ($0.region, $0.name) == (region, name) }
+    if rules != nil { put(SecurityGroupRecord(region: region, name: name, description: name, rules: rules)) }
   }
   fileprivate mutating func put(_ group: SecurityGroupRecord) {
     storedSecurityGroups =
       (storedSecurityGroups ?? []).filter { ($0.region, $0.name) != (group.region, group.name) } + [group]
+  }
+}
+
+extension SecurityGroupRecord {
+  fileprivate func checkIsNotOfEC2() throws(LifecycleError) {
+    guard rules != nil else { return }
+    throw LifecycleError(.invalidState, nil, "Security group \(name) belongs to EC2. Change it through that API.")
   }
 }
 
