@@ -364,6 +364,7 @@ def in_ceph(service: Service) -> None:
         listed = subprocess.run(["rados", "-p", "borealis", "--all", "ls"], capture_output=True, text=True, check=True)
         return {line.split()[0] for line in listed.stdout.splitlines()}
 
+    service.environment |= {name: os.environ[name] for name in ("CEPH_CONF", "CEPH_ARGS")}
     refuses_to_serve(service, service.work / "other", ("--storage", "rados:no-such-pool"), "no-such-pool")
     service.options += ("--storage", "rados:borealis")
     service.restart()

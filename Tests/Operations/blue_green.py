@@ -296,7 +296,7 @@ def placement(binary: str) -> None:
             said = blue.ask("blue-green create", green.directory, fails=True)
         finally:
             green.ask("down", fails=None)
-        expect("on storage machines" in said, said)
+        expect("remote storage does not support" in said, said)
         sql(blue, "CREATE TABLE unguarded (n int)")
 
 
