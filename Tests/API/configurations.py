@@ -7,6 +7,7 @@ import subprocess
 from service import MYSQL, POSTGRESQL, SMALL, Service, equal, expect, refused, run_scenarios, wait_until, window
 
 SHOP = {"DBClusterIdentifier": "shop"}
+TIMES = ["1970-01-01", "09:00:00", "2026-07-01", "14:00:00"]
 
 
 def set_group(service: Service, name: str, family: str, values: dict[str, str]) -> None:
@@ -130,13 +131,22 @@ def related(service: Service) -> None:
 
 def mysql_root(service: Service) -> None:
     """A master user named root has no more privileges than any other, also after a reboot and on a reader."""
-    set_group(service, "usual", "aurora-mysql8.0", {"binlog_format": "ROW", "character_set_client": "utf8mb4"})
+    set_group(
+        service,
+        "usual",
+        "aurora-mysql8.0",
+        {"binlog_format": "ROW", "character_set_client": "utf8mb4", "time_zone": "Asia/Tokyo"},
+    )
     shop = service.create("shop", MYSQL, 2, MasterUsername="root", DBClusterParameterGroupName="usual")
     shop.sql("CREATE TABLE t (n INT PRIMARY KEY); INSERT INTO t VALUES (7)")
     service.rds.reboot_db_instance(DBInstanceIdentifier="shop-1")
     service.wait("shop")
     service.login("shop", "ReaderEndpoint").sees("SELECT n FROM t", "7")
     required = {"ParameterName": "require_secure_transport", "ParameterValue": "ON", "ApplyMethod": "immediate"}
+    for login in (shop, service.login("shop", "ReaderEndpoint")):
+        equal(
+            login.sql("SELECT FROM_UNIXTIME(0), CONVERT_TZ('2026-07-01 12:00', 'UTC', 'Europe/Berlin')").split(), TIMES
+        )
     shop.denied("SET GLOBAL read_only = ON", "denied")
     equal(shop.sql("SELECT count(*) FROM mysql.user WHERE user = 'root' AND 'Y' IN (Super_priv, File_priv)"), "0")
     (directory,) = service.cluster_directories()

@@ -87,7 +87,7 @@ extension InstalledEngine {
     if Self.libraryLists.contains(name), value.wholeMatch(of: /[a-z0-9_, ]*/) == nil {
       throw refusal("libraries cannot be loaded from a path; list the names of installed modules, separated by commas")
     }
-    if engine != "postgresql", name != "init_connect", value.contains("/") {
+    if engine != "postgresql", !["init_connect", "time_zone"].contains(name), value.contains("/") {
       throw refusal("the value looks like a path or a formula, which are not supported; use a plain value")
     }
   }

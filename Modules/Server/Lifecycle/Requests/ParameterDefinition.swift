@@ -65,7 +65,9 @@ extension InstalledEngine {
       case .mySQL(let found):
         let program = Program(path: found.program, arguments: ["--no-defaults", "--verbose", "--help"])
         let lines = try ChildProcess.run(program, milliseconds: 20_000)
+        // The option of this variable has another name.
         return lines.drop { !$0.hasPrefix("-----") }.compactMap(ParameterDefinition.init(mySQL:))
+          + [ParameterDefinition(name: "time_zone")]
     #endif
     }
   }

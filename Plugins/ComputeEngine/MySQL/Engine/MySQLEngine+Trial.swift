@@ -33,6 +33,8 @@
         server.terminate()
         server.waitForEnd(milliseconds: 10_000)
       }
+      if parameters["time_zone"]?.first?.isLetter == true { try server.loadTimeZones() }
+      try server.applyTimeZone()
       let known: Set<String>
       do throws(SQLError) {
         let session = try MySQLSession(server.target(asMaster: true), connectSeconds: 60)

@@ -68,10 +68,12 @@
         server = try order.startServer(record, in: path, account)
         try server.finishLoggedXATransactions()
         if let view {
+          try server.applyTimeZone()
           let seconds = Double(SystemClock.now.nanoseconds(since: begin)) / 1e9
           (replica, upkeep) = (try Replica(server, view, order, startSeconds: seconds), nil)
         } else {
           try order.setUp(server, data, record)
+          try server.applyTimeZone()
           (replica, upkeep) = (nil, WriterUpkeep(server, start))
         }
       } catch {
@@ -220,10 +222,18 @@
       if record.setup == 0 || password.isNew, !password.text.isEmpty {
         statements += server.configuration.accounts.masterStatements(password: password.text)
       }
+      var version = SystemObjects.version
+      do throws(ServerError) {
+        if record.setup < SystemObjects.versionWithTimeZones { try server.loadTimeZones() }
+        version = SystemObjects.versionWithTimeZones
+      } catch {
+        guard error.code == .notInstalled else { throw error }
+        start.warn("\(error)")
+      }
       // Statements that bypass the binary log are not flushed, and readers see only what is durable.
       try server.runUnlogged(statements + ["FLUSH LOCAL ENGINE LOGS"])
       var new = record
-      new.setup = max(record.setup, SystemObjects.version)
+      new.setup = max(record.setup, version)
       if new == record { try data.files.syncAll() } else { try data.write(new) }
       if password.isNew { engine.directories.passwordIsSet(of: start.cluster) }
     }

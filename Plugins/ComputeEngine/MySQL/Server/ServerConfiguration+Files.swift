@@ -21,7 +21,8 @@
         if SystemFiles.owner(of: slowLog) != owner?.user ?? geteuid() { rename(slowLog, slowLog + ".1") }
         try SystemFiles.makeDirectory(slowLogDirectory, mode: 0o700, owner: owner)
       }
-      let lines = settings.configured(parameters).sorted { $0.key < $1.key }.map { name, value in
+      let lines = settings.configured(parameters).filter { $0.key != "time_zone" }.sorted { $0.key < $1.key }.map {
+        name, value in
         "\(name) = \"\(value.replacing("\\", with: "\\\\").replacing("\"", with: "\\\""))\"\n"
       }
       let script = ["SET sql_mode = '', sql_log_bin = 0"] + accounts.ownStatements + accounts.masterReset

@@ -1,8 +1,10 @@
 #if MySQL
   /// The procedures and tables that the cluster adds to a database, with the names that Aurora gives them.
   struct SystemObjects {
-    /// Increase this number when the statements change, so that existing databases get them at their next start.
+    /// Increase both numbers when the statements change, so that existing databases get them at their next start.
     static let version = 1
+    /// The version of a database whose time zone tables have been filled, too.
+    static let versionWithTimeZones = 2
     /// Asks for the hours for which the user wants binary logs to be kept; the value is NULL if there is no such wish.
     static let retentionQuery = "SELECT value FROM mysql.rds_configuration WHERE name = 'binlog retention hours'"
 
