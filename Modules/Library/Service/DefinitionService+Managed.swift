@@ -53,16 +53,16 @@ extension DefinitionService {
 
   /// Reboots an instance on whichever host it runs.
   private func reboot(_ name: String) async throws {
-    var failure: (any Error)?
-    if !cluster.instances.contains(InstanceIdentifier(name)), let host = deployment.host {
+    do { try await cluster.reboot(InstanceIdentifier(name)) } catch {
+      guard case .notFound = error, let host = deployment.host else { throw error }
       let replies = await host.performOnOtherHosts(within: 660_000) { _ in ManagedOperation.reboot(instance: name) }
+      var failure = ManagementError(.notFound, "no host has an instance '\(name)'; `borealis status` lists them")
       for (_, result) in replies {
-        guard case .failure(let error) = result else { return }
-        if error.code != .notFound { failure = error }
+        guard case .failure(let other) = result else { return }
+        if other.code != .notFound { failure = other }
       }
+      throw failure
     }
-    if let failure { throw failure }
-    try await cluster.reboot(InstanceIdentifier(name))
   }
 }
 
