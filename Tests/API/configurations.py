@@ -129,6 +129,35 @@ def related(service: Service) -> None:
     refused("KMSKeyNotAccessibleFault", service.create, name="shop", KmsKeyId=key)
 
 
+def deleted(service: Service) -> None:
+    """A deleted cluster is restored to its last commit and to an earlier time, until its backup is deleted."""
+    rds, rows = service.rds, "SELECT count(*) FROM t"
+    shop = service.create("shop")
+    shop.sql("CREATE TABLE t AS SELECT 1 AS n")
+    earlier, source = datetime.datetime.now(datetime.UTC), service.cluster("shop")["DbClusterResourceId"]
+    shop.sql("INSERT INTO t VALUES (2)")
+    service.delete("shop", DeleteAutomatedBackups=False)
+    service.restart()
+    (backup,) = rds.describe_db_cluster_automated_backups(**SHOP)["DBClusterAutomatedBackups"]
+    times = backup["RestoreWindow"]
+    expect(times["EarliestTime"] < earlier < times["LatestTime"], backup)
+
+    def restore(name: str, **point: object) -> None:
+        rds.restore_db_cluster_to_point_in_time(DBClusterIdentifier=name, SourceDbClusterResourceId=source, **point)
+
+    refused("InvalidParameterValue", restore, name="early", RestoreToTime=earlier - datetime.timedelta(hours=1))
+    restore("shop", UseLatestRestorableTime=True)
+    restore("before", RestoreToTime=earlier)
+    rds.delete_db_cluster_automated_backup(DbClusterResourceId=source)
+    refused("DBClusterNotFoundFault", restore, name="late", UseLatestRestorableTime=True)
+    for name, count in (("shop", "2"), ("before", "1")):
+        service.add_instance(name, name + "-1")
+        service.wait(name)
+        equal(service.login(name).sql(rows), count)
+        service.delete(name)
+    service.expect_nothing_is_stored()
+
+
 def mysql_root(service: Service) -> None:
     """A master user named root has no more privileges than any other, also after a reboot and on a reader."""
     set_group(
@@ -158,4 +187,4 @@ def mysql_root(service: Service) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(deferred, answers, related, mysql_root, options=(*SMALL, "--memory", "4GiB"))
+    run_scenarios(deferred, answers, related, deleted, mysql_root, options=(*SMALL, "--memory", "4GiB"))

@@ -41,7 +41,7 @@ UNRELATED_REQUESTS |= {"AuthorizeSecurityGroupEgress", "RevokeSecurityGroupEgres
 UNRELATED_REQUESTS |= {"PutRetentionPolicy", "DeleteRetentionPolicy", "CreateRole", "UpdateRole", "DeleteRole"}
 UNRELATED_REQUESTS |= {"UpdateRoleDescription", "UpdateAssumeRolePolicy", "AttachRolePolicy", "DetachRolePolicy"}
 UNRELATED_REQUESTS |= {"TagRole", "UntagRole", "CreateKey", "UpdateKeyDescription", "PutKeyPolicy"}
-UNRELATED_REQUESTS |= {"ScheduleKeyDeletion"}
+UNRELATED_REQUESTS |= {"ScheduleKeyDeletion", "DeleteDBClusterAutomatedBackup"}
 
 
 def commands(command: dict[str, Any], path: tuple[str, ...] = ()) -> dict[str, dict[str, Any]]:

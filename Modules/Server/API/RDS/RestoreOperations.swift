@@ -26,6 +26,48 @@
           .rds, "DescribeDBClusterBacktracks",
           members: ["DBClusterIdentifier", "BacktrackIdentifier", "Filters", "MaxRecords", "Marker"]
         ) { try describeBacktracks($0) },
+        AWSOperation(
+          .rds, "DescribeDBClusterAutomatedBackups",
+          members: ["DbClusterResourceId", "DBClusterIdentifier", "Filters", "MaxRecords", "Marker"]
+        ) { request in
+          let filters = try ResourceFilters(
+            request, allowing: ["status", "db-cluster-id", "db-cluster-resource-id"],
+            shorthands: ["DBClusterIdentifier": "db-cluster-id", "DbClusterResourceId": "db-cluster-resource-id"])
+          let found = deletedClusters(in: request).filter {
+            filters.admit($0.record) && filters.admit("status", ["retained"])
+          }
+          return try request.page(found, as: "DBClusterAutomatedBackups", key: \.record.id) {
+            automatedBackup($0, "retained")
+          }
+        },
+        AWSOperation(.rds, "DeleteDBClusterAutomatedBackup", members: ["DbClusterResourceId"]) { request in
+          let id = request.requiredText("DbClusterResourceId")
+          guard let deleted = deletedClusters(in: request).first(where: { $0.record.id == id }) else {
+            throw AWSError(
+              "DBClusterAutomatedBackupNotFoundFault", "No retained backup has the resource ID \(id.prefix(64)).")
+          }
+          try await service.change { $0.expireBackup(ofDeleted: id) }
+          return ["DBClusterAutomatedBackup": automatedBackup(deleted, "deleting")]
+        },
+      ]
+    }
+
+    private func deletedClusters(in request: AWSRequest) -> [DeletedCluster] {
+      service.catalog.deletedClusters.filter { $0.record.region == request.region }
+    }
+    private func automatedBackup(_ deleted: DeletedCluster, _ status: AWSValue) -> AWSValue {
+      let (cluster, times) = (deleted.record, deleted.restorableTimes)
+      return [
+        "DBClusterIdentifier": .string(cluster.identifier), "DbClusterResourceId": .string(cluster.id),
+        "Status": status,
+        "DBClusterArn": .string(cluster.clusterARN), "Region": .string(cluster.region),
+        "Engine": .string(InstalledEngine.rdsName(of: cluster.engine)), "EngineVersion": .string(cluster.engineVersion),
+        "MasterUsername": .string(cluster.masterUsername), "ClusterCreateTime": AWSValue(nanoseconds: cluster.created),
+        "BackupRetentionPeriod": AWSValue(cluster.backupRetentionDays), "Port": AWSValue(Int(cluster.port)),
+        "StorageEncrypted": .bool(cluster.keyName != nil), "KmsKeyId": cluster.keyARN,
+        "RestoreWindow": [
+          "EarliestTime": AWSValue(nanoseconds: times.earliest), "LatestTime": AWSValue(nanoseconds: times.latest),
+        ],
       ]
     }
 
@@ -46,8 +88,17 @@
       guard isLatest == (time == nil) || (type == "copy-on-write" && time == nil) else {
         throw AWSError.rdsCombination("Specify either RestoreToTime or UseLatestRestorableTime, but not both.")
       }
-      let (name, source) = (request.requiredText("DBClusterIdentifier"), try restoreSource(request))
+      let name = request.requiredText("DBClusterIdentifier")
       let (point, settings) = (time.map(PointInTime.time) ?? .latest, try ClusterInput(request, context: self).settings)
+      if let id = request.given("SourceDbClusterResourceId"), request.given("SourceDBClusterIdentifier") == nil,
+        deletedClusters(in: request).contains(where: { $0.record.id == id })
+      {
+        guard type == "full-copy" else {
+          throw AWSError.rdsCombination("A deleted cluster cannot be cloned. Omit RestoreType.")
+        }
+        return try await service.restoreCluster(name, fromDeleted: id, at: time, settings: settings)
+      }
+      let source = try restoreSource(request)
       guard type == "full-copy" else {
         return try await service.cloneCluster(name, from: source, at: point, settings: settings)
       }

@@ -39,14 +39,14 @@
         changing("UntagResource", ["TagKeys"]) { try $0["Tags"].retag(removing: $1["TagKeys"].strings ?? []) },
         AWSOperation(.kms, "ScheduleKeyDeletion", members: ["KeyId", "PendingWindowInDays"]) { request in
           try await keys.change(request.keyID, for: request) { key, catalog in
-            let users = catalog.clusters + catalog.snapshots.map(\.source)
+            let users = catalog.clusters + catalog.snapshots.map(\.source) + catalog.deletedClusters.map(\.record)
             if let user = users.first(where: {
               $0.annotations[attribute: "KmsKeyId"].string?.hasSuffix(request.keyID) == true
             }) {
               throw AWSError(
                 "KMSInvalidStateException",
-                "Deleting the key would not make the data of cluster \(user.identifier) unreadable. Delete the cluster and "
-                  + "its snapshots first.")
+                "Deleting the key would not make the data of cluster \(user.identifier) unreadable. Delete the cluster, "
+                  + "its snapshots and its retained backup first.")
             }
             defer { key = .null }
             return ["KeyId": key["Metadata"]["Arn"], "KeyState": "PendingDeletion"]

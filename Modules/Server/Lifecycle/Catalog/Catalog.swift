@@ -61,6 +61,9 @@ struct RetainedBackup: Codable, Equatable, Sendable {
   /// The location of the backup in which the cluster has a hold, if it was a clone or a restore.
   var sourceLocation: String?
   var expires: UInt64
+  /// The cluster without its instances, and the time of its last commit; nil if it cannot be restored through the API.
+  var source: ClusterRecord?
+  var lastCommit: UInt64?
 }
 
 extension Catalog {

@@ -174,12 +174,17 @@ struct StepRunner {
   }
   private func destroy() throws {
     try removeDirectory()
+    // A backup that cannot be read now must not prevent the deletion, and `borealis restore` can still try it.
+    let last = record.firstAvailable == nil ? nil : try? ClusterBackup(of: record, supervisor).lastCommit()
+    var source = record
+    source.instances = []
+    source.pendingPassword = nil
     try supervisor.change { catalog in
       catalog.clusters.removeAll { $0.id == record.id }
       catalog.retainedBackups.append(
         RetainedBackup(
           cluster: record.id, location: record.backupLocation, sourceLocation: record.origin?.backupLocation,
-          expires: record.deletion?.backupExpires ?? 0))
+          expires: record.deletion?.backupExpires ?? 0, source: source, lastCommit: last?.point.described.time))
     }
     post("DB cluster deleted", "deletion")
     guard record.deletion?.backupExpires == .max else { return }

@@ -1,4 +1,5 @@
 public import Borealis
+import BorealisSystem
 
 extension LifecycleService {
   /// Creates a cluster without instances from an available snapshot, by default in the snapshot's Region.
@@ -41,6 +42,20 @@ extension LifecycleService {
     try await addCluster(identifier, from: source, at: point, isCopied: false, settings)
   }
 
+  /// Creates a cluster without instances from the retained backup of a deleted one, by default at its last commit.
+  package func restoreCluster(
+    _ identifier: String, fromDeleted id: String, at time: UInt64?, settings: ClusterSettings
+  ) async throws(LifecycleError) -> ClusterRecord {
+    let deleted = try catalog.deletedCluster(id: id)
+    if let time { try await checkRestorable(.time(time), of: deleted.record) }
+    return try await submit { [self] catalog in
+      _ = try catalog.deletedCluster(id: id)
+      let origin = deleted.record.backup.origin(at: .time(time ?? deleted.lastCommit), isCopied: true)
+      return try addCluster(
+        identifier, in: deleted.record.region, like: deleted.record, origin: origin, settings, to: &catalog)
+    }
+  }
+
   private func addCluster(
     _ identifier: String, from source: ClusterRecord, at point: PointInTime, isCopied: Bool, _ settings: ClusterSettings
   ) async throws(LifecycleError) -> ClusterRecord {
@@ -73,7 +88,37 @@ extension LifecycleService {
   }
 }
 
+/// A deleted cluster whose backup has not expired.
+package struct DeletedCluster: Sendable {
+  package let record: ClusterRecord
+  let lastCommit: UInt64
+
+  /// The restorable times, which are rounded inwards because clients drop digits of a fraction of a second.
+  package var restorableTimes: (earliest: UInt64, latest: UInt64) {
+    let period = (Duration.days(record.backupRetentionDays) - .seconds(600)).nanoseconds
+    let (start, latest) = (max(record.firstAvailable ?? 0, SystemClock.wallClock - period), lastCommit / 1_000_000)
+    return (min(start / 1_000_000 + 1, latest) * 1_000_000, latest * 1_000_000)
+  }
+}
+
 extension Catalog {
+  package var deletedClusters: [DeletedCluster] {
+    retainedBackups.compactMap { backup in
+      guard backup.expires > SystemClock.wallClock, let record = backup.source else { return nil }
+      return backup.lastCommit.map { DeletedCluster(record: record, lastCommit: $0) }
+    }
+  }
+  func deletedCluster(id: String) throws(LifecycleError) -> DeletedCluster {
+    if let found = deletedClusters.first(where: { $0.record.id == id }) { return found }
+    throw LifecycleError(.notFound, .cluster, "No cluster or retained backup has the resource ID \(id.prefix(64)).")
+  }
+  /// Lets the backup of a deleted cluster be removed as soon as no snapshot, clone or restore needs it.
+  package mutating func expireBackup(ofDeleted id: String) {
+    for index in retainedBackups.indices where retainedBackups[index].cluster == id {
+      retainedBackups[index].expires = 0
+    }
+  }
+
   /// Returns the current record of a cluster if another cluster can begin with its data.
   fileprivate func restorable(_ cluster: ClusterRecord) throws(LifecycleError) -> ClusterRecord {
     let cluster = try changeable(cluster)

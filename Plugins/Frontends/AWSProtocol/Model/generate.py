@@ -26,6 +26,7 @@ OPERATIONS = {
         | (Create|Delete|Describe)DBSecurityGroups? | (Authorize|Revoke)DBSecurityGroupIngress
         | (Create|Modify|Delete)DBProxy | DescribeDBProxies | (Create|Delete|Describe)DBProxyEndpoints?
         | (Register|Deregister|Describe)DBProxyTargets | (Modify|Describe)DBProxyTargetGroups?
+        | (Describe|Delete)DBClusterAutomatedBackups?
         | DescribeDBLogFiles | DownloadDBLogFilePortion | (Enable|Disable)HttpEndpoint | PromoteReadReplicaDBCluster""",
     ),
     "sts": ("sts", "GetCallerIdentity"),
