@@ -75,7 +75,7 @@ def hosts(fleet: Fleet) -> None:
     ledger, (first, second) = Ledger(fleet, [writer]), fleet.others(writer)
     changes = ["backupDays=9", "auditDays=30", "balancing=least-connections", "readerScaling=0-1 cpu 0.99"]
     said = first.ask("set", *changes)
-    expect("backupDays is applied on all hosts" in said and "readerScaling is applied on this host" in said, said)
+    expect("backupDays is applied; all hosts" in said and "readerScaling is applied on this host" in said, said)
     fleet.until("the writer keeps its backup longer", lambda: writer.status()["backup"]["windowSeconds"] == 9 * 86400)
     expect((stored(second)["auditDays"], stored(second).get("readerScaling")) == (30, None), stored(second))
     said = second.ask("set", "backupDays=2", "healthChecks.failuresMax=0", fails=True)

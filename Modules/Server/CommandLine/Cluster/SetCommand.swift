@@ -75,7 +75,7 @@ struct SetCommand: ParsableCommand {
       let setting = try ClusterSetting.named(name)
       let restart = setting.effect == .live ? "waits for `borealis patch`" : "waits for a restart of the process"
       let state = !isRunning ? "applies at the next start" : change.applied.contains(name) ? "is applied" : restart
-      let scope = !isHost ? "" : [.host, .file].contains(setting.scope) ? " on this host" : " on all hosts"
+      let scope = !isHost ? "" : [.host, .file].contains(setting.scope) ? " on this host" : "; all hosts share it"
       print(printable("\(name) \(state)\(scope)."))
     }
     if change.applied.isEmpty, change.pendingRestart.isEmpty { print("The cluster already has these values.") }
