@@ -209,7 +209,7 @@ def security_groups(binary: str) -> None:
             )
             ec2 = service.client("ec2")
             own = {"GroupId": ec2.create_security_group(GroupName="apps", Description="-")["GroupId"]}
-            rule = {"IpProtocol": "tcp", "FromPort": 80, "ToPort": 443, "IpRanges": [{"CidrIp": "198.51.100.0/24"}]}
+            rule = {"IpProtocol": "tcp", "FromPort": 80, "ToPort": 443, "IpRanges": [{"CidrIp": "198.51.100.9/24"}]}
             added = ec2.authorize_security_group_ingress(**own, IpPermissions=[rule])["SecurityGroupRules"][0]
             rds.modify_db_cluster(DBClusterIdentifier="shop", VpcSecurityGroupIds=[own["GroupId"]])
             expect(not is_admitted(), "a rule for other ports admits a client")

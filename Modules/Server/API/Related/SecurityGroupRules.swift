@@ -31,7 +31,9 @@
     /// The networks that may open TCP connections; a rule for another group admits none, because groups are empty.
     var admitted: [SecurityGroupRecord.Rule] {
       all.compactMap { rule in
-        guard rule["isEgress"] == false, let network = rule["cidrIpv4"].string ?? rule["cidrIpv6"].string else {
+        guard rule["isEgress"] == false, let written = rule["cidrIpv4"].string ?? rule["cidrIpv6"].string,
+          let network = NetworkRange(written)?.description
+        else {
           return nil
         }
         if rule["ipProtocol"] == "-1" { return .init(network: network, ports: 0...65535) }
