@@ -83,7 +83,13 @@ actor PasswordService {
   /// Waits for the writer, and throws unless it runs in this process and all servers can accept two passwords.
   private func checkWriter(overlap: Int) async throws {
     // This resumes a paused cluster, and waits for a failover to end.
-    _ = try await cluster.writer.rows("select 1")
+    // It is repeated for each pooled connection that the server has ended, as it does in a blue/green switch.
+    for attemptsLeft in (0...16).reversed() {
+      do throws(SQLError) {
+        _ = try await cluster.writer.rows("select 1")
+        break
+      } catch { if error.code != .connectionLost || attemptsLeft == 0 { throw error } }
+    }
     guard await cluster.standing.writer?.address != nil else {
       throw ManagementError(
         .refused,
