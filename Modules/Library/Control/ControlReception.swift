@@ -25,7 +25,7 @@ struct ControlReception {
         next = try socket.read(ControlRequest.self)
       }
     } catch {
-      // The client has disconnected or sent an invalid request, so there is nobody to report the error to.
+      // The client has disconnected or sent an invalid request, so the error cannot be reported to it.
     }
   }
 

@@ -40,7 +40,7 @@ package final class LineWriter: Sendable {
     }
     guard needsThread else { return }
     _ = WorkerThread("output") { [self] in
-      // Output that nobody reads is dropped.
+      // A line is dropped if the write fails, for example because the pipe is closed.
       while let text = next() { try? file.write(contentsOf: Data((text + "\n").utf8)) }
     }
   }

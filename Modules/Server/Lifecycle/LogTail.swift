@@ -72,7 +72,7 @@ package struct LogTail: Sendable {
       || line.hasPrefix("Time") && line.hasSuffix("Argument")
   }
   /// Reads a time in UTC such as `2026-12-28 01:25:44.123`, `2026-12-28T01:25:44Z` or `2026-12-28  1:25:44`.
-  private static func time(atStartOf line: String) -> Double? {
+  package static func time(atStartOf line: String) -> Double? {
     guard line.utf8.starts(with: "20".utf8) else { return nil }
     let fields = line.utf8.prefix(19).split { $0 &- 48 > 9 }.compactMap { Int32(Substring($0)) }
     guard fields.count == 6, fields[0] < 2100, (1...12).contains(fields[1]), fields[2...].allSatisfy({ $0 < 62 }) else {

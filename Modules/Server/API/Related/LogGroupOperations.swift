@@ -87,19 +87,9 @@
     func events() throws -> [(time: Int, message: [UInt8])] {
       var last = 0
       return try read(from: nil, lines: 10_000).text.split(separator: "\n").compactMap { line in
-        let match = line.prefix(40).firstMatch(of: /(\d{4})-(\d\d)-(\d\d)[T ] ?(\d?\d):(\d\d):(\d\d)(?:\.(\d{3}))?/)
-        if let (_, year, month, day, hour, minute, second, fraction) = match?.output {
-          let numbers = [year, month, day, hour, minute, second].map { Int32($0) ?? 0 }
-          var parts = tm()
-          parts.tm_year = numbers[0] - 1900
-          parts.tm_mon = numbers[1] - 1
-          parts.tm_mday = numbers[2]
-          parts.tm_hour = numbers[3]
-          parts.tm_min = numbers[4]
-          parts.tm_sec = numbers[5]
+        if let time = LogTail.time(atStartOf: String(line.prefix(40).trimmingPrefix("# Time: "))) {
           // A time in a user's text or in another time zone must not move the later lines into the future.
-          last = max(
-            last, min(timegm(&parts) * 1000 + (Int(fraction ?? "0") ?? 0), lastWrittenSeconds * 1000 + 999) - 1)
+          last = max(last, min(Int((time * 1000).rounded()), lastWrittenSeconds * 1000 + 999) - 1)
         }
         guard last > 0 else { return nil }
         last += 1

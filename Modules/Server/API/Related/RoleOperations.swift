@@ -5,7 +5,7 @@
   import Foundation
 
   extension APIContext {
-    /// The operations of IAM roles, which are only stored: nobody can assume a role, so its policies grant nothing.
+    /// The operations of IAM roles, which are only stored: a role cannot be assumed, so its policies grant nothing.
     var roleOperations: [AWSOperation] {
       let roles = StoredResources(service: service, kind: "role", missingCode: "NoSuchEntity", isGlobal: true)
       func reading(_ name: String, _ body: @escaping @Sendable (AWSValue) -> AWSValue) -> AWSOperation {
