@@ -333,9 +333,11 @@ let package = Package(
     .target(
       name: "BorealisPostgreSQL",
       dependencies: [
-        "BorealisClusterModel", "BorealisComputeEngine", "BorealisConnectionProxy", "BorealisCore",
+        "BorealisClusterModel", "BorealisComputeEngine", "BorealisConnectionProxy", "BorealisCore", "BorealisCrypto",
         "BorealisDatabaseServer", "BorealisFileSystem", "BorealisModelEndpoint", "BorealisSystem", "BorealisVolume",
         "BorealisVolumeHost", "CBorealisPQ", "CBorealisSystem",
+        .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
+        .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
       ], path: "Plugins/ComputeEngine/PostgreSQL", exclude: ["C"],
       resources: [.embedInCode("Models/aws_ml.control"), .embedInCode("Models/aws_ml--1.0.sql")]),
     .systemLibrary(
@@ -472,9 +474,9 @@ let package = Package(
     .target(
       name: "BorealisAPI",
       dependencies: [
-        "Borealis", "BorealisAWSProtocol", "BorealisClusterDirectory", "BorealisConsole", "BorealisDatabaseServer",
-        "BorealisLifecycle", "BorealisMetrics", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL",
-        "BorealisService", "BorealisSystem", "BorealisTCP", "CBorealisTCP",
+        "Borealis", "BorealisAWSProtocol", "BorealisClusterDirectory", "BorealisConsole", "BorealisCrypto",
+        "BorealisDatabaseServer", "BorealisLifecycle", "BorealisMetrics", "BorealisMySQL", "BorealisParsing",
+        "BorealisPostgreSQL", "BorealisService", "BorealisSystem", "BorealisTCP", "CBorealisTCP",
       ], path: "Modules/Server/API"),
     .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Modules/Testing/Demo"),
     .target(name: "CBorealisBench", path: "Modules/Testing/Laboratory/C"),

@@ -17,7 +17,7 @@
 #   key-services  moto and Vault           pgaudit    the audit extension of the installed PostgreSQL
 #   mariadb-audit  the audit plugin of MariaDB, which is part of its full server package
 #   mysql-clients  PyMySQL, SQLAlchemy and a JDBC driver
-#   pgbouncer  PgBouncer 1.21 or later    pgjdbc     the JDBC driver of PostgreSQL
+#   pgjdbc     the JDBC driver of PostgreSQL
 #   plpython  PL/Python for the installed PostgreSQL, which the extension aws_ml needs
 #   postgresql17  PostgreSQL 16 and two minor versions of PostgreSQL 17, for patches and upgrades
 #
@@ -29,8 +29,6 @@ PATH=$PATH:/usr/sbin:/sbin
 ruff_version=0.17.8
 biome_version=2.4.10
 aws_clients=(awscli==1.45.11 boto3==1.43.11 'psycopg[binary]==3.2.10' asyncpg==0.30.0 PyMySQL==1.1.2)
-pgbouncer_version=1.24.1
-pgbouncer_sha256=da72a3aba13072876d055a3e58dd4aba4a5de4ed6148e73033185245598fd3e0
 moto='moto[server]==5.2.7'
 opentofu=(opentofu=1.11.5 terraform-provider-aws=6.46.0)
 packages=()
@@ -118,32 +116,6 @@ install_postgresql() { # install_postgresql VERSION
     echo "PostgreSQL $1 could not be installed from conda-forge. Install micromamba, and then try again." >&2
     exit 3
   fi
-}
-
-# The PgBouncer of Debian 12 has no prepared statements, so it is built from the source in the archive of Debian 13.
-install_pgbouncer() {
-  local found work mirror archive=pgbouncer_$pgbouncer_version.orig.tar.gz
-  for found in "$(command -v pgbouncer)" /opt/pgbouncer/bin/pgbouncer; do
-    if [ -x "$found" ] && [[ $("$found" --version) =~ ^PgBouncer\ 1\.(2[1-9]|[3-9][0-9]) ]]; then return; fi
-  done
-  if [ "$(id -u)" != 0 ]; then
-    echo "PgBouncer 1.21 or later is missing. Install it, or run 'sudo $0 pgbouncer'." >&2
-    exit 3
-  fi
-  packages+=(libevent-dev libpam0g-dev libssl-dev pkg-config make)
-  install_packages
-  work=$(mktemp -d)
-  # shellcheck disable=SC2016 # apt replaces these fields.
-  mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 'Identifier: Packages' | sed -n 1p)
-  if ! /usr/lib/apt/apt-helper download-file "${mirror}pool/main/p/pgbouncer/$archive" "$work/$archive" \
-    "SHA256:$pgbouncer_sha256"; then
-    echo "The source of PgBouncer could not be downloaded. Install PgBouncer 1.21 or later." >&2
-    exit 3
-  fi
-  tar -xf "$work/$archive" -C "$work" --strip-components=1
-  (cd "$work" && ./configure -q --without-cares --with-pam && make -s -j2 pgbouncer)
-  (umask 022 && install -D "$work/pgbouncer" /opt/pgbouncer/bin/pgbouncer)
-  rm -rf "$work"
 }
 
 install_ruff() {
@@ -257,7 +229,6 @@ for group in "$@"; do
   mysql) install_mysql 8.4 ;;
   mysql80) install_mysql 8.0 ;;
   postgresql17) install_postgresql 16.14; install_postgresql 17.9; install_postgresql 17.10 ;;
-  pgbouncer) install_pgbouncer ;;
   pgjdbc)
     [ -e /usr/share/java/postgresql.jar ] || packages+=(libpostgresql-jdbc-java)
     program javac default-jdk-headless

@@ -1,4 +1,4 @@
-// A shared library that MySQL and MariaDB servers and PgBouncer load. It gives the servers what they lack:
+// A shared library that MySQL and MariaDB servers load. It gives them what they lack:
 //
 // - An allow-list. The library is preloaded, and its `accept` refuses TCP clients outside the networks in the file that
 //   BOREALIS_ALLOWED_NETWORKS names. Each line of that file is "all" or a range in CIDR notation.
@@ -6,9 +6,6 @@
 //   the user and the token to the cluster's process at the loopback port BOREALIS_LOGIN_PORT, as an LDAP bind request.
 // - Durable sequences on MariaDB, whose `fdatasync` of the binary log flushes InnoDB first where that is necessary.
 // - The refusal of XA statements on a MySQL reader, for which BOREALIS_IS_READER is set.
-//
-// PgBouncer can delegate a login only to PAM, whose configuration belongs to the whole machine. If
-// BOREALIS_REPLACES_PAM is set, the preloaded library answers those calls itself, with the same bind request.
 //
 // One file serves both servers and needs the headers of neither, so it declares the few structures that it uses.
 // Both servers check the interface versions below, and refuse the plugin if their own differ in the first byte.
@@ -176,8 +173,8 @@ static uint8_t *element(uint8_t *at, uint8_t tag, size_t length) {
   return at + 4;
 }
 
-static int is_token_valid(const char *kind, const char *user, const unsigned char *token, size_t token_size) {
-  const char *port = getenv("BOREALIS_LOGIN_PORT");
+static int is_token_valid(const char *user, const unsigned char *token, size_t token_size) {
+  const char *kind = "token:", *port = getenv("BOREALIS_LOGIN_PORT");
   size_t user_size = strlen(user), name_size = strlen(kind) + user_size;
   if (port == NULL || name_size > USER_BYTES_MAX || token_size > TOKEN_BYTES_MAX) return 0;
   uint8_t request[TOKEN_BYTES_MAX + USER_BYTES_MAX + 64], reply[10];
@@ -208,7 +205,7 @@ static int authenticate(struct client *client, struct login *login) {
   int size = client->read_packet(client, &token);
   if (size <= 0 || login->user == NULL) return LOGIN_REFUSED;
   size_t length = strnlen((char *)token, (size_t)size);
-  return is_token_valid("token:", login->user, token, length) ? LOGIN_ACCEPTED : LOGIN_REFUSED;
+  return is_token_valid(login->user, token, length) ? LOGIN_ACCEPTED : LOGIN_REFUSED;
 }
 
 // An account of this plugin has no password. MySQL requires these three functions all the same.
@@ -271,60 +268,4 @@ __attribute__((constructor)) static void declare_reader_plugin(void) {
   if (getenv("BOREALIS_IS_READER") == NULL || statement_names == NULL) return;
   _mysql_plugin_declarations_[1] = (struct mysql_plugin){
     AUDIT_PLUGIN, &xa_audit, "borealis_reader", "Borealis", "Refuses XA", PERMISSIVE_LICENSE, {0}, 0x0100};
-}
-
-// MARK: The logins of PgBouncer
-
-// These follow the X/Open Single Sign-on Service, with the constants of Linux-PAM.
-enum { PAM_SUCCESS = 0, PAM_BUF_ERR = 5, PAM_AUTH_ERR = 7, PAM_RHOST = 4, PAM_PROMPT_ECHO_OFF = 1 };
-struct prompt { int style; const char *text; };
-struct answer { char *text; int unused; };
-struct conversation {
-  int (*ask)(int count, const struct prompt **, struct answer **, void *context);
-  void *context;
-};
-struct attempt {
-  struct conversation conversation;
-  const char *user;
-  char kind[80];
-};
-
-#define UNLESS_REPLACED(function, ...) \
-  if (getenv("BOREALIS_REPLACES_PAM") == NULL) { \
-    __typeof__(function) *next = dlsym(RTLD_NEXT, #function); \
-    return next == NULL ? PAM_AUTH_ERR : next(__VA_ARGS__); \
-  }
-
-int pam_start(const char *service, const char *user, const struct conversation *conversation, struct attempt **made) {
-  UNLESS_REPLACED(pam_start, service, user, conversation, made)
-  if ((*made = malloc(sizeof **made)) == NULL) return PAM_BUF_ERR;
-  **made = (struct attempt){*conversation, user, "proxy: "};
-  return PAM_SUCCESS;
-}
-int pam_set_item(struct attempt *attempt, int type, const void *value) {
-  UNLESS_REPLACED(pam_set_item, attempt, type, value)
-  if (type == PAM_RHOST) snprintf(attempt->kind, sizeof attempt->kind, "proxy:%.64s ", (const char *)value);
-  return PAM_SUCCESS;
-}
-int pam_authenticate(struct attempt *attempt, int flags) {
-  UNLESS_REPLACED(pam_authenticate, attempt, flags)
-  // Only the cluster can reach the Unix socket, through which it uses the console.
-  if (strcmp(attempt->kind, "proxy:unix ") == 0) return PAM_SUCCESS;
-  const struct prompt *prompt = &(struct prompt){PAM_PROMPT_ECHO_OFF, ""};
-  struct answer *answer;
-  if (attempt->conversation.ask(1, &prompt, &answer, attempt->conversation.context) != PAM_SUCCESS) return PAM_AUTH_ERR;
-  int is_valid = answer->text != NULL
-    && is_token_valid(attempt->kind, attempt->user, (unsigned char *)answer->text, strlen(answer->text));
-  free(answer->text);
-  free(answer);
-  return is_valid ? PAM_SUCCESS : PAM_AUTH_ERR;
-}
-int pam_acct_mgmt(struct attempt *attempt, int flags) {
-  UNLESS_REPLACED(pam_acct_mgmt, attempt, flags)
-  return PAM_SUCCESS;
-}
-int pam_end(struct attempt *attempt, int status) {
-  UNLESS_REPLACED(pam_end, attempt, status)
-  free(attempt);
-  return PAM_SUCCESS;
 }

@@ -8,7 +8,6 @@ import hmac
 import os
 import re
 import resource
-import signal
 import subprocess
 import time
 from pathlib import Path
@@ -26,7 +25,6 @@ from workload import (
     add_proxy,
     connect,
     create_ledger,
-    environment,
     equal,
     expect,
     free_port,
@@ -40,16 +38,9 @@ from workload import (
 )
 
 
-def poolers(place: Place) -> list[int]:
-    processes = [pid for process in place.running.values() for pid in sites.family(process.pid)]
-    return [pid for pid in processes if Path(f"/proc/{pid}/comm").exists() and read(pid, "comm") == "pgbouncer\n"]
-
-
-def read(pid: int, name: str) -> str:
-    try:
-        return Path(f"/proc/{pid}/{name}").read_text()
-    except OSError:
-        return ""
+def memory(place: Place) -> int:
+    (process,) = place.running.values()
+    return int(re.findall(r"RssAnon:\s+(\d+)", Path(f"/proc/{process.pid}/status").read_text())[0]) * 1024
 
 
 def speed_up_logins(place: Place) -> None:
@@ -83,7 +74,7 @@ async def ask_all(clients: list[asyncpg.Connection]) -> None:
 def drivers(binary: str) -> None:
     """psycopg, asyncpg and pgjdbc prepare statements on the server at their defaults."""
     with Fleet(binary, "postgresql") as fleet:
-        address = add_proxy(shop(fleet, *SINGLE, "--readers", "0"))
+        address = add_proxy(shop(fleet, *SINGLE, "--readers", "0"), "--max-connections-percent", "12")
         with connect(address, autocommit=False) as first, connect(address, autocommit=False) as second:
             for number in range(40):
                 connection = (first, second)[number % 2]
@@ -111,44 +102,21 @@ def drivers(binary: str) -> None:
         equal(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout, "820\n")
 
 
-def session_state(binary: str) -> None:
+def session_roles(binary: str) -> None:
+    """A client keeps its server process only if its role has session pooling."""
     with Fleet(binary, "postgresql") as fleet:
         place = shop(fleet, *SINGLE, "--readers", "0")
-        sql(place, "CREATE ROLE other", f"GRANT other TO {USER}")
         address = add_proxy(place)
-        leaks = {
-            "SET search_path = hidden": "SELECT current_setting('search_path') = 'hidden'",
-            "SET app.tenant = 'a'": "SELECT current_setting('app.tenant', true) IS NOT DISTINCT FROM 'a'",
-            "SET ROLE other": "SELECT current_user = 'other'",
-            "CREATE TEMP TABLE private (n int)": "SELECT to_regclass('private') IS NOT NULL",
-            "PREPARE mine AS SELECT 1": "SELECT EXISTS (SELECT FROM pg_prepared_statements WHERE name = 'mine')",
-            "LISTEN news": "SELECT EXISTS (SELECT FROM pg_listening_channels())",
-            "SELECT pg_advisory_lock(7)": "SELECT EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory')",
-            "DECLARE kept CURSOR WITH HOLD FOR SELECT 1": "SELECT EXISTS (SELECT FROM pg_cursors WHERE name = 'kept')",
-        }
-        with connect(address) as first, connect(address) as second:
-            for statement, is_left in leaks.items():
+        for option, pinned in [("--session-role", 1), ("--remove-session-role", 0)]:
+            place.ask("proxy modify", option, USER)
+            with connect(address) as connection:
+                equal(value(connection, "SELECT 7"), 7)
 
-                def shares_a_backend(statement: str = statement, is_left: str = is_left) -> bool:
-                    backend = first.execute(f"SELECT pg_backend_pid(); {statement}", prepare=False).fetchall()[0][0]
-                    time.sleep(0.05)
-                    found = second.execute(f"SELECT pg_backend_pid(), ({is_left})", prepare=False).fetchall()[0]
-                    expect(found[0] != backend or not found[1], f"another client has the state of `{statement}`")
-                    return found[0] == backend
+                def is_counted(pinned: int = pinned) -> bool:
+                    status = place.status()["proxy"]
+                    return (status["clients"], status["pinnedClients"]) == (1, pinned)
 
-                fleet.until("both clients have used one backend", shares_a_backend)
-        fleet.until("the status names the role", lambda: f"--session-role {USER}" in place.ask("status"))
-        place.ask("proxy modify", "--session-role", USER)
-        expect("--session-role" not in place.ask("status"), "the status still warns")
-        for statement, is_left in leaks.items():
-            with connect(address) as first, connect(address) as second:
-                first.execute(statement)
-                expect(value(first, is_left), f"session pooling has lost the state of `{statement}`")
-                expect("advisory" in statement or not value(second, is_left), f"`{statement}` has leaked")
-        place.ask("proxy modify", "--remove-session-role", USER)
-        with connect(address) as first:
-            first.execute("SET search_path = hidden")
-            expect(value(first, "SHOW search_path") != "hidden", "the role has kept session pooling")
+                fleet.until(f"{pinned} clients are pinned", is_counted)
 
 
 def failovers(binary: str) -> None:
@@ -198,9 +166,6 @@ def supervision(binary: str) -> None:
         sql(place, f"ALTER USER {USER} PASSWORD 'second'")
         equal((works(), works(password="second")), (False, True))
         sql(place, f"ALTER USER {USER} PASSWORD '{PASSWORD}'")
-        for pid in poolers(place):
-            os.kill(pid, signal.SIGKILL)
-        fleet.until("the pooler has been restarted", works)
         place.kill()
         fleet.unmount(fleet.work)
         start(place)
@@ -208,15 +173,7 @@ def supervision(binary: str) -> None:
         place.ask("secrets rotate-password")
         expect(works("postgres", place.ask("secrets password").strip()), "the new password does not work")
         place.ask("proxy remove")
-        equal((works(), poolers(place)), (False, []))
-        place.stop()
-
-        old = Path(fleet.work, "pgbouncer")
-        old.write_text("#!/bin/sh\necho PgBouncer 1.18.0\n")
-        old.chmod(0o755)
-        with environment(BOREALIS_PGBOUNCER=str(old)):
-            expect("pgbouncer 1.21 or later" in place.ask("proxy add", fails=True), "the package is not named")
-            place.ask("proxy add", "--mode", "session")
+        equal(works(), False)
 
 
 def tokens(binary: str) -> None:
@@ -274,25 +231,6 @@ def revocations(binary: str) -> None:
             place.ask("proxy remove")
 
 
-def expect_unconfirmed_changes_fail(asked: Place, frozen: Place) -> None:
-    """Freezes the pooler of one place, and changes the allow-list through another or the same one."""
-    (pooler,) = poolers(frozen)
-    os.kill(pooler, signal.SIGSTOP)
-    try:
-        said = asked.ask("allow", "192.0.2.2", fails=True)
-    finally:
-        os.kill(pooler, signal.SIGCONT)
-    expect("is not in effect everywhere" in said and "proxy was not reloaded" in said, said)
-    asked.ask("allow", "192.0.2.2")
-
-
-def reloads(binary: str) -> None:
-    with Fleet(binary, "postgresql") as fleet:
-        place = shop(fleet, *SINGLE, "--readers", "0")
-        add_proxy(place)
-        expect_unconfirmed_changes_fail(place, place)
-
-
 def allow_list(binary: str) -> None:
     """A change of the allow-list applies to the proxy when the command returns, with passwords and with tokens."""
     with Fleet(binary, "postgresql", sites.Namespaces) as fleet:
@@ -341,12 +279,13 @@ def many_clients(binary: str) -> None:
         address = add_proxy(place)
 
         async def use() -> None:
+            before = memory(place)
             clients = await open_clients(address, 10_000 if IS_FULL_SIZE else 500)
             for _ in range(3):
                 await ask_all(clients)
-            peak = int(re.findall(r"VmHWM:\s+(\d+)", read(poolers(place)[0], "status"))[0]) * 1024
-            print(f"{len(clients)} clients: the pooler has used {peak / 1e6:.0f} MB")
-            expect(peak < 200e6, "the pooler has used too much memory")
+            used = memory(place) - before
+            print(f"{len(clients)} clients: the cluster's process has grown by {used / 1e6:.0f} MB")
+            expect(used < 200e6, "the proxy has used too much memory")
 
         asyncio.run(use())
 
@@ -368,18 +307,16 @@ def hosts(binary: str) -> None:
             expect("was restarted" in fleet.machines[1].ask("patch", "--force"), "nothing was restarted")
         load.check(fleet.machines[0], without_errors=True)
         print(f"three failovers and a patch on three hosts: {load.longest_pause:.2f} s at most")
-        expect_unconfirmed_changes_fail(*fleet.machines[:2])
 
 
 if __name__ == "__main__":
     sites.run_scenarios(
         drivers,
-        session_state,
+        session_roles,
         failovers,
         supervision,
         tokens,
         revocations,
-        reloads,
         allow_list,
         pause,
         many_clients,

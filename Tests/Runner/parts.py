@@ -65,7 +65,7 @@ CEPH_QUICK = r"^RADOSTests\.RADOS(Volume|MetadataStore)Tests"
 CEPH_FULL = r"^RADOSTests\.RADOSFullPoolTests"
 
 AWS_MYSQL = ("aws", "mysql", "mariadb")
-WITH_PROXY = ("aws", "pgbouncer", "postgresql17")
+WITH_PROXY = ("aws", "postgresql17")
 WITH_CEPH = "Tests/Ceph/cluster.sh run"
 # The tests' packages are hardly compressed, which would take minutes.
 BUILD_PACKAGE = (
@@ -244,7 +244,7 @@ PARTS = [
     Part("definition", CI, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" single regions'),
     Part("definition-hosts", CI, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" hosts', alone=True,
          needs=("etcd",)),
-    Part("settings", CI, 50, 900, 'Tests/Machines/settings.py "$BOREALIS" listen plugins', needs=("pgbouncer",),
+    Part("settings", CI, 50, 900, 'Tests/Machines/settings.py "$BOREALIS" listen plugins',
          needs_root=True),
     Part("settings-long", LONG, 90, 1200, 'Tests/Machines/settings.py "$BOREALIS" listen_mariadb hosts', alone=True,
          needs=("etcd", "mariadb", "mysql-clients"), needs_root=True,
@@ -260,8 +260,7 @@ PARTS = [
          alone=True, needs=("etcd",), sources=("Modules/Testing/Laboratory/",)),
     Part("examples", CI, 130, 900,
          'for one in $(dirname Examples/*/*.swift | uniq | grep -vE "SemanticSearch|CustomCommand"); '
-         'do echo "== $one"; "$BUILD/$(basename "$one")"; done',
-         needs=("pgbouncer",)),
+         'do echo "== $one"; "$BUILD/$(basename "$one")"; done'),
 
     # Random sequences of all operations.
     Part("combinations-driver", QUICK, 5, 600, ".build-aws/bin/python3 -m unittest discover -s Tests/Combinations",
@@ -290,10 +289,11 @@ PARTS = [
          sources=("Modules/Server/API/", "Modules/Server/Lifecycle/", "Examples/Terraform/", "Tests/API/terraform.py")),
 
     # The proxy, patches, upgrades and instance sizes.
-    Part("proxy-smoke", QUICK, 15, 900, operations(connection_proxy="session_state"), needs=("aws", "pgbouncer")),
+    Part("proxy-smoke", QUICK, 15, 900, operations(proxy_answers="sessions clients"), needs=("aws",)),
     Part("proxy", CI, 90, 1500,
          operations(connection_proxy="drivers failovers supervision tokens allow_list pause many_clients "
-                    "revocations reloads", api="proxies"), needs=(*WITH_PROXY, "pgjdbc"), needs_root=True),
+                    "revocations session_roles", proxy_answers="failover malformed",
+                    api="proxies"), needs=(*WITH_PROXY, "pgjdbc"), needs_root=True),
     Part("engine-versions", CI, 170, 1800,
          operations(engine_versions="patch refused_patch mysql_patch upgrade", blue_green="placement"),
          needs=(*WITH_PROXY, "mariadb")),
@@ -328,7 +328,7 @@ PARTS = [
          needs=("aws", "pgaudit")),
     Part("logins", CI, 70, 1500,
          security(logins="postgresql_tokens postgresql_rotations postgresql_allow_list postgresql_rewinds"),
-         needs=("aws", "pgbouncer"), needs_root=True),
+         needs=("aws",), needs_root=True),
     Part("key-providers", LONG, 15, 900, aws("sites.py", folder="Security").removesuffix(' "$BOREALIS" '),
          tests=KEY_SERVICES, needs=("aws", "key-services"), sources=KEYS),
     Part("encryption-long", LONG, 300, 2400, security(encryption="sqlite mariadb mysql copies services machines"),
@@ -337,7 +337,7 @@ PARTS = [
          sources=KEYS),
     Part("logins-long", LONG, 600, 3600,
          f"export BOREALIS_ROTATIONS=20; {security(logins='', audit='postgresql mariadb')}", alone=True,
-         needs=(*AWS_MYSQL, "etcd", "pgaudit", "mariadb-audit", "pgbouncer"), needs_root=True, sources=ACCESS),
+         needs=(*AWS_MYSQL, "etcd", "pgaudit", "mariadb-audit"), needs_root=True, sources=ACCESS),
     Part("aws-security", LONG, 130, 1800,
          f"{security(api='encryption postgresql mysql')}; unshare --net {security(api='security_groups')}",
          needs=AWS_MYSQL, needs_root=True, sources=(*ACCESS, "Modules/Server/API/", "Modules/Server/Lifecycle/")),

@@ -43,11 +43,13 @@ extension ClusterStatus {
     public var clients = 0
     /// The number of clients that are waiting for a server connection.
     public var waitingClients = 0
+    /// The number of clients that keep a server connection because of their session state or their role.
+    public var pinnedClients: Int?
     /// The number of open server connections.
     public var serverConnections = 0
     /// The maximum number of server connections.
     public var serverConnectionsMax = 0
-    /// The session state that was discarded in the last hour, by the role that had set it.
+    /// The session state that a custom pooler has discarded in the last hour, by the role that had set it.
     public var discardedState: [String: String] = [:]
     /// Why the proxy does not work; nil if it has responded recently.
     public var problem: String?

@@ -40,6 +40,13 @@ extension HealthCheck {
         ($0.key, "the proxy has discarded session state of role \($0.key) (\($0.value)); give it session pooling")
       }
     },
+    Rule("proxy-pinned", .warning) { _, seen in
+      guard let proxy = seen.status.proxy, let pinned = proxy.pinnedClients else { return [] }
+      return problem(
+        if: proxy.waitingClients > 0 && pinned > 0 && pinned * 2 >= proxy.serverConnections,
+        "\(proxy.waitingClients) clients of the proxy wait while \(pinned) server connections are pinned; release "
+          + "their session state, or use a larger instance class")
+    },
     Rule("reader-unavailable", .warning) { _, seen in
       seen.status.instances.filter { $0.role != "writer" && !seen.status.isHealthy($0) }.map {
         ($0.identifier, "reader \($0.identifier) does not accept connections (its state is '\($0.state)')")

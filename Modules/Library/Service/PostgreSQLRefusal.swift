@@ -1,5 +1,6 @@
 #if Router
   import Borealis
+  import BorealisCrypto
   import BorealisMachines
   import BorealisPostgreSQL
   import BorealisRouter
@@ -20,12 +21,12 @@
 
     private let message: String
     private let isDenied: Bool
-    private let tls: ServerTLSSession?
+    private let tls: TLSStream?
     private var isEncrypted = false
     private var input: [UInt8] = []
     private var received = 0
 
-    init(message: String, tls: ServerTLSSession?, isDenied: Bool) {
+    init(message: String, tls: TLSStream?, isDenied: Bool) {
       self.message = message
       self.tls = tls
       self.isDenied = isDenied

@@ -2,7 +2,6 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisDatabaseServer
 import BorealisMachines
-import BorealisPostgreSQL
 import BorealisRouter
 import BorealisSystem
 import Foundation
@@ -72,11 +71,6 @@ package enum ProxyOperation {
       }
       access?.isProxyConnecting.current = { [self] role, token in blocking { await self.isConnecting(as: role, token) }
       }
-      if let engine = settings.engine?.engine as? PostgreSQLEngine {
-        access?.admitsProxyToken.current = { role in
-          blocking { await engine.admitsToken(of: role, to: supervisor.pools) }
-        }
-      }
       await follow()
       let task = settings.repeating { [self] in await follow() }
       state.withLock { $0.task = task }
@@ -84,7 +78,6 @@ package enum ProxyOperation {
     func stop() async {
       state.withLock { $0.task }?.cancel()
       access?.isProxyConnecting.current = nil
-      access?.admitsProxyToken.current = nil
       // The closure throws nothing.
       try? await settings.inTurn { [self] in
         state.withLock { ($0.isStopped, $0.applied) = (true, nil) }

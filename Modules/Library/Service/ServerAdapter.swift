@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisCrypto
 import BorealisDatabaseServer
 import BorealisMachines
 import BorealisRouter

@@ -77,7 +77,6 @@ public struct SettingsChange: Sendable, Equatable {
         try ServerEngine(new, in: directory)?.engine.check(parameters: parameters, of: new.identifier)
       } catch { throw ControlError("\(error). No parameter was changed") }
     }
-    if let proxy = new.proxy, proxy != old.proxy { try PostgreSQLEngine.checkPooler(for: proxy) }
     _ = try new.save(in: directory, since: old)
     let values = new.values
     let arguments = Dictionary(new.changedNames(from: old).map { ($0, values[$0] ?? "null") }) { $1 }

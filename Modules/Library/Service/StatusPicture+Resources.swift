@@ -23,8 +23,8 @@ extension ClusterStatus.Proxy {
     if let address {
       lines.append("  writer \(address)" + (readerAddress.map { "   readers \($0)" } ?? ""))
       lines.append(
-        "  \(clients) clients, \(waitingClients) of them waiting   \(serverConnections) of \(serverConnectionsMax) "
-          + "server connections")
+        "  \(clients) clients, \(waitingClients) of them waiting and \(pinnedClients ?? 0) pinned   "
+          + "\(serverConnections) of \(serverConnectionsMax) server connections")
     }
     lines += discardedState.sorted { $0.key < $1.key }.map { role, state in
       "  warning: session state of role \(role) was discarded (\(state)); if its clients need that, run `borealis "

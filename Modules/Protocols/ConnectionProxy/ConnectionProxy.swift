@@ -1,6 +1,6 @@
 public import BorealisComputeEngine
 
-/// A connection pooler that a cluster starts and supervises, such as PgBouncer.
+/// A connection pooler that a cluster starts and supervises.
 ///
 /// A pool connects to one fixed address, behind which the cluster routes each new connection to the right instance and
 /// makes it wait while there is none. A pooler therefore knows nothing of roles, failovers or pauses.
@@ -19,6 +19,24 @@ public protocol ConnectionProxy: Sendable {
   func start(_ start: ProxyStart) async throws(ProxyError) -> any ConnectionPool
   /// Returns whose session state was discarded, and what it was, if a line of a server's log reports that.
   func discardedState(in line: String) -> (role: String, state: String)?
+}
+
+extension ConnectionProxy {
+  /// Returns nil, as suits a pooler that discards no state.
+  public func discardedState(in line: String) -> (role: String, state: String)? { nil }
+}
+
+/// The permission of a pooler in the cluster's process to have one connection to an instance.
+package struct ServerLease: Sendable {
+  package let address: EngineAddress
+  /// Returns whether statements must wait, because the instance may no longer be the writer.
+  package let isHeld: @Sendable () -> Bool
+  /// Reports that the connection has been closed.
+  package let release: @Sendable () -> Void
+
+  package init(_ address: EngineAddress, isHeld: @escaping @Sendable () -> Bool, release: @escaping @Sendable () -> Void) {
+    (self.address, self.isHeld, self.release) = (address, isHeld, release)
+  }
 }
 
 /// An engine that has a pooler.
@@ -40,6 +58,12 @@ public struct ProxyStart: Sendable {
   public let port: UInt16
   /// The address to which the pool connects.
   public let server: EngineAddress
+  /// Chooses an instance as `server` does, without a relay in between; nil if the pooler has to try again later.
+  ///
+  /// `revoke` is called when the connection must be closed, because its instance has failed or changed its role.
+  package var lease: @Sendable (_ revoke: @escaping @Sendable () -> Void) -> ServerLease? = { _ in nil }
+  /// Returns whether another client would leave the cluster enough file descriptors.
+  package var hasFreeFiles: @Sendable () -> Bool = { true }
 
   package init(
     cluster: String, endpoint: String, settings: ProxySettings, host: String?, port: UInt16, server: EngineAddress
@@ -76,6 +100,8 @@ public struct ProxyStatistics: Hashable, Sendable {
   public var clients = 0
   /// The number of those that are waiting for a server connection.
   public var waitingClients = 0
+  /// The number of those that keep a server connection because of their session state or their role.
+  public var pinnedClients = 0
   /// The number of pairs of a database and a role that have a server connection or are waiting for one.
   public var activePools = 0
   /// The roles for which a server connection is being opened.

@@ -2,11 +2,11 @@
 public struct ProxySettings: Hashable, Sendable {
   /// For how long a client keeps a server connection.
   public enum Mode: String, Hashable, Sendable, Codable, CaseIterable {
-    /// For one transaction, after which all session state is discarded, so that no other client sees it.
+    /// For one transaction, or for as long as it has session state that cannot move to another connection.
     case transaction
-    /// For one transaction, without discarding anything; this is faster, but only safe if no client sets session state.
+    /// The same as `transaction`; a pooler of another kind may leave session state on the connection instead.
     case shared
-    /// Until the client disconnects; session state works, but a failover closes the connection.
+    /// Until the client disconnects; a failover closes the connection.
     case session
   }
   /// The address on which the proxy listens, or nil for the one on which the engine's servers listen.
@@ -19,7 +19,7 @@ public struct ProxySettings: Hashable, Sendable {
   package var readerHost: String?
   /// The pooling mode of all roles that are not in `sessionRoles`.
   public var mode = Mode.transaction
-  /// The roles that get session pooling, such as those of migration tools.
+  /// The roles that get session pooling.
   public var sessionRoles: [String] = []
   /// Whether clients log in with IAM tokens instead of passwords; only the `borealis` command can check tokens.
   package var requiresIAM = false

@@ -1,10 +1,10 @@
 #if API
   import BorealisAWSProtocol
+  import BorealisCrypto
   import BorealisSystem
-  import BorealisTCP
   import CBorealisTCP
 
-  extension ServerTLSSession: TLSFilter {}
+  extension TLSStream: TLSFilter {}
 
   /// The PEM files with which the API serves TLS, which are read again for each connection.
   package struct APICertificate: Sendable {
@@ -17,7 +17,7 @@
       guard makeSession() != nil else { return nil }
     }
 
-    func makeSession() -> ServerTLSSession? { ServerTLSSession(certificate: path, key: key) }
+    func makeSession() -> TLSStream? { TLSStream(certificate: path, key: key) }
 
     /// Whether the file includes its root certificate, so that clients can use it as their CA bundle; blocks.
     var includesRoot: Bool { withChain { $0.contains { X509_self_signed($0, 0) == 1 } } }

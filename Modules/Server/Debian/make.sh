@@ -48,7 +48,7 @@ Maintainer: Borealis <borealis@localhost>
 Installed-Size: $(du -sk "$root" | cut -f1)
 Depends: $libraries, ca-certificates, fuse3, iproute2, libzstd1, tzdata
 Recommends: postgresql, postgresql-client
-Suggests: etcd-server, pgbouncer, mariadb-server-core, mariadb-client
+Suggests: etcd-server, mariadb-server-core, mariadb-client
 Section: database
 Priority: optional
 Description: self-hosted PostgreSQL, MySQL and SQLite clusters

@@ -2,6 +2,7 @@
   public import BorealisCluster
   import BorealisClusterModel
   import BorealisComputeEngine
+  import BorealisConnectionProxy
   import BorealisEndpointResolver
   import BorealisSystem
   import NIOCore
@@ -242,6 +243,8 @@
     }
     /// Makes the new clients of each route wait while it relays so many connections.
     func limit(connections: Int) { for relay in table.relays { relay.limit(connections: connections) } }
+    /// Lets a pooler connect to an instance of the first route itself.
+    func lease(revoke: @escaping @Sendable () -> Void) -> ServerLease? { table.relays.first?.lease(revoke: revoke) }
     /// Closes the route of the named endpoint.
     ///
     /// Open connections remain until their instance fails or changes its role.

@@ -1,6 +1,7 @@
 #if Router
   import BorealisCluster
   import BorealisComputeEngine
+  import BorealisConnectionProxy
   import BorealisSystem
   import NIOCore
   import NIOPosix
@@ -25,8 +26,8 @@
     }
     private struct Link: Sendable {
       var target: EndpointTarget
-      var client: any Channel
-      var server: any Channel
+      /// Closes the connection.
+      var cut: @Sendable () -> Void
     }
     private struct State: Sendable {
       var route: Route
@@ -99,6 +100,17 @@
       }
     }
 
+    /// Counts a connection that a pooler opens itself; one is always left for the pooler's own use of the route.
+    func lease(revoke: @escaping @Sendable () -> Void) -> ServerLease? {
+      final class Holder: Sendable {}
+      guard state.withLock({ $0.links.count < $0.linksMax - 1 }) else { return nil }
+      let (endpoint, holder) = (route.endpoint, Holder())
+      guard let target = endpoint.target(), let address = target.address,
+        enter(Link(target: target, cut: revoke), of: holder)
+      else { return nil }
+      return ServerLease(address, isHeld: { endpoint.isHeld(target) }, release: { self.leave(holder) })
+    }
+
     private func find(_ arrival: Arrival) {
       let client = arrival.client
       guard client.isActive else { return }
@@ -123,7 +135,9 @@
           return self.again(arrival)
         }
         // The role was changed while it was connected to, or the client has gone.
-        guard client.isActive, self.enter(Link(target: target, client: client, server: server)) else {
+        // Both are closed, because output for an unreachable server would otherwise remain forever.
+        let link = Link(target: target) { for channel in [client, server] { channel.close(promise: nil) } }
+        guard client.isActive, self.enter(link, of: client) else {
           server.close(promise: nil)
           return client.isActive ? self.again(arrival) : ()
         }
@@ -211,16 +225,16 @@
     }
 
     /// Notes a connection, unless its instance is no longer what it was: the sweep that found that may be over.
-    private func enter(_ link: Link) -> Bool {
+    private func enter(_ link: Link, of client: AnyObject) -> Bool {
       let (endpoint, isAdmitted) = state.withLock { state in
-        state.links[ObjectIdentifier(link.client)] = link
+        state.links[ObjectIdentifier(client)] = link
         return (state.route.endpoint, !state.isOver && state.links.count <= state.linksMax)
       }
       if isAdmitted, endpoint.isCurrent(link.target) { return true }
-      leave(link.client)
+      leave(client)
       return false
     }
-    private func leave(_ client: any Channel) {
+    private func leave(_ client: AnyObject) {
       let wasFull = state.withLock { state in
         state.links.removeValue(forKey: ObjectIdentifier(client)) != nil && state.links.count + 1 == state.linksMax
       }
@@ -250,9 +264,7 @@
           return true
         }
         guard isFound else { continue }
-        // Both: what still waits to go to a server that nobody can reach would never be gone.
-        link.client.close(promise: nil)
-        link.server.close(promise: nil)
+        link.cut()
       }
     }
 

@@ -60,6 +60,11 @@ package enum Crypto {
   package static func areEqual(_ one: [UInt8], _ other: [UInt8]) -> Bool {
     one.count == other.count && CRYPTO_memcmp(one, other, one.count) == 0
   }
+  package static func base64(_ bytes: [UInt8]) -> String {
+    var digits = [UInt8](repeating: 0, count: bytes.count / 3 * 4 + 5)
+    let count = Int(EVP_EncodeBlock(&digits, bytes, Int32(bytes.count)))
+    return String(decoding: digits[..<count], as: UTF8.self)
+  }
   package static func bytes(base64 text: Substring) -> [UInt8]? {
     let (digits, padding) = (Array(text.utf8), text.suffix(2).count { $0 == "=" })
     guard !digits.isEmpty, digits.count % 4 == 0, digits.count < 1 << 20 else { return nil }

@@ -1,6 +1,6 @@
 import BorealisSystem
 
-/// The shared library that gives MySQL an allow-list, and gives it and PgBouncer IAM database authentication.
+/// The shared library that gives MySQL an allow-list and IAM database authentication.
 ///
 /// Its source is in Plugins/AccessLibrary.
 package enum AccessLibrary {

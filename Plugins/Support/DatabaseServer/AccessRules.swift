@@ -14,6 +14,13 @@ package struct AccessRules: Hashable, Sendable {
   /// Whether clients on the loopback interface must use TLS, too.
   package var requiresTLS = false
 
+  /// Returns whether the allow-list has the IP address of a client.
+  package func admits(_ address: String) -> Bool {
+    guard let networks else { return true }
+    guard let client = NetworkRange(String(address.prefix { $0 != "%" })) else { return false }
+    return (NetworkRange.loopback + networks).contains { $0.contains(client) }
+  }
+
   package init() {}
   /// Creates the rules that follow from the parameters with which Aurora requires TLS.
   package init(parameters: [String: String]) {
@@ -29,6 +36,8 @@ package final class LiveAccess: Sendable {
   private let rules: Guarded<AccessRules>
   /// The rules that were last applied, by process ID; the lock is held while they are applied.
   private let applied = Guarded<[Int32: AccessRules]>([:])
+  /// Returns whether an IAM token with which a client logs in to the proxy is valid for a role; blocks.
+  package let checkProxyToken = Callback<@Sendable (_ role: String, _ token: String) -> Bool>()
 
   package init(parameters: [String: String]) { rules = Guarded(AccessRules(parameters: parameters)) }
 

@@ -2,7 +2,6 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisCrypto
 import BorealisDatabaseServer
-import BorealisPostgreSQL
 import BorealisRouter
 import BorealisSQLShell
 import BorealisSystem
@@ -26,8 +25,6 @@ final class AccessService: Sendable {
   ///
   /// A proxy logs in with what a client gave it, which is a token that may have expired since, or a SCRAM verifier.
   let isProxyConnecting = Callback<@Sendable (_ role: String, _ tokenDigest: String?) -> Bool>()
-  /// Returns whether the database lets a role log in with a token, which the proxy cannot find out itself; blocks.
-  let admitsProxyToken = Callback<@Sendable (_ role: String) -> Bool>()
   /// Returns the current definition, which has a new endpoint up to a second before `update` is called; blocks.
   let currentDefinition = Callback<@Sendable () -> DefinitionStore.Snapshot>()
   let engine: ServerEngine
@@ -41,6 +38,7 @@ final class AccessService: Sendable {
     (self.engine, responder, state) = (engine, try LoginResponder(), Guarded(State(file: file)))
     try update(file, machines: [])
     responder.start { [self] in refusal(of: $0) }
+    engine.engine.access.checkProxyToken.current = { [self] in admitToProxy($0, $1) }
   }
 
   /// Applies the settings to new connections, and throws if a server does not enforce them; blocks.
@@ -91,10 +89,6 @@ final class AccessService: Sendable {
     guard kind == "password" else {
       do throws(LoginToken.Refusal) {
         let (user, token) = (String(Substring(rest)), request.password)
-        guard kind != "proxy" else {
-          try admitToProxy(user, token)
-          return nil
-        }
         try check(token, for: user) { isProxyConnecting.current?(user, Self.digest(token)) == true }
       } catch { return error.reason }
       return nil
@@ -103,7 +97,7 @@ final class AccessService: Sendable {
     let user = String(Substring(rest.dropFirst(instance.count + 1)))
     do {
       let verifiers = try engine.adapter.verifiers(of: user, on: String(Substring(instance)), engine)
-      if let own = ScramVerifier(request.password), own == verifiers.first,
+      if let own = ScramVerifier(request.password), verifiers.contains(own),
         isProxyConnecting.current?(user, nil) == true
       {
         return nil
@@ -113,19 +107,11 @@ final class AccessService: Sendable {
       return nil
     } catch { return "the password could not be checked: \(error)" }
   }
-  /// Checks a login to the proxy, whose name is the client's address, a space and the role.
-  private func admitToProxy(_ name: String, _ token: String) throws(LoginToken.Refusal) {
-    let address = name.utf8.prefix { $0 != UInt8(ascii: " ") }
-    let user = String(Substring(name.utf8.dropFirst(address.count + 1)))
-    guard engine.admits(String(Substring(address))), !PostgreSQLEngine.isReserved(role: user) else {
-      throw .init(reason: "the address is not in the allow-list, or the role is reserved")
-    }
-    try check(token, for: user) { false }
-    guard admitsProxyToken.current?(user) == true else {
-      throw .init(reason: "the role may not log in, or is not a member of \(PostgreSQLEngine.tokenGroup)")
-    }
-    // The proxy keeps the token of the last login that its client has completed.
+  /// Checks the token of a client of this host's proxy, and remembers it for the proxy's logins to the servers.
+  private func admitToProxy(_ user: String, _ token: String) -> Bool {
+    guard (try? check(token, for: user) { false }) != nil else { return false }
     state.withLock { $0.proxyTokens[user] = ($0.proxyTokens[user] ?? []).suffix(31) + [Self.digest(token)] }
+    return true
   }
   /// Returns whether a token is one of the last that this host's proxy has accepted for a role.
   func hasProxyAccepted(_ digest: String, for role: String) -> Bool {
@@ -153,21 +139,12 @@ final class AccessService: Sendable {
   }
 }
 
-extension ServerEngine {
-  /// Returns whether the allow-list has the IP address of a client.
-  fileprivate func admits(_ address: String) -> Bool {
-    guard let networks = engine.access.current.networks else { return true }
-    guard let client = NetworkRange(String(address.prefix { $0 != "%" })) else { return false }
-    return (NetworkRange.loopback + networks).contains { $0.contains(client) }
-  }
-}
-
 #if Router
   extension ServerEngine {
     /// Decides whether an endpoint relays a client; the server would see only the address of the relay.
     var admission: @Sendable (_ address: String) -> Route.Refusal? {
       { address in
-        guard !admits(address) else { return nil }
+        guard !engine.access.current.admits(address) else { return nil }
         let reason = "the address \(address) is not in the cluster's allow-list"
         return Route.Refusal {
           let dialogue: any RefusalDialogue = await onThread {

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisCrypto
 import BorealisDatabaseServer
 import BorealisMySQL
 import BorealisPostgreSQL

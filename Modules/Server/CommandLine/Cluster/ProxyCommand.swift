@@ -14,7 +14,8 @@ struct ProxyCommand: ParsableCommand {
     commandName: "proxy", abstract: "Add, show, change or remove the connection proxy of a PostgreSQL cluster.",
     discussion: """
       The proxy lets thousands of clients share a few server connections, and keeps them connected through failovers, \
-      patches and pauses. It is the installed PgBouncer, which the cluster runs on every host.
+      patches and pauses. It runs on every host. The settings of a client move with it to each server \
+      connection. Other session state, such as an advisory lock or a temporary table, pins it to its connection.
 
       Examples:
         borealis proxy add /srv/shop --port 6432
@@ -28,8 +29,8 @@ struct ProxyCommand: ParsableCommand {
     @Option(help: "A second port, which leads to the readers; 0 removes it.") var readerPort: UInt16?
     @Option(
       help: """
-        For how long a client keeps a server connection: transaction (session state is discarded after each), shared \
-        (the same without discarding, for clients that set none), or session. Default: transaction.
+        For how long a client keeps a server connection: transaction (unless its session state pins it) or session. \
+        The mode shared is the same as transaction. Default: transaction.
         """)
     var mode: ProxySettings.Mode?
     @Option(help: ArgumentHelp("Give a role session pooling. You can repeat this option.", valueName: "role"))

@@ -84,9 +84,6 @@ extension LifecycleService {
   package func addProxy(
     _ name: String, in region: String, settings: ProxySettings, annotations: Annotations, to catalog: inout Catalog
   ) throws -> ProxyRecord {
-    do { try PostgreSQLEngine.checkPooler(for: settings) } catch {
-      throw LifecycleError(.invalidValue, nil, "The proxy cannot run on this machine: \(error).")
-    }
     let proxy = ProxyRecord(
       id: "prx-" + hexadecimal(.random(in: 0...UInt64.max), digits: 16), region: region, name: name,
       created: SystemClock.wallClock, network: try allocateNetwork(port: ProxyRecord.port, in: catalog),

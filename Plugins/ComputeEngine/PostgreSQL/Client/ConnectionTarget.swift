@@ -26,8 +26,6 @@ package struct ConnectionTarget: Hashable, Sendable {
   var otherUsers: [String] = []
   /// The server's major version; 0: not known.
   var version = 0
-  /// Whether the other end is PgBouncer's console, which refuses server options.
-  var isConsole = false
   /// How it is secured.
   package var security = Security.plain
   /// What the server's lists of connections show.
@@ -63,7 +61,7 @@ package struct ConnectionTarget: Hashable, Sendable {
       ("gssencmode", "disable"),
       ("connect_timeout", "\(max(2, (timeoutMilliseconds + 999) / 1000))"), ("target_session_attrs", "any"),
       ("sslcert", "/dev/null/none"), ("sslcrl", "/dev/null/none"), ("sslrootcert", "/dev/null/none"),
-      ("options", isConsole ? "" : "-c datestyle=ISO -c bytea_output=hex -c extra_float_digits=1\(ownOptions)"),
+      ("options", "-c datestyle=ISO -c bytea_output=hex -c extra_float_digits=1\(ownOptions)"),
       ("keepalives_idle", "10"), ("keepalives_interval", "2"), ("keepalives_count", "3"),
     ]
     switch security {

@@ -113,8 +113,6 @@ struct ServerFiles: Sendable {
     for parameter in parameters where parameter.place == .file {
       lines += ["", "# \(parameter.reason)", "\(parameter.name) = \(Self.quoted(parameter.value))"]
     }
-    lines += ["", "# The connection proxy runs this after each transaction."]
-    lines.append("\(SessionReset.parameter) = \(Self.quoted(SessionReset.block))")
     return lines.joined(separator: "\n") + "\n"
   }
   /// A value as the file and connection strings want it.

@@ -53,9 +53,10 @@
       } catch { throw ProxyError(.failed, "\(error)") }
       let (host, port) =
         name == "reader" ? (settings.readerHost ?? settings.host, settings.readerPort) : (settings.host, settings.port)
-      let start = ProxyStart(
+      var start = ProxyStart(
         cluster: cluster.identifier, endpoint: name, settings: settings, host: host, port: port ?? 0,
         server: router.routes[0].address)
+      (start.lease, start.hasFreeFiles) = ({ router.lease(revoke: $0) }, { OpenFiles.sufficeToAccept })
       do { pool = try await proxy.start(start) } catch {
         await router.stop()
         throw error
@@ -78,6 +79,7 @@
       if isReader { status.readerAddress = "\(pool.address)" } else { status.address = "\(pool.address)" }
       status.clients += known.statistics.clients
       status.waitingClients += known.statistics.waitingClients
+      status.pinnedClients = (status.pinnedClients ?? 0) + known.statistics.pinnedClients
       status.serverConnections += serverConnections
       status.serverConnectionsMax += known.connectionsMax
     }

@@ -11,18 +11,18 @@
   ///       })
   ///     print(cluster.proxyAddress)
   ///
-  /// The start of the cluster fails with `.refused` if the pooler is not installed or cannot listen.
+  /// The start of the cluster fails with `.refused` if the engine has no pooler or the proxy cannot listen.
   public struct Proxy: ClusterPart {
     package let settings: ProxySettings
     package let pooler: (any ConnectionProxy)?
 
-    /// Describes a proxy with the engine's own pooler, which is PgBouncer for PostgreSQL.
+    /// Describes a proxy with the engine's own pooler.
     ///
     /// - Parameters:
     ///   - port: The port that leads to the writer, or 0 for any free port.
     ///   - readerPort: The port that leads to the readers, 0 for any free port, or nil for none.
     ///   - mode: For how long a client keeps a server connection.
-    ///   - sessionRoles: The roles that need session state, and keep their server connections.
+    ///   - sessionRoles: The roles whose clients always keep their server connections.
     public init(
       port: UInt16 = 0, readerPort: UInt16? = nil, mode: ProxySettings.Mode = .transaction, sessionRoles: [String] = []
     ) {

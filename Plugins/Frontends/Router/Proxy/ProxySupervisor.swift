@@ -81,7 +81,7 @@
     }
     private func configure() async -> ProxyError? {
       guard let settings = state.withLock({ $0.settings }) else { return nil }
-      for pool in pools {
+      for pool in state.withLock({ $0.endpoints.map(\.pool) }) {
         let outcome = await withTimeLimit(milliseconds: 8000) { () -> Result<Void, ProxyError> in
           do throws(ProxyError) { return .success(try await pool.configure(settings)) } catch { return .failure(error) }
         }
@@ -90,8 +90,6 @@
       }
       return nil
     }
-    /// The poolers that are running.
-    package var pools: [any ConnectionPool] { state.withLock { $0.endpoints.map(\.pool) } }
 
     private func inTurn<T: Sendable>(_ body: @escaping @Sendable () async -> T) async -> T {
       await state.withLock { state in

@@ -1,0 +1,146 @@
+#if Router
+  import BorealisConnectionProxy
+  import BorealisCrypto
+  import BorealisSystem
+  import NIOCore
+
+  /// The messages of a client up to its authentication.
+  final class ClientLogin: @unchecked Sendable {
+    // @unchecked: all objects of a pooler are used only on its event loop.
+    private enum Phase {
+      case startup
+      case lookingUp
+      case token
+      case scramFirst(ProxyAccounts.Account)
+      case scramLast(ProxyAccounts.Account, ScramServer)
+    }
+    /// The longest message before the authentication, as in PostgreSQL.
+    private static let messageBytesMax = 10_000
+
+    private var phase = Phase.startup
+    private var key = ServerPool.Key()
+    private var applicationName: [UInt8]?
+
+    /// Processes the next message of a client, and returns whether there may be another one.
+    func advance(_ client: PooledClient) -> Bool {
+      if case .lookingUp = phase { return false }
+      let typeBytes = if case .startup = phase { 0 } else { 1 }
+      guard let length = client.input.getInteger(at: client.input.readerIndex + typeBytes, as: Int32.self) else {
+        return false
+      }
+      guard (4...Self.messageBytesMax).contains(Int(length)),
+        typeBytes == 0 || client.input.messageHeader?.type == "p"
+      else {
+        client.close()
+        return false
+      }
+      guard var body = client.input.readSlice(length: typeBytes + Int(length)) else { return false }
+      body.moveReaderIndex(forwardBy: typeBytes + 4)
+      switch phase {
+      case .lookingUp: break
+      case .startup: start(client, body)
+      case .token: lookUp(client, token: String(decoding: body.readTerminated() ?? [], as: UTF8.self))
+      case .scramFirst(let account): challenge(client, body, account)
+      case .scramLast(let account, let exchange):
+        guard let (clientKey, reply) = exchange.verify(String(buffer: body)), let verifier = account.verifier else {
+          refuse(client)
+          break
+        }
+        request(.saslFinal, reply, of: client)
+        admit(client, account, .password(clientKey: clientKey, verifier: verifier))
+      }
+      return true
+    }
+
+    private func start(_ client: PooledClient, _ message: ByteBuffer) {
+      var body = message
+      switch body.readInteger(as: UInt32.self) ?? 0 {
+      case StartupCode.cancel: client.pooler.cancel(body.readInteger() ?? 0) { client.close() }
+      case StartupCode.gss where !client.isEncrypted: client.output.writeString("N")
+      case StartupCode.tls where !client.isEncrypted:
+        guard let tls = client.pooler.policy.clientTLS else { return _ = client.output.writeString("N") }
+        client.output.writeString("S")
+        client.startTLS(tls)
+      case let version where version >> 16 == StartupCode.version >> 16:
+        let extensions = readParameters(body)
+        if version != StartupCode.version || !extensions.isEmpty {
+          client.output.writeMessage("v") { reply in
+            reply.writeMultipleIntegers(StartupCode.version, Int32(extensions.count))
+            for name in extensions { reply.writeTerminated(name) }
+          }
+        }
+        authenticate(client)
+      default: client.fail("0A000", "the proxy supports only version 3 of the protocol")
+      }
+    }
+    /// Reads the parameters of a startup message, and returns the names of the protocol extensions among them.
+    private func readParameters(_ message: ByteBuffer) -> [[UInt8]] {
+      var (body, extensions) = (message, [[UInt8]]())
+      while let name = body.readTerminated(), !name.isEmpty, let value = body.readTerminated() {
+        switch String(decoding: name, as: UTF8.self) {
+        case "user": key.role = String(decoding: value, as: UTF8.self)
+        case "database": key.database = String(decoding: value, as: UTF8.self)
+        case PooledClient.applicationName: applicationName = value
+        case let text where text.hasPrefix("_pq_."): extensions.append(name)
+        default: key.parameters.append([name, value])
+        }
+      }
+      if key.database.isEmpty { key.database = key.role }
+      return extensions
+    }
+    private func authenticate(_ client: PooledClient) {
+      if let objection = client.pooler.objection(to: client.peerAddress, isEncrypted: client.isEncrypted) {
+        return client.fail("28000", objection)
+      }
+      let replication = key.parameters.first { $0[0].elementsEqual("replication".utf8) }
+      guard replication.map({ ["false", "off", "no", "0"].contains(String(decoding: $0[1], as: UTF8.self)) }) ?? true
+      else { return client.fail("0A000", "the proxy does not support replication; connect to the cluster endpoint") }
+      guard client.pooler.policy.settings.requiresIAM else { return lookUp(client, token: nil) }
+      phase = .token
+      request(.cleartext, "", of: client)
+    }
+    private func lookUp(_ client: PooledClient, token: String?) {
+      phase = .lookingUp
+      client.pooler.account(of: key.role, in: key.database, token: token).whenComplete { [self] result in
+        guard !client.isClosed else { return }
+        switch (result, token) {
+        case (.failure(let error), _): client.fail("57P03", "the proxy could not check the login: \(error)")
+        case (.success(let account), let token?):
+          if account.usesTokens { admit(client, account, .token(token)) } else { refuse(client) }
+        case (.success(var account), nil):
+          if account.usesTokens, client.pooler.acceptsTokens { account.verifier = nil }
+          phase = .scramFirst(account)
+          request(.sasl, ScramServer.mechanism + "\0\0", of: client)
+        }
+        client.process()
+      }
+    }
+    private func challenge(_ client: PooledClient, _ message: ByteBuffer, _ account: ProxyAccounts.Account) {
+      // A role without a password gets the same salt each time, so that a client cannot tell whether it exists.
+      let verifier =
+        account.verifier.flatMap(ScramVerifier.init)
+        ?? ScramVerifier(unmatchedWith: Array(Crypto.hmac(client.pooler.saltKey, key.role).prefix(16)))
+      var body = message
+      guard body.readNullTerminatedString() == ScramServer.mechanism, body.readInteger(as: Int32.self) != nil,
+        let exchange = ScramServer(String(buffer: body), verifier)
+      else { return client.fail("08P01", "the proxy supports only SCRAM-SHA-256 without channel binding") }
+      phase = .scramLast(account, exchange)
+      request(.saslContinue, exchange.challenge, of: client)
+    }
+    private func admit(_ client: PooledClient, _ account: ProxyAccounts.Account, _ secret: RoleSecret) {
+      // A client that a server would refuse gets a pool of its own, and so receives the server's own error.
+      key.defaults = account.isAdmitted ? account.defaults : Crypto.random(16).hexDigits
+      request(.complete, "", of: client)
+      client.pooler.admit(client, to: key, secret, applicationName: applicationName)
+    }
+    private func refuse(_ client: PooledClient) {
+      client.fail("28P01", "password authentication failed for user \"\(key.role)\"")
+    }
+    private func request(_ step: AuthenticationStep, _ text: String, of client: PooledClient) {
+      client.output.writeMessage("R") {
+        $0.writeInteger(step.rawValue)
+        $0.writeString(text)
+      }
+    }
+  }
+#endif

@@ -1,0 +1,79 @@
+#if Router
+  import NIOCore
+
+  /// The replies that a server owes, in the order in which it will send them.
+  struct PendingReplies {
+    /// Why the proxy has sent a query of its own.
+    enum Purpose { case probing, restoring, discarding, forgetting }
+    enum Reply {
+      /// ReadyForQuery for a client's Sync, and for its Query or FunctionCall.
+      case sync, query
+      /// Everything up to the ReadyForQuery for a query of the proxy.
+      case own(Purpose)
+      /// ParseComplete, which the client gets unless the proxy has sent the request.
+      case parse(name: [UInt8], PreparedStatement, isOwn: Bool)
+      /// CloseComplete, likewise; the name is nil for a portal.
+      case close(name: [UInt8]?, isOwn: Bool)
+      /// The description of a statement, which is compared with the client's if the proxy has prepared it again.
+      case description(name: [UInt8], isCheck: Bool)
+      /// The error that stands for a statement whose result has other columns than the client knows.
+      case changedResult
+
+      fileprivate var isReadyForQuery: Bool {
+        switch self {
+        case .sync, .query, .own: true
+        case .parse, .close, .description, .changedResult: false
+        }
+      }
+    }
+    private var queue = CircularBuffer<Reply>()
+    /// Whether the client has sent messages of the extended protocol since its last Sync.
+    var isUnsynced = false
+    /// Whether the server ignores all messages up to the next Sync, because of an error.
+    var isSkipping = false
+    /// Whether the server ignores Sync, because it reads the data of a `COPY` that an Execute message has begun.
+    var isCopying = false
+    var isInTransaction = false
+    /// Whether the client's next message waits for the replies to what the proxy has sent.
+    var isAligning = false
+    /// Whether all messages of the client have been answered.
+    var isCurrent = true
+    /// The error of the proxy's current query.
+    var ownError: ByteBuffer?
+    /// The names in the `DEALLOCATE` statements that have not been answered.
+    var deallocations: [[UInt8]] = []
+    /// The statements that the client has sent under a name and that have not been described yet.
+    var proposed: [[UInt8]: PreparedStatement] = [:]
+
+    var first: Reply? { queue.first }
+    var isEmpty: Bool { queue.isEmpty }
+    var isAtRest: Bool { !isUnsynced && !isSkipping && !isCopying && !isInTransaction }
+    var blocksClient: Bool {
+      if case .own(let purpose) = queue.last { purpose != .forgetting } else { isAligning }
+    }
+
+    mutating func append(_ reply: Reply) { if !isSkipping { queue.append(reply) } }
+    mutating func removeFirst() {
+      _ = queue.popFirst()
+      guard queue.isEmpty else { return }
+      if isAligning || !isUnsynced { isCurrent = true }
+      isAligning = false
+    }
+    /// Forgets the replies that the server omits after an error.
+    mutating func fail() {
+      while queue.first?.isReadyForQuery == false { removeFirst() }
+      isSkipping = queue.isEmpty
+    }
+    /// Removes the replies up to the next ReadyForQuery.
+    mutating func finishBatch() {
+      while queue.first?.isReadyForQuery == false { removeFirst() }
+      removeFirst()
+      if queue.isEmpty, !deallocations.isEmpty || !proposed.isEmpty { (deallocations, proposed) = ([], [:]) }
+    }
+    mutating func beginCopy() {
+      if case .query = queue.first { return }
+      if case .sync = queue.first { removeFirst() }
+      (isCopying, isUnsynced) = (true, true)
+    }
+  }
+#endif

@@ -1,0 +1,241 @@
+#if Router
+  import BorealisSystem
+  import NIOCore
+
+  // The messages between a server and the client that owns its connection.
+  extension PooledServer {
+    /// The beginnings of the command tags of statements that leave no state, unless they call a function that does.
+    private static let statelessTags = [
+      "SELECT", "INSERT", "UPDATE", "DELETE", "BEGIN", "COMMIT", "ROLLBACK", "START", "SAVEPOINT", "RELEASE", "MERGE",
+      "SHOW", "FETCH", "MOVE", "COPY", "LOCK", "NOTIFY",
+    ].map { Array($0.utf8) }
+
+    // MARK: To the server
+
+    /// Whether the server waits for a Sync that the client will not send, after an error in a message of the proxy.
+    var needsSync: Bool { replies.isSkipping && !replies.isUnsynced }
+
+    /// Notes a message of the client.
+    func sent(_ type: MessageType) {
+      replies.isCurrent = false
+      switch type {
+      case "S":
+        guard !replies.isCopying else { return }
+        (replies.isUnsynced, replies.isSkipping) = (false, false)
+        replies.append(.sync)
+      case "Q", "F":
+        // An error in the messages before it would make the server skip it, which the replies do not show.
+        if replies.isUnsynced { pinForGood() }
+        replies.isUnsynced = replies.isSkipping
+        replies.append(.query)
+      case "c", "f": replies.isCopying = false
+      case "d", "H": break
+      default: replies.isUnsynced = true
+      }
+    }
+    func sentParse(of statement: PreparedStatement, named name: [UInt8]) {
+      sent("P")
+      replies.append(.parse(name: name, statement, isOwn: false))
+      guard !name.isEmpty else {
+        statements[name] = statement
+        owner?.statements[name] = statement
+        return
+      }
+      replies.proposed[name] = statement
+      output.writeMessage("D", statement: name)
+      replies.append(.description(name: name, isCheck: false))
+    }
+    func sentClose(of name: [UInt8]?) { replies.append(.close(name: name, isOwn: false)) }
+
+    /// Gives a name the same meaning on the server as for the client; returns false if the client has to wait for that.
+    func align(_ name: [UInt8]) -> Bool {
+      let wanted = owner?.statements[name]
+      guard wanted != statements[name], !replies.isSkipping else { return true }
+      // The client's earlier messages may change what it wants, so they are answered first.
+      replace(name, with: replies.isCurrent ? wanted : nil)
+      if replies.isCurrent, wanted != nil, !name.isEmpty {
+        output.writeMessage("D", statement: name)
+        replies.append(.description(name: name, isCheck: true))
+      }
+      return awaitReplies()
+    }
+    private func awaitReplies() -> Bool {
+      output.writeMessage("H")
+      replies.isAligning = true
+      return false
+    }
+    /// Aligns the prepared statements that SQL names.
+    func align(for scan: StatementScan) -> Bool {
+      scan.namedStatements.allSatisfy(align) && scan.deallocated.allSatisfy(alignExistence)
+    }
+    /// Aligns only whether a name is taken, which also works if the client's statement is no longer valid.
+    func alignExistence(of name: [UInt8]) -> Bool {
+      guard (owner?.statements[name] == nil) != (statements[name] == nil), !replies.isSkipping else { return true }
+      replace(name, with: replies.isCurrent && statements[name] == nil ? .empty : nil)
+      return awaitReplies()
+    }
+    private func replace(_ name: [UInt8], with statement: PreparedStatement?) {
+      output.writeMessage("C", statement: name)
+      replies.append(.close(name: name, isOwn: true))
+      guard let statement else { return }
+      statement.write(named: name, to: &output)
+      replies.append(.parse(name: name, statement, isOwn: true))
+    }
+
+    // MARK: From the server
+
+    /// Processes the next message or a part of it, and returns whether there may be more.
+    func receiveMessage() -> Bool {
+      if remaining > 0 {
+        remaining = pass(remaining, to: owner)
+        return remaining == 0
+      }
+      if var negotiation = login {
+        let hasMessages = negotiation.negotiate(with: self)
+        login = negotiation
+        guard hasMessages else { return false }
+      }
+      guard let (type, length) = input.messageHeader else { return false }
+      guard length >= 5 else {
+        close()
+        return false
+      }
+      let purpose: PendingReplies.Purpose? = if case .own(let purpose) = replies.first { purpose } else { nil }
+      if type == "A" || login == nil && purpose == nil && (type == "D" || type == "d" || type == "N") {
+        remaining = length
+        return true
+      }
+      guard hasReceived(length) else { return false }
+      let (message, body, wasAligning) = (input, input.messageBody(length: length), replies.isAligning)
+      input.moveReaderIndex(forwardBy: length)
+      if login != nil {
+        receiveLogin(type, body)
+      } else if let purpose {
+        receiveOwn(type, body, for: purpose)
+      } else if receiveReply(type, body) {
+        message.withUnsafeReadableBytes { _ = owner?.output.writeBytes(UnsafeRawBufferPointer(rebasing: $0[..<length])) }
+      }
+      if wasAligning, !replies.isAligning { owner?.process() }
+      return true
+    }
+
+    private func receiveLogin(_ type: MessageType, _ body: ByteBuffer) {
+      switch type {
+      case "R":
+        guard login?.answer(body, on: self) != true else { return }
+        pool.pooler.refused(self, "28000", "the server does not accept the kind of login that the client has used")
+      case "E": pool.pooler.refused(self, body.errorField("C"), body.errorField("M"))
+      case "S": _ = noteParameter(body)
+      case "K": cancelKey = ByteBuffer(bytes: body.readableBytesView)
+      case "Z": (login, pool.parameters, user) = (nil, parameters, parameters["session_authorization"])
+      default: break
+      }
+    }
+    private func noteParameter(_ message: ByteBuffer) -> String {
+      var body = message
+      let name = body.readNullTerminatedString() ?? ""
+      parameters[name] = body.readTerminated()
+      return name
+    }
+    private func receiveOwn(_ type: MessageType, _ message: ByteBuffer, for purpose: PendingReplies.Purpose) {
+      var body = message
+      switch type {
+      case "S":
+        _ = noteParameter(body)
+        if purpose == .forgetting { owner?.report(parameters) }
+      case "E": replies.ownError = body
+      case "D" where purpose == .probing:
+        let count = body.readInteger(as: UInt16.self) ?? 0
+        probe.add((0..<count).map { _ in body.readInteger(as: Int32.self).flatMap { body.readBytes(length: Int($0)) } })
+      case "Z":
+        replies.removeFirst()
+        finish(purpose, error: exchange(&replies.ownError, with: nil))
+      default: break
+      }
+    }
+    /// Tracks a reply to the client or to the alignment of a statement, and returns whether the client gets it.
+    private func receiveReply(_ type: MessageType, _ body: ByteBuffer) -> Bool {
+      switch (type, replies.first) {
+      case ("Z", _):
+        replies.isInTransaction = body.readableBytesView.first != UInt8(ascii: "I")
+        replies.finishBatch()
+      case ("C", _): noteCommand(body)
+      case ("S", _):
+        let name = noteParameter(body)
+        owner?.parameters[name] = parameters[name]
+      case ("E", _): return noteError(body)
+      case ("G", _): replies.beginCopy()
+      case ("1", .parse(let name, let statement, let isOwn)):
+        if isOwn || !name.isEmpty { statements[name] = statement }
+        if !isOwn, !name.isEmpty { owner?.statements[name] = statement }
+        replies.removeFirst()
+        return !isOwn
+      case ("3", .close(let name, let isOwn)):
+        // A later Parse message may already have replaced the unnamed statement.
+        if let name, isOwn || !name.isEmpty {
+          statements[name] = nil
+          if !isOwn { owner?.statements[name] = nil }
+        }
+        replies.removeFirst()
+        return !isOwn
+      case ("t", .description(let name, let isCheck)):
+        guard !isCheck else { return false }
+        statements[name]?.parameterTypes = Array(body.readableBytesView)
+        owner?.statements[name] = statements[name]
+        return false
+      case ("T", .description(let name, let isCheck)), ("n", .description(let name, let isCheck)):
+        noteDescription(of: name, body, isCheck: isCheck)
+        return false
+      default: break
+      }
+      return true
+    }
+    private func noteDescription(of name: [UInt8], _ body: ByteBuffer, isCheck: Bool) {
+      statements[name]?.describe(by: body)
+      if !isCheck {
+        owner?.statements[name] = statements[name]
+      } else if statements[name] != owner?.statements[name] {
+        // The server has to fail too, so that it aborts the transaction and skips the client's messages.
+        output.writeMessage("D") { $0.writeTerminated("Pborealis: cached plan must not change result type".utf8) }
+        output.writeMessage("H")
+        replies.append(.changedResult)
+      }
+      replies.removeFirst()
+    }
+    private func noteCommand(_ body: ByteBuffer) {
+      let tag = body.readableBytesView.dropLast()
+      guard !Self.statelessTags.contains(where: tag.starts(with:)) else { return }
+      switch String(decoding: tag, as: UTF8.self) {
+      case "DEALLOCATE ALL", "DISCARD ALL":
+        statements = statements.filter { $0.key.isEmpty }
+        if let owner { owner.statements = owner.statements.filter { $0.key.isEmpty } }
+        if pin == .none, tag.count == "DEALLOCATE ALL".utf8.count { return }
+      case "DEALLOCATE":
+        guard !replies.deallocations.isEmpty else { return pinForGood() }
+        let name = replies.deallocations.removeFirst()
+        statements[name] = nil
+        owner?.statements[name] = nil
+        if pin == .none { return }
+      case "LOAD": pinForGood()
+      case let text: if text.hasPrefix("CREATE") || text == "DO" { pool.expireSurvey() }
+      }
+      suspect()
+    }
+    /// Tracks an ErrorResponse, and returns whether the client gets it.
+    private func noteError(_ body: ByteBuffer) -> Bool {
+      // An idle client gets another connection if this one ends.
+      guard isInUse else { return mayHaveState }
+      // The server answers the Sync before the data of a COPY only if it has failed before it has read any.
+      if replies.isCopying { pinForGood() }
+      // The statement has no command tag, but it may have taken a lock before it has failed.
+      if body.errorField("W") != "" { suspect() }
+      let isChangedResult = if case .changedResult = replies.first { true } else { false }
+      replies.isCopying = false
+      replies.fail()
+      guard isChangedResult, !body.errorField("V").hasPrefix("FATAL") else { return true }
+      owner?.output.writeError(
+        "ERROR", "0A000", "cached plan must not change result type", routine: "RevalidateCachedQuery")
+      return false
+    }
+  }
+#endif

@@ -1,0 +1,84 @@
+import BorealisComputeEngine
+import BorealisConnectionProxy
+import BorealisCore
+import BorealisSystem
+
+/// Looks up what a server would check at a login, which a client of an open server connection would otherwise skip.
+///
+/// All methods block, and one thread calls them.
+final class ProxyAccounts: @unchecked Sendable {
+  // @unchecked: `session` and `usedAt` are used only on that thread.
+  struct Account: Sendable {
+    /// The stored password, or nil if the role does not exist or has no valid one.
+    var verifier: String?
+    var usesTokens = false
+    /// Whether the role may connect to the database.
+    var isAdmitted = false
+    /// A text that changes with everything that a server reads about the role and the database at a login.
+    var defaults = ""
+  }
+  private let engine: PostgreSQLEngine
+  private let start: ProxyStart
+  private let cutter = SocketCutter()
+  private let isStopped = Guarded(false)
+  private var session: PQSession?
+  private var usedAt = Instant.zero
+
+  init(_ engine: PostgreSQLEngine, _ start: ProxyStart) { (self.engine, self.start) = (engine, start) }
+
+  func account(of role: String, in database: String, until deadline: Instant) throws(SQLError) -> Account {
+    let patience = SystemClock.now.advanced(byMilliseconds: 5000)
+    defer { usedAt = SystemClock.now }
+    while true {
+      do throws(SQLError) {
+        let rows = try connected(until: deadline).query(Self.query, parameters: [.text(role), .text(database)])
+        guard let row = rows.first, role != ClusterRole.name else { return Account() }
+        return Account(
+          verifier: try row.get(0), usesTokens: try row.get(1), isAdmitted: try row.get(2), defaults: try row.get(3))
+      } catch {
+        session = nil
+        let limit = error.code == .engine ? min(patience, deadline) : deadline
+        guard SystemClock.now < limit, !isStopped.withLock({ $0 }) else { throw error }
+        usleep(50_000)
+      }
+    }
+  }
+  /// Closes the connection if it has not been used for that long, so that the cluster can pause or fail over.
+  func close(ifIdleFor milliseconds: UInt64) {
+    if SystemClock.now >= usedAt.advanced(byMilliseconds: milliseconds) { session = nil }
+  }
+  /// Makes the current call and all later ones fail; any thread may call it.
+  func stop() {
+    isStopped.withLock { $0 = true }
+    cutter.cut()
+  }
+
+  private func connected(until deadline: Instant) throws(SQLError) -> PQSession {
+    if let session, !session.isLost { return session }
+    let (cluster, password): (String, String)
+    do { (cluster, password) = (start.cluster, try engine.directories.clusterPassword(of: start.cluster)) } catch {
+      throw SQLError(.engine, "\(error)")
+    }
+    let target = ConnectionTarget(
+      host: start.server.host, port: start.server.port, user: ClusterRole.name, password: password,
+      security: engine.certificateAuthority(of: cluster).map { .verified(authority: $0) } ?? .plain,
+      application: OwnConnection.role.rawValue
+    ).orElse(engine.notes.databases(of: cluster), version: engine.notes.version(of: cluster))
+    let milliseconds = max(1, deadline.nanoseconds(since: SystemClock.now) / 1_000_000)
+    let opened = try PQSession(target, cutter: cutter, timeoutMilliseconds: milliseconds)
+    session = opened
+    return opened
+  }
+
+  /// `pg_has_role` cannot decide who uses tokens, because it is true for every superuser.
+  private static let query = """
+    SELECT CASE WHEN own.rolvaliduntil < now() THEN NULL ELSE own.rolpassword END, \
+    EXISTS (WITH RECURSIVE held(id) AS (SELECT own.oid UNION SELECT roleid FROM pg_auth_members, held WHERE member = id) \
+    SELECT FROM held, pg_authid granted WHERE granted.oid = id AND granted.rolname = '\(PostgreSQLEngine.tokenGroup)'), \
+    coalesce(own.rolcanlogin AND db.datallowconn AND has_database_privilege(own.oid, db.oid, 'CONNECT') \
+    AND (own.rolsuper OR own.rolconnlimit <> 0 AND db.datconnlimit <> 0), false), \
+    concat_ws(' ', own.oid, own.rolsuper, db.oid, (SELECT string_agg(defaults::text, ' ' ORDER BY setrole, setdatabase) \
+    FROM pg_db_role_setting defaults WHERE setrole IN (0, own.oid) AND setdatabase IN (0, db.oid))) \
+    FROM pg_authid own LEFT JOIN pg_database db ON db.datname = $2::text::name WHERE own.rolname = $1::text::name
+    """
+}

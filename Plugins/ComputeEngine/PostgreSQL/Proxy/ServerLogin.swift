@@ -1,0 +1,66 @@
+#if Router
+  import BorealisCrypto
+  import NIOCore
+
+  /// What the last client of a role has logged in with, which the proxy uses for the role's server connections.
+  enum RoleSecret {
+    case password(clientKey: [UInt8], verifier: String)
+    case token(String)
+  }
+
+  /// The messages of a server up to its first ReadyForQuery.
+  struct ServerLogin {
+    private let key: ServerPool.Key
+    private let secret: RoleSecret
+    private let applicationName: [UInt8]?
+    /// The settings of TLS until the server has agreed to it.
+    private var tls: TLSStream.Context?
+    private var scram = ScramClient()
+
+    init(_ key: ServerPool.Key, _ secret: RoleSecret, applicationName: [UInt8]?, tls: TLSStream.Context?) {
+      (self.key, self.secret, self.applicationName, self.tls) = (key, secret, applicationName, tls)
+    }
+
+    func begin(on server: PooledServer) {
+      guard tls == nil else { return server.output.writeMessage(nil) { $0.writeInteger(StartupCode.tls) } }
+      server.output.writeMessage(nil) { body in
+        body.writeInteger(StartupCode.version)
+        for text in ["user", key.role, "database", key.database] { body.writeTerminated(text.utf8) }
+        let application = applicationName.map { [Array(PooledClient.applicationName.utf8), $0] } ?? []
+        for text in key.parameters.joined() + application + [[]] { body.writeTerminated(text) }
+      }
+    }
+    /// Reads the server's answer to the request for TLS, and returns whether its input consists of messages now.
+    mutating func negotiate(with server: PooledServer) -> Bool {
+      guard let settings = tls else { return true }
+      guard let answer = server.input.readInteger(as: UInt8.self) else { return false }
+      tls = nil
+      if answer == UInt8(ascii: "S") { server.startTLS(settings) } else { server.close() }
+      begin(on: server)
+      return false
+    }
+    /// Answers an authentication request, and returns false if it cannot.
+    mutating func answer(_ request: ByteBuffer, on server: PooledServer) -> Bool {
+      var body = request
+      switch (body.readInteger().flatMap(AuthenticationStep.init), secret) {
+      case (.complete, _): break
+      // The cluster accepts a verifier as the password of a role that is being rotated, if a proxy confirms the login.
+      case (.cleartext, .token(let text)), (.cleartext, .password(_, let text)):
+        server.output.writeMessage("p") { $0.writeTerminated(text.utf8) }
+      case (.sasl, .password):
+        server.output.writeMessage("p") { [first = scram.first] in
+          $0.writeTerminated(ScramServer.mechanism.utf8)
+          $0.writeInteger(Int32(first.utf8.count))
+          $0.writeString(first)
+        }
+      case (.saslContinue, .password(let clientKey, let text)):
+        guard let verifier = ScramVerifier(text) else { return false }
+        let last = scram.answer(String(buffer: body), clientKey: clientKey, verifier)
+        server.output.writeMessage("p") { $0.writeString(last) }
+      case (.saslFinal, .password): return String(buffer: body) == scram.expectedSignature
+      default: return false
+      }
+      return true
+    }
+  }
+#endif

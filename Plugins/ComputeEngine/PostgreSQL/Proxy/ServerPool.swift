@@ -1,0 +1,60 @@
+#if Router
+  import BorealisCore
+  import BorealisSystem
+  import NIOCore
+
+  /// The server connections that began alike, and the clients that can therefore share them.
+  final class ServerPool {
+    /// Everything that decides how a session begins, except the name of the application.
+    struct Key: Hashable {
+      var role = ""
+      var database = ""
+      /// The other names and values of the startup message.
+      var parameters: [[[UInt8]]] = []
+      /// See `ProxyAccounts.Account.defaults`.
+      var defaults = ""
+    }
+    let key: Key
+    let pooler: Pooler
+    var clientCount = 0
+    var servers: [PooledServer] = []
+    /// The clients that need a connection, the first one first; some may have disconnected.
+    var waiting = CircularBuffer<PooledClient>()
+    /// The parameters that the last new connection has reported.
+    var parameters: [String: [UInt8]]?
+    /// The time before which no connection is opened, because the last attempt has failed.
+    var retryAt = Instant.zero
+    /// Whether a client has called `currval` or `lastval` in a transaction that has not advanced a sequence.
+    var readsSequences = false
+    /// The connection on which the routines are being surveyed.
+    var surveyor: PooledServer?
+    private(set) var routines = SessionProbe.Routines()
+    private var surveyExpiry = Instant.zero
+
+    init(_ key: Key, _ pooler: Pooler) { (self.key, self.pooler) = (key, pooler) }
+
+    var isSurveyDue: Bool { SystemClock.now >= surveyExpiry }
+    var openingCount: Int { servers.count { $0.login != nil } }
+    /// The connections that may become available.
+    var sharedCount: Int { servers.count { $0.pin == .none } }
+    /// The first client that still waits.
+    var nextClient: PooledClient? {
+      while waiting.first?.isClosed == true { waiting.removeFirst() }
+      return waiting.first
+    }
+
+    func expireSurvey() { surveyExpiry = .zero }
+    /// Records a survey of the routines, which has found no change if `changed` is nil.
+    func noteSurvey(_ changed: SessionProbe.Routines?) {
+      routines = changed ?? routines
+      surveyExpiry = SystemClock.now.advanced(byMilliseconds: 1000)
+    }
+    /// Gives a connection to the first client that waits.
+    func lend(_ server: PooledServer) {
+      guard let client = nextClient else { return }
+      waiting.removeFirst()
+      (client.isWaiting, client.since) = (false, SystemClock.now)
+      server.lend(to: client)
+    }
+  }
+#endif
