@@ -93,7 +93,11 @@ struct RepairTests {
   }
   /// Whether the group comes to have these members, and no change under way.
   static func comesToRest(_ volume: Volume, _ nodes: Set<UInt32>) -> Bool {
-    becomesTrue { volume.configurations.first?.pending == nil && members(volume) == nodes }
+    becomesTrue {
+      // Both conditions must be read from one configuration, because a change can begin between two reads.
+      guard let configuration = volume.configurations.first else { return false }
+      return configuration.pending == nil && Set(configuration.members.map(\.node.value)) == nodes
+    }
   }
 
   @Test("a lost disk is replaced by a spare without anybody asking, under load; its node comes back as nobody")
