@@ -23,9 +23,9 @@ TEST_BUILD := --traits API,CommandLine,Etcd,GRDB,KeyServices,ModelServices,MySQL
 # $(call test_build,DIRECTORY) is a debug build that indexes only the test targets; see the end of Package.swift.
 test_build = BOREALIS_INDEX_STORE=$(CURDIR)/$(1)/$(shell $(SWIFT) -print-target-info | sed -n 's/.*"unversionedTriple": "\(.*\)".*/\1/p')/debug/index/store \
   $(SWIFT_BUILD) $(TEST_BUILD) --scratch-path $(1) --disable-index-store
-# $(call server_plugin,DIRECTORY) builds the library that MySQL and MariaDB load. It must not link Swift's runtime.
+# $(call server_plugin,DIRECTORY) builds the library that the database servers load. It must not link Swift's runtime.
 server_plugin = $(or $(shell command -v cc),clang) -O2 -Wall -Werror -shared -fPIC -o $(1)/borealis_access.so \
-  Plugins/AccessLibrary/access.c -ldl
+  Plugins/AccessLibrary/*.c -ldl
 
 .PHONY: demo tool package examples test test-build test-ci test-long test-list test-only test-package test-hosts \
   fleet-test mount-stress sim planted-bugs lint format bench bench-ceph bench-mysql bench-postgresql clean \

@@ -7,6 +7,8 @@
 // - Durable sequences on MariaDB, whose `fdatasync` of the binary log flushes InnoDB first where that is necessary.
 // - The refusal of XA statements on a MySQL reader, for which BOREALIS_IS_READER is set.
 //
+// PostgreSQL loads the library only for postgresql.c.
+//
 // One file serves both servers and needs the headers of neither, so it declares the few structures that it uses.
 // Both servers check the interface versions below, and refuse the plugin if their own differ in the first byte.
 #define _GNU_SOURCE
@@ -22,6 +24,8 @@
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <unistd.h>
+
+#include "topology.h"
 
 // MARK: The allow-list
 
@@ -79,7 +83,8 @@ int accept(int listener, __SOCKADDR_ARG address, socklen_t *size) {
 __attribute__((constructor)) static void announce(void) {
   system_accept4 = dlsym(RTLD_NEXT, "accept4");
   Dl_info own, used;
-  if (dladdr((void *)announce, &own) && dladdr(dlsym(RTLD_DEFAULT, "accept"), &used) && own.dli_fbase == used.dli_fbase) {
+  if (getenv("BOREALIS_ALLOWED_NETWORKS") && dladdr((void *)announce, &own) && dladdr(dlsym(RTLD_DEFAULT, "accept"), &used)
+    && own.dli_fbase == used.dli_fbase) {
     fputs("Borealis access control is loaded\n", stderr);
   }
   unsetenv("LD_PRELOAD");
@@ -260,12 +265,19 @@ struct mysql_plugin {
 };
 int _mysql_plugin_interface_version_ = 0x010B;
 int _mysql_sizeof_struct_st_plugin_ = sizeof(struct mysql_plugin);
-struct mysql_plugin _mysql_plugin_declarations_[3] = {
+struct mysql_plugin _mysql_plugin_declarations_[4] = {
   {AUTHENTICATION_PLUGIN, &mysql_method, PLUGIN_NAME, "Borealis", PLUGIN_SUMMARY, PERMISSIVE_LICENSE, {0}, 0x0100}};
 
-__attribute__((constructor)) static void declare_reader_plugin(void) {
+__attribute__((constructor)) static void declare_optional_plugins(void) {
+  struct mysql_plugin *next = &_mysql_plugin_declarations_[1];
+  void *audit = topology_audit();
+  if (audit != NULL) {
+    *next++ = (struct mysql_plugin){
+      AUDIT_PLUGIN, audit, "aurora", "Borealis", "Reports the topology", PERMISSIVE_LICENSE, {0}, 0x0100,
+      {NULL, topology_variables}};
+  }
   statement_names = dlsym(RTLD_DEFAULT, "sql_statement_names");
   if (getenv("BOREALIS_IS_READER") == NULL || statement_names == NULL) return;
-  _mysql_plugin_declarations_[1] = (struct mysql_plugin){
+  *next = (struct mysql_plugin){
     AUDIT_PLUGIN, &xa_audit, "borealis_reader", "Borealis", "Refuses XA", PERMISSIVE_LICENSE, {0}, 0x0100};
 }

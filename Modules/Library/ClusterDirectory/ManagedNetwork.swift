@@ -10,6 +10,8 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package static let instanceHosts = 10...25
   /// The last bytes of the addresses of the readers that auto scaling adds.
   package static let scaledHosts = 31...45
+  /// The end of every DNS name.
+  package static let nameSuffix = ".rds.amazonaws.com"
 
   private var format = 1
   /// The first three bytes of the IPv4 addresses, such as `127.77.1`.
@@ -19,6 +21,10 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package var hosts: [String: Int]
   /// Whether the cluster runs only for its storage, so that no endpoint has an address; nil for no.
   package var isClosed: Bool?
+  /// The identifiers that users have given the instances, by the last byte of their address.
+  package var identifiers: [String: String]?
+  /// The DNS names of the endpoints, including those of the proxy.
+  package var dnsNames: [String]?
 
   package init(prefix: String, port: UInt16, hosts: [String: Int]) {
     self.prefix = prefix
@@ -47,9 +53,13 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
     let host = Self.scaledHosts.lowerBound + number - 1
     return Self.scaledHosts.contains(host) ? host : nil
   }
+  /// Returns the identifier that users have given an instance.
+  package func identifier(of instance: String) -> String? { host(of: instance).flatMap { identifiers?["\($0)"] } }
+  /// The names and the addresses that the servers' certificates include.
+  package var certificateNames: [String] { addresses + (dnsNames ?? []) }
   /// Whether only this machine can reach the endpoints.
   package var isLoopback: Bool { prefix.hasPrefix("127.") }
-  /// All addresses that endpoints can have, which the servers' certificates include.
+  /// All addresses that endpoints can have.
   package var addresses: [String] {
     [1...2, Self.endpointHosts, Self.instanceHosts, Self.scaledHosts].joined().map { "\(prefix).\($0)" }
   }

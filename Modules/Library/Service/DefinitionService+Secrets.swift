@@ -94,9 +94,10 @@ extension DefinitionService {
     guard isDue else { return }
     await onThread { [self] in
       let snapshot = store.snapshot
+      let network = engine.network.map { (try? ManagedNetwork.load(from: store.directory)) ?? $0 }
       let names =
         snapshot.accepted.knownServerNames + snapshot.definition.serverNames + (deployment.host?.machineNames ?? [])
-        + (deployment.region?.machineNames ?? []) + (engine.network?.addresses ?? [])
+        + (deployment.region?.machineNames ?? []) + (network?.certificateNames ?? [])
       do throws(ServerError) {
         try engine.engine.updateCertificates(of: engine.cluster, names: names)
         report(nil, of: .certificates)

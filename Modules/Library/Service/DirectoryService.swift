@@ -186,6 +186,8 @@ package struct DirectoryService: Sendable {
     await definition.start(with: &hooks, passwords: security.passwords)
     await security.start(with: &hooks)
     EngineService(definition)?.start(with: &hooks)
+    let aurora = AuroraService(definition)
+    await aurora?.start(with: &hooks)
     let proxy = ProxyService(definition, security.access, part: base?.proxy?.part)
     await proxy.start(with: &hooks)
     SettingsService(definition: definition, security: security, proxy: proxy, listeners: listeners).serve(with: &hooks)
@@ -205,6 +207,7 @@ package struct DirectoryService: Sendable {
     // `save` prints its own warning.
     if keeper.shared?.storage.isTaken != true { try? await keeper.save(cluster) }
     await proxy.stop()
+    aurora?.stop()
     await availability.stop()
     await definition.stop()
     await security.stop()

@@ -14,29 +14,7 @@ struct MasterUser: Sendable {
 
 // As in RDS, the master user of PostgreSQL is no superuser, and has no access to the machine's files and programs.
 extension PostgreSQLAdapter {
-  private static let group = "rds_superuser"
-  /// Gives the group its privileges, and keeps the roles that reach the machine from the master user.
-  ///
-  /// Before PostgreSQL 16, a role with CREATEROLE can grant itself any role that is not a superuser.
-  private static let groupStatement = """
-    DO $$
-    DECLARE granted name;
-    BEGIN
-      IF current_setting('server_version_num')::int < 160000 THEN
-        UPDATE pg_authid SET rolsuper = true WHERE NOT rolsuper
-          AND rolname IN ('pg_execute_server_program', 'pg_read_server_files', 'pg_write_server_files');
-      END IF;
-      IF to_regrole('\(group)') IS NULL THEN CREATE ROLE \(group) NOLOGIN; END IF;
-      IF to_regrole('rds_iam') IS NULL THEN CREATE ROLE rds_iam NOLOGIN; END IF;
-      FOR granted IN SELECT rolname FROM pg_roles
-        WHERE rolname IN ('pg_monitor', 'pg_signal_backend', 'pg_read_all_data', 'pg_write_all_data')
-      LOOP
-        EXECUTE format('GRANT %I TO \(group) WITH ADMIN OPTION', granted);
-      END LOOP;
-      EXECUTE format('GRANT ALL ON DATABASE %I TO \(group) WITH GRANT OPTION', current_database());
-      IF to_regnamespace('public') IS NOT NULL THEN GRANT ALL ON SCHEMA public TO \(group) WITH GRANT OPTION; END IF;
-    END $$
-    """
+  private static let group = AdminClient.masterGroup
 
   func setUp(_ user: MasterUser, _ server: ServerEngine, in cluster: Cluster) async throws {
     for name in [user.name] + [user.database].compactMap(\.self) {
@@ -62,7 +40,9 @@ extension PostgreSQLAdapter {
       options += " VALID UNTIL 'infinity' PASSWORD '\(verifier)'"
     }
     let name = Self.quoted(user.name)
-    try await run(Self.groupStatement)
+    if let engine = server.engine as? PostgreSQLEngine, let address = await cluster.standing.writer?.address {
+      try await engine.installAuroraObjects(of: server.cluster, at: address)
+    }
     try await run("\(role == nil ? "CREATE" : "ALTER") ROLE \(name) \(options)")
     try await run("GRANT \(Self.group) TO \(name) WITH ADMIN OPTION")
     guard let database = user.database else { return }

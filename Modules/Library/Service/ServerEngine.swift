@@ -81,7 +81,7 @@ package struct ServerEngine: Sendable {
     listenNames = file.listenNames
     endpointHost = (listenNames.isEmpty ? nil : file.listen) ?? engine.options.host
     try ClusterFile.check(serverNames: file.serverNames ?? [])
-    try engine.updateCertificates(of: cluster, names: file.knownServerNames + (network?.addresses ?? []))
+    try engine.updateCertificates(of: cluster, names: file.knownServerNames + (network?.certificateNames ?? []))
   }
 
   /// The superuser's password.

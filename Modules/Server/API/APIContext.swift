@@ -9,6 +9,8 @@
 
     let service: LifecycleService
 
+    /// Returns the name by which clients reach the endpoint with an address.
+    func host(_ address: String) -> AWSValue { .string(service.hostName(of: address)) }
     /// Returns the ARN of an RDS resource of a type such as `cluster` or `db`; a global cluster has an empty Region.
     static func arn(_ type: String, _ name: String, region: String) -> String {
       "arn:aws:rds:\(region):\(account):\(type):\(name)"

@@ -36,6 +36,10 @@ public final class LifecycleService: Sendable {
     public var keys: [String: String] = [:]
     /// Keys that are only used for reading, such as the former default key.
     public var otherKeys: [String] = []
+    /// A file in the format of `/etc/hosts` in which the service keeps the DNS names of all endpoints.
+    ///
+    /// Without one, endpoints have only addresses.
+    public var hostsFile: String?
     /// The name of the default key.
     public static let defaultKey = "default"
 
@@ -79,6 +83,8 @@ public final class LifecycleService: Sendable {
   public func directory(of cluster: ClusterRecord) -> String { supervisor.layout.directory(of: cluster.id) }
   /// Returns the state of a cluster from the latest observation, without contacting the cluster.
   public func state(of cluster: ClusterRecord) -> ClusterState { supervisor.state(of: cluster, in: catalog) }
+  /// Returns the DNS name of an endpoint's address, or the address if the service has no hosts file.
+  public func hostName(of address: String) -> String { store.hosts?.name(of: address) ?? address }
   /// Returns the events of the last 14 days that are not older than `time`, the oldest first.
   public func events(since time: UInt64 = 0) -> [LifecycleEvent] { log.events(since: time) }
 

@@ -1,6 +1,7 @@
 import BorealisSystem
 
-/// The shared library that gives MySQL an allow-list and IAM database authentication.
+/// The shared library that gives MySQL an allow-list and IAM database authentication, and makes the servers of a
+/// managed cluster answer as Aurora's do.
 ///
 /// Its source is in Plugins/AccessLibrary.
 package enum AccessLibrary {

@@ -13,6 +13,8 @@ package struct AccessRules: Hashable, Sendable {
 
   /// Whether clients on the loopback interface must use TLS, too.
   package var requiresTLS = false
+  /// The file that lists the instances of a managed cluster, whose servers then answer as Aurora's do.
+  package var topologyFile: String?
 
   /// Returns whether the allow-list has the IP address of a client.
   package func admits(_ address: String) -> Bool {

@@ -48,6 +48,17 @@ package final class ServerDirectories: Sendable {
   package func secrets(of cluster: String) -> String { "\(root)/\(cluster)/secrets" }
   /// Returns the folder of a cluster, which encrypts its secrets and logs if the cluster is encrypted.
   package func folder(of cluster: String) -> SecretFolder { SecretFolder("\(root)/\(cluster)") }
+  /// Returns the path of the file that lists the instances of a managed cluster; no instance can have its name.
+  package func topologyFile(of cluster: String) -> String { "\(root)/\(cluster)/.topology" }
+  /// Replaces that file without waiting for the disk, and returns whether that has succeeded.
+  package func write(topology text: String, of cluster: String) -> Bool {
+    let path = topologyFile(of: cluster)
+    let descriptor = open(path + ".next", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0o644)
+    guard descriptor >= 0 else { return false }
+    defer { close(descriptor) }
+    return fchmod(descriptor, 0o644) == 0 && pwrite(descriptor, text, text.utf8.count, 0) == text.utf8.count
+      && rename(path + ".next", path) == 0
+  }
   package func home(_ cluster: String, _ instance: InstanceIdentifier) -> String { "\(root)/\(cluster)/\(instance)" }
 
   /// Returns the identity of a cluster's servers, or nil unless this process runs as root; blocks.

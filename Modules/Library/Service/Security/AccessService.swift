@@ -46,6 +46,7 @@ final class AccessService: Sendable {
     var rules = AccessRules(parameters: file.engineParameters)
     rules.loginPort = responder.port
     rules.acceptsTokens = file.iamCredentials != nil
+    rules.topologyFile = engine.network.map { _ in engine.engine.directories.topologyFile(of: engine.cluster) }
     if let allow = file.allow {
       // A client on this machine reaches the proxy from the proxy's own address.
       let proxy = [file.proxy?.host, file.proxy?.readerHost].compactMap { $0.flatMap(NetworkRange.init) }

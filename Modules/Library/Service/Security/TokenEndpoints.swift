@@ -37,8 +37,10 @@ extension TokenEndpoints {
       // A Region of a service listens on 127.B.C.250 if its cluster has the network A.B.C.
       let first = network.prefix.prefix { $0 != "." }
       prefixes = [network.prefix]
+      let names = engine.engine.serverNames(of: engine.cluster).filter { $0.hasSuffix(ManagedNetwork.nameSuffix) }
+      groups = [Group(hosts: names, ports: [network.port] + [file.proxy?.port].compactMap(\.self))]
       if let proxy = file.proxy {
-        groups = [Group(hosts: [proxy.host, proxy.readerHost].compactMap(\.self), ports: [proxy.port])]
+        groups.append(Group(hosts: [proxy.host, proxy.readerHost].compactMap(\.self), ports: [proxy.port]))
       }
       for bytes in machines.map({ $0.split(separator: ".") }) where bytes.count == 4 {
         prefixes.append("\(first).\(bytes[1]).\(bytes[2])")

@@ -13,11 +13,11 @@
         "DBClusterIdentifier": .string(cluster.identifier), "DBClusterArn": .string(cluster.clusterARN),
         "DbClusterResourceId": .string(cluster.id), "Status": .string(state.status.rawValue),
         "ClusterCreateTime": AWSValue(nanoseconds: cluster.created), "EngineMode": "provisioned",
-        "Endpoint": .string(cluster.writerAddress), "ReaderEndpoint": .string(cluster.readerAddress),
+        "Endpoint": host(cluster.writerAddress), "ReaderEndpoint": host(cluster.readerAddress),
         "Port": AWSValue(Int(cluster.port)), "DatabaseName": AWSValue(cluster.databaseName),
       ]
       addCommonMembers(of: cluster, to: &value)
-      value["CustomEndpoints"] = AWSValue(cluster.endpoints.map { cluster.address(of: $0) })
+      value["CustomEndpoints"] = .list(cluster.endpoints.map { host(cluster.address(of: $0)) })
       value["DBClusterMembers"] = .list(state.instances.map { member($0, state: state) })
       value["MultiAZ"] = .bool(Set(state.instances.map(\.record.zone)).count > 1)
       value["AvailabilityZones"] = AWSValue(["a", "b", "c"].map { cluster.region + $0 })
@@ -63,7 +63,7 @@
         "InstanceCreateTime": AWSValue(nanoseconds: record.created), "PromotionTier": AWSValue(record.promotionTier),
       ]
       addCommonMembers(of: cluster, to: &value)
-      value["Endpoint"] = ["Address": .string(instance.address), "Port": AWSValue(Int(cluster.port))]
+      value["Endpoint"] = ["Address": host(instance.address), "Port": AWSValue(Int(cluster.port))]
       value["AvailabilityZone"] = .string(cluster.region + record.zone)
       value["StorageType"] = cluster.isIOOptimized ? "aurora-iopt1" : "aurora"
       value["PubliclyAccessible"] = .bool(!cluster.isOnLoopback)

@@ -15,18 +15,18 @@
             request.requiredText(name), cluster: source.name, in: source.region, kind: try request.endpointKind ?? .any,
             staticMembers: request["StaticMembers"].strings, excludedMembers: request["ExcludedMembers"].strings,
             annotations: Annotations(tags: try request.tags()))
-          return Self.describe(endpoint: created.endpoint, of: created.cluster, status: .creating)
+          return describe(endpoint: created.endpoint, of: created.cluster, status: .creating)
         },
         AWSOperation(.rds, "ModifyDBClusterEndpoint", members: settings) { request in
           let (region, identifier) = request.namedEndpoint
           let changed = try await service.modifyEndpoint(
             identifier, in: region, kind: try request.endpointKind, staticMembers: request["StaticMembers"].strings,
             excludedMembers: request["ExcludedMembers"].strings)
-          return Self.describe(endpoint: changed.endpoint, of: changed.cluster, status: .modifying)
+          return describe(endpoint: changed.endpoint, of: changed.cluster, status: .modifying)
         },
         AWSOperation(.rds, "DeleteDBClusterEndpoint", members: [name]) { request in
           let deleted = try await service.deleteEndpoint(request.namedEndpoint.name, in: request.namedEndpoint.region)
-          return Self.describe(endpoint: deleted.endpoint, of: deleted.cluster, status: .deleting)
+          return describe(endpoint: deleted.endpoint, of: deleted.cluster, status: .deleting)
         },
         AWSOperation(.rds, "DescribeDBClusterEndpoints", members: [name, cluster, "Filters", "MaxRecords", "Marker"]) {
           try describeEndpoints($0)
@@ -65,17 +65,17 @@
       let builtIn = [("WRITER", cluster.writerAddress), ("READER", cluster.readerAddress)].map {
         type, address -> AWSValue in
         [
-          "DBClusterIdentifier": .string(cluster.identifier), "Endpoint": .string(address),
+          "DBClusterIdentifier": .string(cluster.identifier), "Endpoint": host(address),
           "EndpointType": .string(type), "Status": .string(statuses[state.status] ?? "available"),
         ]
       }
       return builtIn
         + cluster.endpoints.map {
-          Self.describe(endpoint: $0, of: cluster, status: state.endpoints[$0.id] ?? .creating)
+          describe(endpoint: $0, of: cluster, status: state.endpoints[$0.id] ?? .creating)
         }
     }
 
-    private static func describe(endpoint: EndpointRecord, of cluster: ClusterRecord, status: ClusterState.Status)
+    private func describe(endpoint: EndpointRecord, of cluster: ClusterRecord, status: ClusterState.Status)
       -> AWSValue
     {
       func identifiers(_ members: [String]) -> AWSValue {
@@ -83,12 +83,12 @@
       }
       return [
         "DBClusterEndpointIdentifier": .string(endpoint.identifier), "DBClusterIdentifier": .string(cluster.identifier),
-        "DBClusterEndpointResourceIdentifier": .string(endpoint.id), "Endpoint": .string(cluster.address(of: endpoint)),
+        "DBClusterEndpointResourceIdentifier": .string(endpoint.id), "Endpoint": host(cluster.address(of: endpoint)),
         "Status": .string(status == .stopped ? "inactive" : status.rawValue), "EndpointType": "CUSTOM",
         "CustomEndpointType": .string(endpoint.kind.rawValue.uppercased()),
         "StaticMembers": identifiers(endpoint.staticMembers ?? []),
         "ExcludedMembers": identifiers(endpoint.excludedMembers),
-        "DBClusterEndpointArn": .string(arn("cluster-endpoint", endpoint.identifier, region: cluster.region)),
+        "DBClusterEndpointArn": .string(Self.arn("cluster-endpoint", endpoint.identifier, region: cluster.region)),
       ]
     }
   }

@@ -19,7 +19,7 @@
       return [
         AWSOperation(.rds, "CreateDBProxy", members: settings + Self.networkMembers + ["EngineFamily", "Tags"]) {
           request in
-          ["DBProxy": Self.describe(try await createProxy(request))]
+          ["DBProxy": describe(try await createProxy(request))]
         },
         AWSOperation(.rds, "ModifyDBProxy", members: settings + ["NewDBProxyName", "SecurityGroups"]) { request in
           let changed = try await changeProxy(request) { proxy, catalog in
@@ -28,18 +28,18 @@
             }
             try Self.read(request, into: &proxy.settings, &proxy.annotations)
           }
-          return ["DBProxy": Self.describe(changed)]
+          return ["DBProxy": describe(changed)]
         },
         AWSOperation(.rds, "DeleteDBProxy", members: ["DBProxyName"]) { request in
           let proxy = try Self.namedProxy(request, in: service.catalog)
           try await service.change { $0.proxies.removeAll { $0.id == proxy.id } }
-          return ["DBProxy": Self.describe(proxy, status: "deleting")]
+          return ["DBProxy": describe(proxy, status: "deleting")]
         },
         AWSOperation(.rds, "DescribeDBProxies", members: ["DBProxyName"] + paging) { request in
-          try request.page(selectedProxies(request), as: "DBProxies", key: \.name) { Self.describe($0) }
+          try request.page(selectedProxies(request), as: "DBProxies", key: \.name) { describe($0) }
         },
         AWSOperation(.rds, "CreateDBProxyEndpoint", members: ["DBProxyName", endpoint] + endpointSettings) { request in
-          ["DBProxyEndpoint": Self.describeEndpoints(of: try await createProxyEndpoint(request))[1]]
+          ["DBProxyEndpoint": describeEndpoints(of: try await createProxyEndpoint(request))[1]]
         },
         AWSOperation(.rds, "DeleteDBProxyEndpoint", members: [endpoint]) { request in
           let name = request.requiredText(endpoint).lowercased()
@@ -47,11 +47,11 @@
             throw Self.noProxyEndpoint(name)
           }
           try await service.change { _ = try $0.update(proxy: proxy.id) { $0.readerEndpoint = nil } }
-          return ["DBProxyEndpoint": Self.describeEndpoints(of: proxy, status: "deleting")[1]]
+          return ["DBProxyEndpoint": describeEndpoints(of: proxy, status: "deleting")[1]]
         },
         AWSOperation(.rds, "DescribeDBProxyEndpoints", members: ["DBProxyName", endpoint] + paging) { request in
           let name = request.given(endpoint)?.lowercased()
-          let found = try selectedProxies(request).flatMap { Self.describeEndpoints(of: $0) }
+          let found = try selectedProxies(request).flatMap { describeEndpoints(of: $0) }
             .filter { name == nil || $0[endpoint].string == name }
           if let name, found.isEmpty { throw Self.noProxyEndpoint(name) }
           return try request.page(found, as: "DBProxyEndpoints", key: { $0["Endpoint"].string ?? "" }, describe: { $0 })
@@ -161,30 +161,30 @@
       }
     }
 
-    private static func describe(_ proxy: ProxyRecord, status: String = "available") -> AWSValue {
+    private func describe(_ proxy: ProxyRecord, status: String = "available") -> AWSValue {
       var value: AWSValue = [
-        "DBProxyName": .string(proxy.name), "DBProxyArn": .string(arn("db-proxy", proxy.id, region: proxy.region)),
-        "Status": .string(status), "EngineFamily": "POSTGRESQL", "Endpoint": .string(proxy.address),
+        "DBProxyName": .string(proxy.name), "DBProxyArn": .string(Self.arn("db-proxy", proxy.id, region: proxy.region)),
+        "Status": .string(status), "EngineFamily": "POSTGRESQL", "Endpoint": host(proxy.address),
         "RequireTLS": .bool(proxy.settings.requiresTLS),
         "IdleClientTimeout": AWSValue(proxy.settings.idleClientSeconds),
         "DebugLogging": false, "CreatedDate": AWSValue(nanoseconds: proxy.created),
         "Auth": proxy.annotations[attribute: "Auth"],
       ]
-      for member in storedMembers + networkMembers where proxy.annotations[attribute: member] != .null {
+      for member in Self.storedMembers + Self.networkMembers where proxy.annotations[attribute: member] != .null {
         value[member] = proxy.annotations[attribute: member]
       }
       return value
     }
     /// Describes the default endpoint, and then the reader endpoint if there is one.
-    private static func describeEndpoints(of proxy: ProxyRecord, status: String = "available") -> [AWSValue] {
+    private func describeEndpoints(of proxy: ProxyRecord, status: String = "available") -> [AWSValue] {
       let own = (name: "default", created: proxy.created, annotations: proxy.annotations)
       let reader = proxy.readerEndpoint.map { (name: $0.name, created: $0.created, annotations: $0.annotations) }
       return ([own] + [reader].compactMap(\.self)).enumerated().map { index, endpoint in
         [
           "DBProxyEndpointName": .string(endpoint.name), "DBProxyName": .string(proxy.name), "Status": .string(status),
           "DBProxyEndpointArn": .string(
-            arn(index == 0 ? "db-proxy" : "db-proxy-endpoint", proxy.id, region: proxy.region)),
-          "Endpoint": .string(index == 0 ? proxy.address : proxy.readerAddress), "IsDefault": .bool(index == 0),
+            Self.arn(index == 0 ? "db-proxy" : "db-proxy-endpoint", proxy.id, region: proxy.region)),
+          "Endpoint": host(index == 0 ? proxy.address : proxy.readerAddress), "IsDefault": .bool(index == 0),
           "TargetRole": index == 0 ? "READ_WRITE" : "READ_ONLY", "CreatedDate": AWSValue(nanoseconds: endpoint.created),
           "VpcSubnetIds": endpoint.annotations[attribute: "VpcSubnetIds"],
           "VpcSecurityGroupIds": endpoint.annotations[attribute: "VpcSecurityGroupIds"],

@@ -96,7 +96,7 @@
           return [
             "Type": "RDS_INSTANCE", "RdsResourceId": .string(instance.record.identifier), "Port": port,
             "TargetArn": .string(Self.arn("db", instance.record.identifier, region: cluster.region)),
-            "Endpoint": .string(instance.address), "TrackedClusterId": .string(cluster.identifier),
+            "Endpoint": host(instance.address), "TrackedClusterId": .string(cluster.identifier),
             "Role": instance.isWriter ? "READ_WRITE" : "READ_ONLY", "TargetHealth": health,
           ]
         }

@@ -51,6 +51,11 @@ struct ServeCommand: AsyncParsableCommand {
   var addresses: String?
   @Option(
     help: ArgumentHelp(
+      "Give the endpoints DNS names in the form of RDS, and keep them in this file, such as /etc/hosts.",
+      valueName: "file"))
+  var hostsFile: String?
+  @Option(
+    help: ArgumentHelp(
       "The memory for all instances together, such as 8GiB. Default: three quarters of the machine's memory.",
       valueName: "size"))
   var memory: String?
@@ -117,6 +122,7 @@ struct ServeCommand: AsyncParsableCommand {
       var options = LifecycleService.Options()
       options.program = SystemInfo.executable
       options.addresses = addresses
+      options.hostsFile = hostsFile.map(Self.absolute)
       options.backupDestination = backupTo.map { $0.contains("://") || $0 == "none" ? $0 : Self.absolute($0) }
       for written in key {
         let named = written.wholeMatch(of: /([A-Za-z0-9_-]+)=(.+)/)

@@ -20,6 +20,8 @@ public struct Catalog: Codable, Equatable, Sendable {
   /// The keys by the names that requests use, and the keys that they have replaced, which old backups may need.
   var keys: [String: String]?
   var formerKeys: [String]?
+  /// The part of the DNS names that tells this service from others; nil if it has never had a hosts file.
+  var nameLabel: String?
   /// The backups of deleted clusters that still exist.
   var retainedBackups: [RetainedBackup] = []
   /// The resources that only a front end interprets, such as subnet groups, by kind and key.

@@ -1,4 +1,5 @@
 import BorealisClusterDirectory
+import BorealisCore
 import BorealisSystem
 import Foundation
 
@@ -10,6 +11,7 @@ final class CatalogStore: Sendable {
   private static let bytesMax = 32 << 20
 
   let backup: CatalogBackup
+  let hosts: HostsFile?
   /// What the operator has to know about the catalog with which the service has started.
   let warnings: [String]
   private let path: String
@@ -30,7 +32,12 @@ final class CatalogStore: Sendable {
           + "current catalog.json, or restart with the --backup-to that has its backup"
       }
     (self.path, self.folder, catalog, backup) = (path, folder, Guarded(found.catalog), found.backup)
+    hosts = options.hostsFile.map(HostsFile.init)
     backup.update(found.catalog)
+    guard let hosts else { return }
+    let label = "b" + hexadecimal(.random(in: 0..<1 << 44), digits: 11)
+    do { try change { $0.nameLabel = $0.nameLabel ?? label } } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
+    if let problem = hosts.update(current) { throw LifecycleError(.unavailable, nil, problem) }
   }
   private static func open(_ path: String, _ layout: ServiceDirectory, _ options: LifecycleService.Options) throws
     -> (catalog: Catalog, backup: CatalogBackup, warnings: [String])
@@ -87,6 +94,8 @@ final class CatalogStore: Sendable {
         throw LifecycleError(.unavailable, nil, "The request could not be stored, so nothing was changed: \(error)")
       }
       backup.update(after)
+      // The supervisor reports a failure, and tries again.
+      hosts?.update(after)
       catalog.withLock { [after] in $0 = after }
       return value
     }

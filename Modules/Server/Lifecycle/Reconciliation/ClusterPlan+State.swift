@@ -56,7 +56,9 @@ extension ClusterPlan {
     }
     let changes = [(record.pendingPassword != nil, ClusterStep.Subject.masterUser), (hasOtherSettings, .settings)]
     if changes.contains(where: { $0.0 && seen.failing.contains($0.1) }) { return .failed }
-    return needsRestart || changes.contains(where: \.0) ? .modifying : .available
+    // The certificate of a new name must exist before clients use it.
+    let lacksName = !Set(target.network.dnsNames ?? []).isSubset(of: seen.network?.dnsNames ?? [])
+    return needsRestart || lacksName || changes.contains(where: \.0) ? .modifying : .available
   }
   private var isProcessFailing: Bool {
     seen.isDown || target.record.phase != .created && seen.failing.contains(.masterUser)
@@ -88,9 +90,8 @@ extension ClusterPlan {
     guard let host = target.network.host(of: found.identifier),
       let model = record.instances.first(where: { $0.id == writer })
     else { return nil }
-    let number = host - ManagedNetwork.scaledHosts.lowerBound + 1
     var instance = InstanceRecord(
-      id: found.identifier, identifier: "application-autoscaling-\(record.id)-\(number)", created: model.created,
+      id: found.identifier, identifier: record.scaledIdentifier(ofHost: host), created: model.created,
       host: host, instanceClass: model.instanceClass, zone: found.zone)
     instance.promotionTier = found.tier
     return ClusterState.Instance(

@@ -22,6 +22,8 @@ enum ClusterStep: Equatable, Sendable {
   case setUpDatabase, setPassword
   case setParameters([String: String?])
   case setSettings
+  /// Tells the cluster the identifiers and the DNS names of its endpoints.
+  case setNames
   case rotateKey
   case setProxy
   /// Records the version that runs, after a backtrack or a restore has undone a major upgrade.
@@ -48,7 +50,7 @@ enum ClusterStep: Equatable, Sendable {
     case .stop, .kill: .stop
     case .setUpDatabase, .setPassword: .masterUser
     case .setParameters: .parameters
-    case .setSettings, .recordVersion: .settings
+    case .setSettings, .setNames, .recordVersion: .settings
     case .setProxy: .proxy
     case .rotateKey: .key
     case .addInstance(let instance), .modifyInstance(let instance, _): .instance(instance.id)
@@ -138,6 +140,7 @@ struct ClusterPlan {
     let parameters = parameterChanges
     if !parameters.isEmpty { steps.append(.setParameters(parameters)) }
     if hasOtherSettings { steps.append(.setSettings) }
+    if hasOtherNames { steps.append(.setNames) }
     if let key = target.key, let file = seen.file, file.key != key { steps.append(.rotateKey) }
     if let file = seen.file, file.proxy != target.proxy { steps.append(.setProxy) }
     if record.commands.isEmpty, let known = record.majorVersion, let running = seen.engineVersion,
@@ -191,6 +194,10 @@ struct ClusterPlan {
     guard let file = seen.file else { return false }
     return file.readerScaling != target.readerScaling || file.backupDays ?? 1 != record.backupRetentionDays
       || file.storageTier ?? "standard" != target.storageTier || hasOtherAccess
+  }
+  var hasOtherNames: Bool {
+    let wanted = target.network
+    return seen.network.map { $0.identifiers != wanted.identifiers || $0.dnsNames != wanted.dnsNames } ?? false
   }
   var hasOtherAccess: Bool {
     seen.file.map { $0.allow != target.allow || $0.iamCredentials != target.iamCredentials } ?? false

@@ -12,6 +12,7 @@ struct ClusterTarget: Equatable, Sendable {
   let sourceKeys: [String]
   let allow: [String]?
   let proxy: ProxySettings?
+  private let dnsNames: [String]?
   /// Whether the cluster shares a global cluster with others, so that it has to run even without instances.
   let isReplicating: Bool
   /// The service's access keys, relative to the cluster's directory, if IAM database authentication is enabled.
@@ -22,6 +23,9 @@ struct ClusterTarget: Equatable, Sendable {
     (key, allow) = (record.keyName.flatMap { catalog.keys?[$0] }, catalog.allowedNetworks(of: record))
     let hasInstances = record.instances.contains { !$0.isDeleting }
     proxy = hasInstances ? catalog.proxies.first { $0.cluster == record.id }?.effectiveSettings : nil
+    dnsNames = EndpointNames(in: record.region, of: catalog).map { names in
+      (names.all(of: record) + catalog.proxies.filter { $0.cluster == record.id }.flatMap(names.all)).map(\.name)
+    }
     sourceKeys = record.keyName != nil && record.origin != nil ? catalog.allKeys : []
     let global = record.replication == nil ? nil : catalog.globalCluster(of: record)
     isReplicating = global?.members.count ?? 0 > 1 && record.failure == nil
@@ -50,6 +54,8 @@ struct ClusterTarget: Equatable, Sendable {
     let hosts = record.instances.map { ($0.id, $0.host) } + record.endpoints.map { ($0.id, $0.host) }
     var network = ManagedNetwork(prefix: record.network, port: record.port, hosts: Dictionary(hosts) { one, _ in one })
     network.isClosed = shouldRun ? nil : true
+    network.identifiers = Dictionary(record.instanceIdentifiers.map { ("\($0.host)", $0.identifier) }) { one, _ in one }
+    network.dnsNames = dnsNames
     return network
   }
   /// The Region settings of `cluster.json`; the Regions of a service always connect through the loopback interface.

@@ -24,6 +24,10 @@ struct StepRunner {
     case .destroy: try destroy()
     case .setUpDatabase, .setPassword: try setUpMasterUser()
     case .setParameters(let changes): try process.perform(ParameterReport.operation(changing: changes))
+    case .setNames:
+      try target.network.save(in: directory)
+      // The cluster also reads the file by itself, and one of an earlier release lacks the operation.
+      _ = try? process.perform(ManagedOperation.names)
     case .rotateKey: try process.perform(SecurityOperation.rotateKey(to: target.key))
     case .setProxy: try process.perform(ProxyOperation.set(target.proxy, isChecked: false))
     case .recordVersion(let version): try update { $0.engineVersion = version }

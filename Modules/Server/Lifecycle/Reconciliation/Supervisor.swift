@@ -98,8 +98,11 @@ final class Supervisor: Sendable {
     }
   }
   private func maintainCatalogBackup() {
-    var hasReported = false
+    var (hasReported, hostsProblem) = (false, String?.none)
     repeat {
+      if exchange(&hostsProblem, with: store.hosts?.update(store.current)) == nil, let hostsProblem {
+        post("The names of the endpoints may lead to former addresses: \(hostsProblem)", "failure")
+      }
       let problem = store.backup.maintain(store.current)
       if let problem, !hasReported {
         post("The catalog is not backed up, so its latest changes would be lost with the disk: \(problem)", "failure")

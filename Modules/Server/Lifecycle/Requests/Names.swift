@@ -32,7 +32,7 @@ extension Catalog {
     let isPostgreSQL = engine == "postgresql"
     try check(sqlName: name, as: "master user", limit: isPostgreSQL ? 63 : 32)
     let reserved =
-      ["rdsadmin", "borealisadmin", "public", "none", "rds_superuser"]
+      ["rdsadmin", "borealisadmin", "public", "none", "rds_superuser", "rds_iam", "rds_password", "rds_replication"]
       + ["current_user", "current_role", "session_user"] + (isPostgreSQL ? [] : ["mysql"])
     guard !reserved.contains(name.lowercased()), !name.lowercased().hasPrefix("pg_") else {
       throw LifecycleError(.invalidValue, .cluster, "The user name \(name) is reserved. Choose another name.")

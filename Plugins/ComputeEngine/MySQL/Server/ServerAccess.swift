@@ -30,7 +30,12 @@
       return [
         "LD_PRELOAD=../server/plugins/\(AccessLibrary.name)", "BOREALIS_ALLOWED_NETWORKS=\(allowList)",
         "BOREALIS_LOGIN_PORT=\(port)",
-      ] + (settings.isReader ? ["BOREALIS_IS_READER=1"] : [])
+      ] + (settings.isReader ? ["BOREALIS_IS_READER=1"] : []) + topologyEnvironment
+    }
+    private var topologyEnvironment: [String] {
+      guard let file = access.topologyFile else { return [] }
+      let version = installation.version.starts(with: [8, 0]) ? "3.04.2" : "8.4.0"
+      return ["BOREALIS_TOPOLOGY=\(file)", "BOREALIS_INSTANCE=\(instance)", "BOREALIS_AURORA_VERSION=\(version)"]
     }
     /// Prepares a plugin directory with the library and the server's own plugins, and returns the server's arguments.
     func preparePlugins() throws(ServerError) -> [String] {

@@ -95,8 +95,8 @@ package final class PostgreSQLServer: Sendable {
     // It ends its backends at once. Were it killed itself, those that wait for a lock of another one would wait for
     // ever.
     (program.signalAtDeath, program.group) = (SIGQUIT, configuration.resources?.group)
-    program.environment =
-      MemoryScore.environmentOfServers + (hasModels ? ["\(ModelSocket.variable)=\(files.directory)"] : [])
+    program.environment = MemoryScore.environmentOfServers + (try files.prepareManaged(version: version))
+    if hasModels { program.environment += ["\(ModelSocket.variable)=\(files.directory)"] }
     // Without an account, libpq has no default user name for dblink and for the programs that the server runs.
     if let account = configuration.account, account.isPrivate {
       program.environment += ["PGUSER=\(account.named.name)"]

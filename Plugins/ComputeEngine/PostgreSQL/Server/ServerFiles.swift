@@ -15,6 +15,9 @@ struct ServerFiles: Sendable {
   /// The same for the directory of a socket that is elsewhere: a link to it.
   private static let socketNote = "/socket"
 
+  /// The name of the link to `AccessRules.topologyFile`.
+  static let topologyLink = "topology"
+
   let directory: String
   let socketDirectory: String
   private let isElsewhere: Bool
@@ -95,6 +98,16 @@ struct ServerFiles: Sendable {
     } else {
       unlink(passwords)
     }
+  }
+  /// Prepares what the server of a managed cluster needs, and returns the variables with which it is started.
+  func prepareManaged(version: Int) throws(PostgreSQLError) -> [String] {
+    let link = "\(directory)/\(Self.topologyLink)"
+    unlink(link)
+    guard let topology = configuration.access.topologyFile, symlink(topology, link) == 0, let library = AccessLibrary.path
+    else { return [] }
+    // The server's user may be unable to reach the original.
+    try SystemFiles.write(Files.bytes(of: library), to: "\(directory)/\(AccessLibrary.name)", mode: 0o755)
+    return ["LD_PRELOAD=./\(AccessLibrary.name)", "BOREALIS_POSTGRESQL_VERSION=\(version)"]
   }
   /// Replaces the configuration file, which a running server may read at any time.
   func writeSettings(_ parameters: [ServerParameter]) throws(PostgreSQLError) {

@@ -1,0 +1,86 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisDatabaseServer
+import BorealisPostgreSQL
+import BorealisSystem
+
+/// Lets the servers of a managed cluster answer the queries with which Aurora's drivers find its instances.
+final class AuroraService: Sendable {
+  private struct State: Sendable {
+    var tasks: [Task<Void, Never>] = []
+    /// The contents of the topology file.
+    var written: String?
+    /// The run of the writer whose databases have Aurora's functions.
+    var preparedWriter: String?
+  }
+  private let definition: DefinitionService
+  private let engine: ServerEngine
+  private let state = Guarded(State())
+  private var cluster: Cluster { definition.cluster }
+
+  /// Returns nil unless `borealis serve` manages the cluster.
+  init?(_ definition: DefinitionService) {
+    guard let engine = definition.engine, engine.network != nil else { return nil }
+    (self.definition, self.engine) = (definition, engine)
+  }
+
+  func start(with hooks: inout ManagementService.Hooks) async {
+    hooks.operations[ManagedOperation.names.name] = { [self] _, _ in
+      await definition.reviewCertificates(engine, now: true)
+      await publishTopology()
+      return [:]
+    }
+    let (changes, changed) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+    let tasks = [
+      Task { [events = cluster.events] in for await _ in events { changed.yield() } },
+      definition.repeating { changed.yield() },
+      Task { [self] in for await _ in changes { await publishTopology() } },
+      definition.repeating { [self] in await prepareWriter() },
+    ]
+    state.withLock { $0.tasks = tasks }
+    await publishTopology()
+  }
+  func stop() { for task in state.withLock({ $0.tasks }) { task.cancel() } }
+
+  /// Writes the file that Plugins/AccessLibrary/topology.c describes, if its contents have changed.
+  private func publishTopology() async {
+    let instances = await cluster.status().instances
+    await onThread { [self] in
+      guard let network = try? ManagedNetwork.load(from: definition.store.directory) else { return }
+      let lines = instances.filter { $0.state != "failed" && $0.state != "leaving" }.compactMap { instance -> String? in
+        guard let identifier = network.identifier(of: instance.identifier) else { return nil }
+        // Drivers must never see two writers, or take an instance that is being promoted for one.
+        let isWriter = instance.role == "writer" && ["available", "paused"].contains(instance.state)
+        let share = instance.load.map { 100 * $0.processors / Double(SystemInfo.processors) } ?? 0
+        let numbers = [isWriter ? 1 : 0, instance.lagMilliseconds ?? 0, share].map { "\(Int(min(max($0, 0), 1e9)))" }
+        return ([instance.identifier, identifier] + numbers).joined(separator: " ") + "\n"
+      }
+      state.withLock { state in
+        guard state.written != lines.joined() else { return }
+        // After a failure, as on a full disk, the next round tries again.
+        state.written = engine.engine.directories.write(topology: lines.joined(), of: engine.cluster) ? lines.joined() : nil
+      }
+    }
+  }
+  /// Creates the functions in a database that lacks them, such as one that was rewound or created by a former release.
+  private func prepareWriter() async {
+    guard let server = engine.engine as? PostgreSQLEngine, let address = await cluster.standing.writer?.address,
+      let running = server.parameters.servers.first(where: { $0.address == address })
+    else { return }
+    let run = "\(running.pid) \(cluster.openedVolume?.epoch.value ?? 0)"
+    guard state.withLock({ $0.preparedWriter != run }) else { return }
+    do {
+      try await definition.inTurn { [engine] in try await server.installAuroraObjects(of: engine.cluster, at: address) }
+      state.withLock { $0.preparedWriter = run }
+    } catch {
+      // A failover or a user's lock may be in the way.
+      try? await Task.sleep(for: .seconds(10))
+    }
+  }
+}
+
+extension PostgreSQLEngine {
+  func installAuroraObjects(of cluster: String, at address: EngineAddress) async throws {
+    try await onThread(throwing: { try AdminClient(self, cluster: cluster, at: address).installAuroraObjects() })
+  }
+}

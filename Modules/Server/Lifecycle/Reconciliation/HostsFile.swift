@@ -1,0 +1,69 @@
+import BorealisClusterDirectory
+import BorealisSystem
+
+/// The section of a file in the format of hosts(5) in which a service lists the names of its endpoints.
+///
+/// All other lines of the file are kept.
+final class HostsFile: Sendable {
+  private struct State: Sendable {
+    var names: [String: String] = [:]
+    var section = ""
+    var revision: UInt64??
+    /// The version of the file when it last had the section.
+    var version: Files.Version?
+  }
+  private let path: String
+  private let state = Guarded(State())
+
+  init(at path: String) { self.path = path }
+
+  /// Returns the name that the file gives to an address.
+  func name(of address: String) -> String? { state.withLock { $0.names[address] } }
+
+  /// Writes the names of a catalog unless the file has them already, and returns why that has failed; blocks.
+  @discardableResult
+  func update(_ catalog: Catalog) -> String? {
+    state.withLock { state in
+      guard let label = catalog.nameLabel else { return nil }
+      if state.revision.map({ $0 ?? 0 < catalog.revision ?? 0 }) ?? true {
+        let entries = catalog.endpointNames
+        let section = entries.map { "\($0.address) \($0.name)\n" }.joined()
+        if section != state.section { state.version = nil }
+        (state.names, state.section, state.revision) = (Dictionary(entries) { $1 }, section, catalog.revision)
+      }
+      guard state.version == nil || state.version != Files.version(of: path) else { return nil }
+      do {
+        state.version = try write(state.section, label: label)
+        return nil
+      } catch { return "\(error)" }
+    }
+  }
+  /// Replaces the section in place, because a container's `/etc/hosts` is a mount point that cannot be renamed.
+  private func write(_ section: String, label: String) throws(ControlError) -> Files.Version? {
+    let descriptor = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
+    guard descriptor >= 0 else { throw ControlError("cannot write \(path): \(Files.reason())") }
+    defer { Files.closeLocked(descriptor) }
+    // Several services can share one file.
+    guard waitUntil(seconds: 5, { flock(descriptor, LOCK_EX | LOCK_NB) == 0 }) else {
+      throw ControlError("another process keeps \(path) locked")
+    }
+    let old = Files.bytes(of: path, bytesMax: 1 << 28)
+    let mark = "# Borealis maintains the lines with the names of service \(label)."
+    let own = Array("\(label).".utf8)
+    var lines = old.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).filter { line in
+      let text = String(decoding: line, as: UTF8.self).trimmingSuffix
+      return !(text.hasSuffix(ManagedNetwork.nameSuffix) && line.firstRange(of: own) != nil) && text != mark
+    }
+    if lines.last?.isEmpty == true { lines.removeLast() }
+    let new = lines.flatMap { $0 + [UInt8(ascii: "\n")] } + Array((section.isEmpty ? "" : mark + "\n" + section).utf8)
+    // The other lines come first, so that they remain if the disk is full.
+    guard new == old || pwrite(descriptor, new, new.count, 0) == new.count && ftruncate(descriptor, off_t(new.count)) == 0
+    else { throw ControlError("cannot write \(path): \(Files.reason())") }
+    return Files.version(of: path)
+  }
+}
+
+extension String {
+  /// The text without the white space at its end.
+  fileprivate var trimmingSuffix: Substring { self[..<(lastIndex { !$0.isWhitespace }.map(index(after:)) ?? startIndex)] }
+}
