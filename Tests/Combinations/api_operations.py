@@ -200,6 +200,12 @@ def unused_groups(d: API, number: int) -> None:
     d.rds("create_db_parameter_group", **group, **new)
     d.rds("modify_db_parameter_group", **group, Parameters=[parameter | {"ParameterValue": "7"}])
     d.rds("reset_db_parameter_group", **group, ResetAllParameters=True)
+    for noun, source in (("DB", "unused"), ("DBCluster", d.production.settings["DBClusterParameterGroup"])):
+        copy = {"SourceIdentifier": source, "TargetIdentifier": "copy", "TargetDescription": "-"}
+        members = {f"{key[:6]}{noun}ParameterGroup{key[6:]}": value for key, value in copy.items()}
+        d.rds("copy_db_parameter_group" if noun == "DB" else "copy_db_cluster_parameter_group", **members)
+    d.rds("delete_db_parameter_group", DBParameterGroupName="copy")
+    d.rds("delete_db_cluster_parameter_group", DBClusterParameterGroupName="copy")
     d.rds("delete_db_parameter_group", **group)
     d.rds("create_db_cluster_parameter_group", DBClusterParameterGroupName="unused", **new)
     d.rds("delete_db_cluster_parameter_group", DBClusterParameterGroupName="unused")

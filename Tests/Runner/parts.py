@@ -275,6 +275,8 @@ PARTS = [
     Part("aws-postgresql", CI, 170, 1800, aws("lifecycle.py", "postgresql history scaling regions isolation"),
          needs=("aws",)),
     Part("aws-configurations", CI, 90, 1500, aws("configurations.py"), needs=AWS_MYSQL),
+    Part("aws-engines", CI, 70, 1500, aws("engines.py"), needs=AWS_MYSQL),
+    Part("aws-blue-green", CI, 110, 1800, operations(api_blue_green=""), needs=WITH_PROXY),
     Part("aws-mysql", LONG, 130, 1800, aws("lifecycle.py", "commands mysql"), needs=AWS_MYSQL, sources=SERVICE),
     Part("aws-recovery", CI, 110, 1800, aws("recovery.py", "times headless lost_disk lost_files"), needs=("aws",)),
     Part("aws-recovery-long", LONG, 100, 1800, aws("recovery.py", "lost_regions lost_mysql lost_with_s3"),

@@ -58,7 +58,8 @@ final class AuroraService: Sendable {
       state.withLock { state in
         guard state.written != lines.joined() else { return }
         // After a failure, as on a full disk, the next round tries again.
-        state.written = engine.engine.directories.write(topology: lines.joined(), of: engine.cluster) ? lines.joined() : nil
+        state.written =
+          engine.engine.directories.write(topology: lines.joined(), of: engine.cluster) ? lines.joined() : nil
       }
     }
   }

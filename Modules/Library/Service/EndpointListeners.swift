@@ -113,8 +113,8 @@ import BorealisSystem
       // An endpoint may have been removed since it was listed.
       let endpoints =
         [cluster.writer, cluster.reader] + cluster.customEndpoints.compactMap { try? cluster.endpoint($0.name) }
+      guard let ports = ports?.merging(requested, uniquingKeysWith: { $1 }) else { return [] }
       guard engine.network != nil else {
-        guard let ports = ports?.merging(requested, uniquingKeysWith: { $1 }) else { return [] }
         return endpoints.map { route($0, host: engine.endpointHost, port: ports["\($0.endpoint)"] ?? 0) }
       }
       guard let network = try await onThread(throwing: { [directory] in try ManagedNetwork.load(from: directory) })

@@ -107,7 +107,8 @@
         subnetGroupOperations, tagOperations, engineOperations, globalOperations, endpointOperations, eventOperations,
         autoScalingOperations, secretOperations, dataOperations(), cloudWatchOperations, insightsOperations,
         logOperations, securityGroupOperations, rotationOperations, proxyOperations, proxyTargetOperations,
-        logGroupOperations, ec2Operations, roleOperations, keyOperations,
+        logGroupOperations, ec2Operations, roleOperations, keyOperations, blueGreenOperations,
+        certificateOperations,
       ].flatMap { $0 }
     }
 

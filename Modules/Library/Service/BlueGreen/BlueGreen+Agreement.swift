@@ -25,6 +25,8 @@ extension BlueGreen {
   }
 
   private func differencesInSettings(_ production: Side, _ standby: Side) throws -> [String] {
+    // The users of a service choose the settings of the standby.
+    guard production.engine.network == nil else { return [] }
     for side in [production, standby] { try side.reload() }
     let (own, other) = (
       try production.file.comparableSettings(in: production.directory),

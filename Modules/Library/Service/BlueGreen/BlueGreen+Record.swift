@@ -75,10 +75,11 @@ extension BlueGreen {
         try Files.write(StoredJSON.encode(self) + "\n", to: Self.path(in: directory), mode: 0o600)
       }
     }
+    static func remove(in directory: String) { Files.removeAll(path(in: directory)) }
     /// Removes both copies, that of production last.
     func remove() {
       for directory in [standby, production] where (try? Self.load(from: directory)) != nil {
-        Files.removeAll(Self.path(in: directory))
+        Self.remove(in: directory)
       }
     }
   }

@@ -14,15 +14,15 @@ extension BlueGreen {
     let server: BlueGreenServer
     private let lock: Int32
 
-    init(_ directory: String) throws {
+    init(_ directory: String, isManaged: Bool = false) throws {
       let file = try ClusterFile.existing(in: directory)
       try file.require(.blueGreen)
-      guard !ManagedNetwork.exists(in: directory), file.program == nil, file.backend == nil,
+      guard isManaged || !ManagedNetwork.exists(in: directory) && file.program == nil && file.backend == nil,
         let engine = try ServerEngine(file, in: directory), let postgreSQL = engine.engine as? PostgreSQLEngine
       else {
         throw ControlError(
           "a blue/green deployment needs a cluster that `borealis up` runs on local files; upgrade others in place, "
-            + "with `borealis upgrade --engine-version` or `aws rds modify-db-cluster`")
+            + "with `borealis upgrade --engine-version`, or use `aws rds create-blue-green-deployment`")
       }
       let address = try Self.writerAddress(in: directory)
       server = try BlueGreenServer(AdminClient(postgreSQL, cluster: file.identifier, at: address))

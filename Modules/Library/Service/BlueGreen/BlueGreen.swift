@@ -91,18 +91,7 @@ package struct BlueGreen {
       try new.perform(Listeners.closing)
       begin = .now
       try old.perform(Listeners.closing)
-      try old.server.setReadOnly(true)
-      try old.server.disconnectClients()
-      guard try old.server.isFollowed(by: new.server, within: Self.catchUpTimeout) else {
-        throw ControlError(try lagMessage(old, new))
-      }
-      try new.server.disconnectClients()
-      // No client can change either cluster now, but one may have done so since the comparison.
-      if let obstacle = try (comparison.breaches() + obstacles(record, old, new)).first { throw ControlError(obstacle) }
-      try comparison.stopWatching()
-      try copyAuthority(from: old, to: new)
-      try copyPasswords(from: old, to: new)
-      try old.server.copySequences(to: new.server)
+      try handOver(record, from: old, to: new, comparison)
     } catch {
       // The switch must be undone even if this cleanup fails.
       try? comparison.stopWatching()
@@ -117,8 +106,23 @@ package struct BlueGreen {
     }
     return (record, downtime)
   }
+  /// Makes production read-only, and returns when the standby has all that it has; both must have closed their ports.
+  func handOver(_ record: Record, from old: Side, to new: Side, _ comparison: BlueGreenComparison) throws {
+    try old.server.setReadOnly(true)
+    try old.server.disconnectClients()
+    guard try old.server.isFollowed(by: new.server, within: Self.catchUpTimeout) else {
+      throw ControlError(try lagMessage(old, new))
+    }
+    try new.server.disconnectClients()
+    // No client can change either cluster now, but one may have done so since the comparison.
+    if let obstacle = try (comparison.breaches() + obstacles(record, old, new)).first { throw ControlError(obstacle) }
+    try comparison.stopWatching()
+    try copyAuthority(from: old, to: new)
+    try copyPasswords(from: old, to: new)
+    try old.server.copySequences(to: new.server)
+  }
   /// Compares the clusters while clients keep working, and returns when the standby is less than a second behind.
-  private func prepareSwitch(_ record: Record, _ production: Side, _ standby: Side, timeout: Duration) throws
+  func prepareSwitch(_ record: Record, _ production: Side, _ standby: Side, timeout: Duration) throws
     -> BlueGreenComparison
   {
     func refuse(_ found: [String]) throws {

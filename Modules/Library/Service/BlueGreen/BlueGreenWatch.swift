@@ -19,9 +19,11 @@ final class BlueGreenWatch: Sendable {
   private let cluster: Cluster
   private let directory: String
   private let engine: PostgreSQLEngine
+  private let isManaged: Bool
   private let state = Guarded(State())
 
   init?(_ settings: DefinitionService, _ engine: ServerEngine) {
+    isManaged = engine.network != nil
     guard let engine = engine.engine as? PostgreSQLEngine else { return nil }
     cluster = settings.cluster
     directory = settings.store.directory
@@ -83,10 +85,12 @@ final class BlueGreenWatch: Sendable {
       }
     }
     let problem =
-      record.unfinished == nil
-      ? "the blue/green standby \(record.standby) does not follow production; `borealis blue-green status` and the "
-        + "standby's log show why"
-      : "a blue/green switch has not finished; run `borealis blue-green switch` again"
+      isManaged
+      ? "\(ManagedBlueGreen.stalled); its log shows why"
+      : record.unfinished == nil
+        ? "the blue/green standby \(record.standby) does not follow production; `borealis blue-green status` and the "
+          + "standby's log show why"
+        : "a blue/green switch has not finished; run `borealis blue-green switch` again"
     let isNews = state.withLock { state in
       guard .now > state.confirmedAt + Self.patience else { return false }
       defer { state.problem = problem }

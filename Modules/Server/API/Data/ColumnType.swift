@@ -1,7 +1,7 @@
 #if API
   /// How the Data API represents the values of an SQL type, and how JDBC describes that type.
   struct ColumnType {
-    enum Kind { case boolean, integer, real, decimal, blob, text, zonedTimestamp }
+    enum Kind { case boolean, integer, real, decimal, blob, text, zonedTimestamp, jsonb }
 
     let kind: Kind
     /// The constant of `java.sql.Types`.
@@ -33,6 +33,7 @@
       case "time", "timetz", "TIME": ColumnType(kind: .text, code: 92, precision: 15)
       case "timestamp", "DATETIME", "TIMESTAMP": ColumnType(kind: .text, code: 93, precision: 29)
       case "timestamptz": ColumnType(kind: .zonedTimestamp, code: 93, precision: 35)
+      case "jsonb": ColumnType(kind: .jsonb, code: 1111)
       case "oid": ColumnType(kind: .text, code: -5, precision: 10)
       case "NULL": ColumnType(kind: .text, code: 0)
       default: ColumnType(kind: .text, code: 1111)

@@ -81,9 +81,21 @@
         case .real: Double(text).map(AWSValue.double)
         case .decimal where decimalsAreNumbers: Int64(text).map(AWSValue.integer) ?? Double(text).map(AWSValue.double)
         case .zonedTimestamp: Self.inUTC(text).map(AWSValue.string)
+        case .jsonb: .string(Self.compact(bytes))
         default: nil
         }
       return converted ?? .string(text)
+    }
+
+    /// Returns JSON without the spaces outside its strings.
+    private static func compact(_ json: [UInt8]) -> String {
+      var (isInString, isEscaped) = (false, false)
+      let kept = json.filter { byte in
+        if byte == UInt8(ascii: "\""), !isEscaped { isInString.toggle() }
+        isEscaped = byte == UInt8(ascii: "\\") && !isEscaped
+        return isInString || byte != UInt8(ascii: " ")
+      }
+      return String(decoding: kept, as: UTF8.self)
     }
 
     /// Converts a time such as `2024-01-31 12:00:00.5+05:30` to UTC, without a zone.

@@ -45,9 +45,12 @@
       }
       if let secret = catalog.masterSecret(of: cluster) {
         let isRotating = catalog.managedSecret(of: cluster)?.version(labeled: Secret.pending) != nil
-        value["MasterUserSecret"] = ["SecretArn": .string(secret), "SecretStatus": isRotating ? "rotating" : "active"]
+        value["MasterUserSecret"] = [
+          "SecretArn": .string(secret), "SecretStatus": isRotating ? "rotating" : "active",
+        ]
       }
-      for member in ["AssociatedRoles", "ReadReplicaIdentifiers", "DomainMemberships"] { value[member] = [] }
+      value["AssociatedRoles"] = .list(stored[attribute: "AssociatedRoles"].list ?? [])
+      for member in ["ReadReplicaIdentifiers", "DomainMemberships"] { value[member] = [] }
       addStoredMembers(stored, to: &value)
       return value
     }
@@ -69,6 +72,9 @@
       value["PubliclyAccessible"] = .bool(!cluster.isOnLoopback)
       value["LicenseModel"] = cluster.licenseModel
       value["MultiAZ"] = false
+      value[Self.authorityMember] = .string(
+        record.annotations[attribute: Self.authorityMember].string ?? Self.authorities[0])
+      value["CertificateDetails"] = ["CAIdentifier": value[Self.authorityMember]]
       value["PendingModifiedValues"] = record.deferredClass.map { ["DBInstanceClass": .string($0)] } ?? [:]
       let group: AWSValue = [
         "DBParameterGroupName": .string(record.parameterGroup ?? cluster.defaultGroupName),

@@ -15,6 +15,7 @@
         "CloudwatchLogsExportConfiguration", "DBInstanceParameterGroupName",
       ]
       let deletion = ["SkipFinalSnapshot", "FinalDBSnapshotIdentifier", "DeleteAutomatedBackups"]
+      let role = ["RoleArn", "FeatureName"]
       return [
         clusterOperation("CreateDBCluster", ClusterInput.newClusterMembers + ClusterInput.directMembers + creation) {
           try await createCluster($0)
@@ -27,7 +28,8 @@
         },
         clusterOperation("DeleteDBCluster", name + deletion) { try await deleteCluster($0) },
         clusterOperation("StartDBCluster", name) { try await service.startCluster(namedCluster($0)) },
-        clusterOperation("StopDBCluster", name) { try await service.stopCluster(namedCluster($0)) },
+        // Ansible relies on RDS's delay: after the request, it waits until the cluster is available.
+        clusterOperation("StopDBCluster", name) { try await service.stopCluster(namedCluster($0), after: .seconds(3)) },
         clusterOperation("FailoverDBCluster", name + ["TargetDBInstanceIdentifier"]) { request in
           let (cluster, member) = (try namedCluster(request), "TargetDBInstanceIdentifier")
           let target = try request.given(member).map { _ in try namedInstance(request, member).instance.record }
@@ -37,6 +39,10 @@
           .rds, "DescribeDBClusters", members: name + ["Filters", "MaxRecords", "Marker", "IncludeShared"],
           isPending: Self.isChanging("DBClusters", status: "Status")
         ) { try describeClusters($0) },
+        AWSOperation(.rds, "AddRoleToDBCluster", members: name + role) { try await setRole($0, isAssociated: true) },
+        AWSOperation(.rds, "RemoveRoleFromDBCluster", members: name + role) {
+          try await setRole($0, isAssociated: false)
+        },
         AWSOperation(.rds, "EnableHttpEndpoint", members: ["ResourceArn"]) { try await setHTTPEndpoint($0, true) },
         AWSOperation(.rds, "DisableHttpEndpoint", members: ["ResourceArn"]) { try await setHTTPEndpoint($0, false) },
         AWSOperation(
@@ -99,6 +105,29 @@
       return try request.page(clusters.filter { filters.admit($0) }, as: "DBClusters", key: \.identifier) {
         dbCluster($0, in: catalog)
       }
+    }
+
+    /// Stores or removes a role, which no feature of a cluster uses.
+    private func setRole(_ request: AWSRequest, isAssociated: Bool) async throws -> AWSValue {
+      let (cluster, arn, feature) = (try namedCluster(request), request["RoleArn"], request.given("FeatureName"))
+      guard arn.string?.wholeMatch(of: /arn:aws:iam::[0-9]{12}:role\/.{1,600}/) != nil, feature?.count ?? 0 <= 64 else {
+        throw AWSError.rdsValue("Specify the ARN of an IAM role, and a FeatureName of at most 64 characters.")
+      }
+      try await service.change { catalog in
+        try catalog.update(cluster: cluster.id) { cluster in
+          let roles = cluster.annotations[attribute: "AssociatedRoles"].list ?? []
+          let others = roles.filter { $0["RoleArn"] != arn }
+          guard (others.count == roles.count) == isAssociated else {
+            throw isAssociated
+              ? AWSError("DBClusterRoleAlreadyExists", "The role is already associated with the cluster.")
+              : AWSError("DBClusterRoleNotFound", "The role is not associated with the cluster.")
+          }
+          guard others.count < 5 else { throw AWSError("DBClusterRoleQuotaExceeded", "A cluster can have five roles.") }
+          let role: AWSValue = ["RoleArn": arn, "Status": "ACTIVE", "FeatureName": AWSValue(feature)]
+          cluster.annotations[attribute: "AssociatedRoles"] = .list(others + (isAssociated ? [role] : []))
+        }
+      }
+      return [:]
     }
 
     private func setHTTPEndpoint(_ request: AWSRequest, _ isEnabled: Bool) async throws -> AWSValue {

@@ -84,7 +84,9 @@
       return [
         "DBClusterEndpointIdentifier": .string(endpoint.identifier), "DBClusterIdentifier": .string(cluster.identifier),
         "DBClusterEndpointResourceIdentifier": .string(endpoint.id), "Endpoint": host(cluster.address(of: endpoint)),
-        "Status": .string(status == .stopped ? "inactive" : status.rawValue), "EndpointType": "CUSTOM",
+        "Status": .string(
+          status == .stopped || status == .available && endpoint.staticMembers == [] ? "inactive" : status.rawValue),
+        "EndpointType": "CUSTOM",
         "CustomEndpointType": .string(endpoint.kind.rawValue.uppercased()),
         "StaticMembers": identifiers(endpoint.staticMembers ?? []),
         "ExcludedMembers": identifiers(endpoint.excludedMembers),

@@ -10,8 +10,8 @@
         name + StoredSettings.monitoringMembers + [
           "DBInstanceClass", "DBParameterGroupName", "PromotionTier", "PreferredMaintenanceWindow",
           "PreferredBackupWindow", "AutoMinorVersionUpgrade", "PubliclyAccessible", "CopyTagsToSnapshot", "NetworkType",
-          "EnableIAMDatabaseAuthentication", "DatabaseInsightsMode",
-          "Engine", "EngineVersion", "DBSubnetGroupName",
+          "EnableIAMDatabaseAuthentication", "DatabaseInsightsMode", Self.authorityMember, "Engine", "EngineVersion",
+          "DBSubnetGroupName",
         ]
       let creation = [
         "DBClusterIdentifier", "AvailabilityZone", "Tags", "StorageEncrypted", "KmsKeyId",
@@ -19,6 +19,7 @@
       ]
       let modification = [
         "NewDBInstanceIdentifier", "ApplyImmediately", "CloudwatchLogsExportConfiguration", "AllowMajorVersionUpgrade",
+        "CertificateRotationRestart",
       ]
       return [
         AWSOperation(.rds, "CreateDBInstance", members: settings + creation) { try await createInstance($0) },

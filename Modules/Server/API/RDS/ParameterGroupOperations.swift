@@ -22,12 +22,27 @@
     var operations: [AWSOperation] {
       let (name, family, listing) = (noun + "Name", "DBParameterGroupFamily", ["Filters", "MaxRecords", "Marker"])
       let defaults = "DescribeEngineDefault\(kind == .cluster ? "Cluster" : "")Parameters"
+      let copying = ["Source\(noun)Identifier", "Target\(noun)Identifier", "Target\(noun)Description"]
       return [
         AWSOperation(.rds, "Create\(noun)", members: [name, family, "Description", "Tags"]) { request in
           let group = try await service.createParameterGroup(
             request.requiredText(name), kind: kind, family: request.requiredText(family),
             description: request.requiredText("Description"), in: request.region,
             annotations: Annotations(tags: try request.tags()))
+          return [noun: describe(group)]
+        },
+        AWSOperation(.rds, "Copy\(noun)", members: copying + ["Tags"]) { request in
+          let (region, name) = APIContext.resource(
+            request.requiredText(copying[0]), type: arnType, region: request.region)
+          let source = try await onThread(throwing: {
+            try service.catalog.parameterGroup(name, kind: kind, region: region)
+          })
+          var annotations = source.annotations
+          annotations.tags = try request.tags()
+          let group = try await service.createParameterGroup(
+            request.requiredText(copying[1]), kind: kind, family: source.family,
+            description: request.requiredText(copying[2]), in: request.region, annotations: annotations,
+            parameters: source.parameters)
           return [noun: describe(group)]
         },
         AWSOperation(.rds, "Describe\(noun)s", members: [name] + listing) { request in

@@ -169,6 +169,7 @@
       for member in members {
         let actual = inherited[member] ?? nil
         guard let value = request.given(member), value.lowercased() != actual?.lowercased() else { continue }
+        if member == "EngineVersion", engineVersion.hasPrefix(value + ".") { continue }
         throw AWSError.rdsCombination(
           "\(member) must be that of cluster \(identifier), which has \(actual ?? "none"). Correct it or omit it.")
       }

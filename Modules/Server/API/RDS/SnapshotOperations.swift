@@ -191,7 +191,7 @@
         "Engine": .string(InstalledEngine.rdsName(of: source.engine)), "EngineVersion": .string(source.engineVersion),
         "MasterUsername": .string(source.masterUsername), "Port": AWSValue(Int(source.port)), "AllocatedStorage": 1,
         "IAMDatabaseAuthenticationEnabled": .bool(source.acceptsIAMTokens == true), "KmsKeyId": source.keyARN,
-        "LicenseModel": source.licenseModel,
+        "LicenseModel": source.licenseModel, "VpcId": "vpc-00000000",
       ]
     }
   }

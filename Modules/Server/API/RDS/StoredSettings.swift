@@ -8,7 +8,7 @@
     static let plainMembers = [
       "PreferredBackupWindow", "PreferredMaintenanceWindow", "AutoMinorVersionUpgrade", "CopyTagsToSnapshot",
       "NetworkType", "PubliclyAccessible", "EngineLifecycleSupport", "DatabaseInsightsMode", "AvailabilityZones",
-      "MonitoringInterval", "MonitoringRoleArn", "PerformanceInsightsRetentionPeriod",
+      "MonitoringInterval", "MonitoringRoleArn", "PerformanceInsightsRetentionPeriod", APIContext.authorityMember,
     ]
     /// The members for Enhanced Monitoring and Performance Insights, which clusters and instances both have.
     static let monitoringMembers = [
@@ -16,7 +16,7 @@
     ]
     private static let choices: KeyValuePairs = [
       "NetworkType": ["IPV4", "DUAL"], "DatabaseInsightsMode": ["standard"], "EngineMode": ["provisioned"],
-      "StorageType": ["aurora", "aurora-iopt1"],
+      "StorageType": ["aurora", "aurora-iopt1"], APIContext.authorityMember: APIContext.authorities,
       "EngineLifecycleSupport": ["open-source-rds-extended-support", "open-source-rds-extended-support-disabled"],
     ]
 

@@ -33,7 +33,7 @@
       "global-cluster": .globalCluster,
     ]
 
-    private static let otherTypes: [Substring] = ["subgrp", "db-proxy", "db-proxy-endpoint"]
+    private static let otherTypes: [Substring] = ["subgrp", "db-proxy", "db-proxy-endpoint", "deployment"]
 
     private let type: Substring
     /// The kind of the resource, or nil for one of `otherTypes`.
@@ -54,6 +54,9 @@
 
     func update(in catalog: inout Catalog, _ change: (inout Annotations) throws -> Void) throws {
       if let kind { return try catalog.withAnnotations(of: kind, name, in: region, change) }
+      if type == "deployment" {
+        return try catalog.update(deployment: catalog.deployment(id: name).id) { try change(&$0.annotations) }
+      }
       guard type == "subgrp" else {
         try catalog.update(proxy: name) { proxy in
           guard type == "db-proxy-endpoint" else { return try change(&proxy.annotations) }

@@ -17,6 +17,7 @@ public struct Catalog: Codable, Equatable, Sendable {
   /// The security groups that users have created or changed.
   var storedSecurityGroups: [SecurityGroupRecord]?
   var storedProxies: [ProxyRecord]?
+  var storedDeployments: [BlueGreenRecord]?
   /// The keys by the names that requests use, and the keys that they have replaced, which old backups may need.
   var keys: [String: String]?
   var formerKeys: [String]?

@@ -60,7 +60,7 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   /// The engine version as it was requested.
   public internal(set) var engineVersion: String
   /// The first three bytes of the IPv4 addresses of all endpoints, such as `127.77.1`.
-  let network: String
+  var network: String
   /// The port of all endpoints.
   public internal(set) var port: UInt16
   /// The location of the cluster's own backup.
@@ -109,7 +109,13 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   /// The major upgrade that is in progress.
   var upgrade: VersionChange?
   var isStopped = false
+  /// The time at which `isStopped` takes effect, or nil for at once.
+  var stopTime: UInt64?
+  /// Whether transactions are read-only by default, as in the cluster of a blue/green deployment that is not production.
+  var isReadOnly: Bool?
   var origin: Origin?
+  /// Whether the cluster is meant to replace its origin, so that it needs none of the precautions of a copy.
+  var continuesSource: Bool?
   var phase = Phase.new
   /// The time at which the database first had its master user; no earlier time can be restored.
   var firstAvailable: UInt64?
@@ -153,7 +159,7 @@ public struct InstanceRecord: Codable, Equatable, Sendable {
   /// The time of the request that created the instance.
   public let created: UInt64
   /// The last byte of the instance's address, from `ManagedNetwork.instanceHosts`.
-  let host: Int
+  package let host: Int
   /// The name of an `InstanceClass`, or `serverlessClass`.
   public internal(set) var instanceClass: String
   /// The class that waits for the maintenance window or a reboot.
@@ -178,7 +184,7 @@ public struct EndpointRecord: Codable, Equatable, Sendable {
   /// The resource ID, which is the endpoint's name in the cluster's directory.
   public let id: String
   /// The name that users have given the endpoint, which is unique in its Region.
-  public let identifier: String
+  public internal(set) var identifier: String
   /// The last byte of the endpoint's address, from `ManagedNetwork.endpointHosts`.
   let host: Int
   /// The roles to which the endpoint routes.

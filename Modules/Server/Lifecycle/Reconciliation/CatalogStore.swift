@@ -36,7 +36,9 @@ final class CatalogStore: Sendable {
     backup.update(found.catalog)
     guard let hosts else { return }
     let label = "b" + hexadecimal(.random(in: 0..<1 << 44), digits: 11)
-    do { try change { $0.nameLabel = $0.nameLabel ?? label } } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
+    do { try change { $0.nameLabel = $0.nameLabel ?? label } } catch {
+      throw LifecycleError(.unavailable, nil, "\(error)")
+    }
     if let problem = hosts.update(current) { throw LifecycleError(.unavailable, nil, problem) }
   }
   private static func open(_ path: String, _ layout: ServiceDirectory, _ options: LifecycleService.Options) throws

@@ -17,6 +17,8 @@ struct ClusterObservation: Sendable {
   var network: ManagedNetwork?
   /// Whether no process runs the cluster, and its directory has lost its file or its volume.
   var isLost = false
+  /// Whether the directory is marked as a part of a blue/green deployment.
+  var isInDeployment = false
   /// The instances that have been in the state `failed` for more than a minute.
   var failedInstances: Set<String> = []
   /// The restorable times of a cluster that is not running.

@@ -58,7 +58,7 @@ extension ClusterPlan {
     if changes.contains(where: { $0.0 && seen.failing.contains($0.1) }) { return .failed }
     // The certificate of a new name must exist before clients use it.
     let lacksName = !Set(target.network.dnsNames ?? []).isSubset(of: seen.network?.dnsNames ?? [])
-    return needsRestart || lacksName || changes.contains(where: \.0) ? .modifying : .available
+    return needsRestart || lacksName || hasToLeaveDeployment || changes.contains(where: \.0) ? .modifying : .available
   }
   private var isProcessFailing: Bool {
     seen.isDown || target.record.phase != .created && seen.failing.contains(.masterUser)
@@ -101,6 +101,10 @@ extension ClusterPlan {
   }
   /// The restorable times, which are rounded inwards because clients drop digits of a fraction of a second.
   private var restorableTimes: ClosedRange<UInt64>? {
+    // A cluster that has never had an instance has been empty since its creation.
+    if target.record.hasNoData, !target.isSecondary, target.record.failure == nil, target.instances.isEmpty {
+      return target.record.created...target.record.created
+    }
     let backup = seen.status?.backup
     guard let first = target.record.firstAvailable, let earliest = backup?.earliest ?? seen.storedWindow?.lowerBound,
       let latest = backup?.latest ?? seen.storedWindow?.upperBound

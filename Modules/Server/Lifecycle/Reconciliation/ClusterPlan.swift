@@ -7,7 +7,7 @@ import BorealisClusterDirectory
 enum ClusterStep: Equatable, Sendable {
   /// What a step is about; the steps of one subject share their delay after a failure.
   enum Subject: Hashable, Sendable {
-    case directory, start, stop, masterUser, parameters, settings, key, proxy, command
+    case directory, start, stop, masterUser, parameters, settings, key, proxy, command, deployment
     case instance(String)
     case endpoint(String)
     case snapshot(String)
@@ -39,6 +39,9 @@ enum ClusterStep: Equatable, Sendable {
   case removeEndpoint(String)
   case forgetEndpoint(String)
   case snapshot(String)
+  /// Takes a blue/green deployment to its next phase.
+  case advance(BlueGreenRecord)
+  case leaveDeployment
   case perform(ClusterCommand)
   /// Drops a command that needs a running cluster.
   case abandon(ClusterCommand)
@@ -58,6 +61,7 @@ enum ClusterStep: Equatable, Sendable {
     case .setEndpoint(let id, _, _), .removeEndpoint(let id), .forgetEndpoint(let id): .endpoint(id)
     case .snapshot(let id): .snapshot(id)
     case .perform, .abandon: .command
+    case .advance, .leaveDeployment: .deployment
     }
   }
 }
@@ -132,9 +136,12 @@ struct ClusterPlan {
       return (isReady ? [.setUpDatabase] : []) + (needsProcess ? [] : [.stop])
     }
     let snapshots = dependencies.snapshots.map(ClusterStep.snapshot)
+    // A new production cluster must be writable when it starts at its new addresses.
+    if needsProcess, hasToLeaveDeployment, !seen.failing.contains(.deployment) { return [.leaveDeployment] }
     guard needsProcess, !needsRestart else { return snapshots.isEmpty ? [.stop] : snapshots }
     var steps = record.isRecovering == true ? [ClusterStep.confirmRecovery] : []
     guard target.staysUp else { return steps + snapshots }
+    steps += deploymentSteps
     if record.pendingPassword != nil { steps.append(.setPassword) }
     steps += snapshots
     let parameters = parameterChanges
@@ -143,7 +150,8 @@ struct ClusterPlan {
     if hasOtherNames { steps.append(.setNames) }
     if let key = target.key, let file = seen.file, file.key != key { steps.append(.rotateKey) }
     if let file = seen.file, file.proxy != target.proxy { steps.append(.setProxy) }
-    if record.commands.isEmpty, let known = record.majorVersion, let running = seen.engineVersion,
+    if record.commands.isEmpty, target.deployment == nil, let known = record.majorVersion,
+      let running = seen.engineVersion,
       !running.hasPrefix("\(known).")
     {
       steps.append(.recordVersion(running))
@@ -153,6 +161,13 @@ struct ClusterPlan {
     return steps + record.commands.prefix(1).filter(isPossible).map(ClusterStep.perform)
   }
 
+  private var deploymentSteps: [ClusterStep] {
+    guard !hasToLeaveDeployment else { return [.leaveDeployment] }
+    guard let deployment = target.deployment else { return [] }
+    let phases: [BlueGreenRecord.Phase] =
+      deployment.blue == record.id ? [.publishing, .switching] : [.copying, .moving]
+    return phases.contains(deployment.phase) ? [.advance(deployment)] : []
+  }
   private func instanceSteps(_ status: ClusterStatus) -> (additions: [ClusterStep], removals: [ClusterStep]) {
     let wanted = target.instances
     let additions = wanted.compactMap { instance -> ClusterStep? in
@@ -187,9 +202,11 @@ struct ClusterPlan {
   /// Whether the process has settings that change only when it starts.
   var needsRestart: Bool {
     guard let status = seen.status else { return false }
-    return seen.network?.port != record.port || seen.network?.isClosed != target.network.isClosed
+    return seen.network?.port != record.port || seen.network?.prefix != record.network
+      || seen.network?.isClosed != target.network.isClosed
       || record.replication != nil && status.regions == nil
   }
+  var hasToLeaveDeployment: Bool { seen.isInDeployment && target.deployment?.isReplicating != true }
   var hasOtherSettings: Bool {
     guard let file = seen.file else { return false }
     return file.readerScaling != target.readerScaling || file.backupDays ?? 1 != record.backupRetentionDays

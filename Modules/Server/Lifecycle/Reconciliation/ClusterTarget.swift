@@ -12,6 +12,8 @@ struct ClusterTarget: Equatable, Sendable {
   let sourceKeys: [String]
   let allow: [String]?
   let proxy: ProxySettings?
+  /// The blue/green deployment that still has work for the cluster.
+  let deployment: BlueGreenRecord?
   private let dnsNames: [String]?
   /// Whether the cluster shares a global cluster with others, so that it has to run even without instances.
   let isReplicating: Bool
@@ -19,8 +21,13 @@ struct ClusterTarget: Equatable, Sendable {
   var iamCredentials: String? { record.acceptsIAMTokens == true ? "../../credentials" : nil }
 
   init(_ record: ClusterRecord, in catalog: Catalog) {
+    var record = record
+    if record.stopTime ?? 0 > SystemClock.wallClock { record.isStopped = false }
     self.record = record
-    (key, allow) = (record.keyName.flatMap { catalog.keys?[$0] }, catalog.allowedNetworks(of: record))
+    (key, deployment) = (record.keyName.flatMap { catalog.keys?[$0] }, catalog.deployment(of: record))
+    // The kernel gives the connection from green the address of the endpoint to which it connects.
+    let standby = deployment?.blue == record.id ? [record.writerAddress + "/32"] : []
+    allow = catalog.allowedNetworks(of: record).map { $0 + standby }
     let hasInstances = record.instances.contains { !$0.isDeleting }
     proxy = hasInstances ? catalog.proxies.first { $0.cluster == record.id }?.effectiveSettings : nil
     dnsNames = EndpointNames(in: record.region, of: catalog).map { names in
@@ -30,9 +37,11 @@ struct ClusterTarget: Equatable, Sendable {
     let global = record.replication == nil ? nil : catalog.globalCluster(of: record)
     isReplicating = global?.members.count ?? 0 > 1 && record.failure == nil
     // A copy must not act on behalf of its source, for example by consuming its subscriptions.
-    let defaults = record.origin == nil ? [:] : (try? EngineKind.named(record.engine))?.copyParameters ?? [:]
+    let isCopy = record.origin != nil && record.continuesSource != true
+    let defaults = !isCopy ? [:] : (try? EngineKind.named(record.engine))?.copyParameters ?? [:]
     let isSecondary = global.map { $0.members.first != record.id } ?? false
-    let chosen = AuroraParameters.translated(catalog.parameters(of: record), for: record.engine)
+    var chosen = AuroraParameters.translated(catalog.parameters(of: record), for: record.engine)
+    if record.isReadOnly == true { chosen["default_transaction_read_only"] = "on" }
     parameters = isSecondary ? nil : defaults.merging(chosen) { $1 }
   }
 
@@ -155,7 +164,9 @@ struct ClusterDependencies: Equatable, Sendable {
     let primary = catalog.primary(of: record)
     isPrimaryDown = primary.map { $0.failure != nil || observation($0.id)?.isDown == true } ?? false
     guard record.phase != .created else { return }
-    if case .snapshot(let id)? = record.startingPoint?.point {
+    if catalog.deployment(of: record)?.phase == .publishing {
+      isSourceReady = false
+    } else if case .snapshot(let id)? = record.startingPoint?.point {
       isSourceReady = catalog.snapshots.first { $0.id == id }?.status != .creating
     } else if let source = record.sourceCluster.flatMap(catalog.cluster(id:)) {
       // The backup of a cluster that was killed lacks the last commits until that cluster has started again.

@@ -113,7 +113,8 @@ final class ClusterWorker: Sendable {
       state.failures[step.subject] = failures
       return (failures.count, isNews)
     }
-    if isNews { runner.post("\(step.subject.title) has failed: \(error)", "failure") }
+    let reason = step.subject == .deployment ? StepRunner.explanation(of: error) : "\(error)"
+    if isNews { runner.post("\(step.subject.title) has failed: \(reason)", "failure") }
     if count >= Failures.limit { try? runner.giveUp(step, error) }
   }
 
@@ -125,6 +126,7 @@ final class ClusterWorker: Sendable {
       seen.file = try? ClusterFile.load(from: process.directory)
       seen.isLost = seen.isAbsent && supervisor.layout.hasLostDirectory(record)
       seen.network = try? ManagedNetwork.load(from: process.directory)
+      seen.isInDeployment = ManagedBlueGreen.isJoined(process.directory)
       seen.storedWindow = storedWindow(isNeeded: seen.isAbsent && record.phase == .created && !record.isInUse)
       let failed = (seen.status?.instances ?? []).filter { $0.state == "failed" }.map(\.identifier)
       state.withLock { [seen] state in
@@ -168,6 +170,7 @@ extension ClusterStep.Subject {
     case .masterUser: "The setup of the master user"
     case .parameters: "The change of the parameters"
     case .settings: "The modification of the cluster"
+    case .deployment: "A step of the blue/green deployment"
     case .command: "An operation"
     case .instance(let id): "The change of instance \(id)"
     case .endpoint(let id): "The change of endpoint \(id)"

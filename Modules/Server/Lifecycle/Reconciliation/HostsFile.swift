@@ -57,7 +57,8 @@ final class HostsFile: Sendable {
     if lines.last?.isEmpty == true { lines.removeLast() }
     let new = lines.flatMap { $0 + [UInt8(ascii: "\n")] } + Array((section.isEmpty ? "" : mark + "\n" + section).utf8)
     // The other lines come first, so that they remain if the disk is full.
-    guard new == old || pwrite(descriptor, new, new.count, 0) == new.count && ftruncate(descriptor, off_t(new.count)) == 0
+    guard
+      new == old || pwrite(descriptor, new, new.count, 0) == new.count && ftruncate(descriptor, off_t(new.count)) == 0
     else { throw ControlError("cannot write \(path): \(Files.reason())") }
     return Files.version(of: path)
   }
@@ -65,5 +66,7 @@ final class HostsFile: Sendable {
 
 extension String {
   /// The text without the white space at its end.
-  fileprivate var trimmingSuffix: Substring { self[..<(lastIndex { !$0.isWhitespace }.map(index(after:)) ?? startIndex)] }
+  fileprivate var trimmingSuffix: Substring {
+    self[..<(lastIndex { !$0.isWhitespace }.map(index(after:)) ?? startIndex)]
+  }
 }

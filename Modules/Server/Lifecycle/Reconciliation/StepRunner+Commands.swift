@@ -65,7 +65,7 @@ extension StepRunner {
 
   /// Waits for the change that an earlier process of the service may have begun, and returns the status after it.
   @discardableResult
-  private func awaitChanges() -> ClusterObservation {
+  func awaitChanges() -> ClusterObservation {
     var seen = ClusterObservation(process: .changing)
     _ = waitUntil(seconds: 3600) {
       seen.process = process.observe()

@@ -64,6 +64,8 @@ struct StepRunner {
     case .removeEndpoint(let id): try process.send(.removeEndpoint(id))
     case .forgetEndpoint(let id): try update { $0.endpoints.removeAll { $0.id == id } }
     case .snapshot(let id): try takeSnapshot(id)
+    case .advance(let deployment): try advance(deployment)
+    case .leaveDeployment: try ManagedBlueGreen.leave(directory)
     case .perform(let command): try perform(command)
     case .abandon(let command): try finish(command, failure: "the cluster is not running")
     }
@@ -82,6 +84,7 @@ struct StepRunner {
       }
       if record.deletion != nil { post("The DB cluster was not deleted, because its snapshot has failed", "failure") }
     case .perform(let command): try finish(command, failure: "\(error)")
+    case .advance(let deployment): try abandon(deployment, error)
     default: break
     }
   }
@@ -108,6 +111,7 @@ struct StepRunner {
       }
       try Files.syncDirectory(of: directory)
     }
+    if let deployment = target.deployment { try steps(of: deployment).enrollGreen() }
     try update { $0.phase = .prepared }
   }
   private func resolve(_ origin: ClusterRecord.Origin) throws -> (source: BackupSource, point: ArchivedPoint) {

@@ -52,7 +52,7 @@ final class Supervisor: Sendable {
   }
 
   /// Changes the catalog on behalf of a worker; blocks.
-  func change(_ body: (inout Catalog) -> Void) throws {
+  func change(_ body: (inout Catalog) throws -> Void) throws {
     try store.change(body)
     catalogChanged()
   }

@@ -5,6 +5,12 @@ extension LifecycleService {
   /// Stops the servers of an available cluster, and keeps its data and its instances.
   @discardableResult
   public func stopCluster(_ cluster: ClusterRecord) async throws(LifecycleError) -> ClusterRecord {
+    try await stopCluster(cluster, after: nil)
+  }
+  /// Stops a cluster, which stays available during `delay`.
+  package func stopCluster(_ cluster: ClusterRecord, after delay: Duration?) async throws(LifecycleError)
+    -> ClusterRecord
+  {
     try await submit { [self] catalog in
       var cluster = try catalog.changeable(cluster)
       try catalog.checkIsAlone(cluster, toDo: "be stopped")
@@ -15,6 +21,7 @@ extension LifecycleService {
           "or one of its instances is \(status.rawValue). It can be stopped when it is available.")
       }
       try cluster.checkHasNotFailed()
+      if !cluster.isStopped { cluster.stopTime = delay.map { SystemClock.wallClock + $0.nanoseconds } }
       cluster.isStopped = true
       return try catalog.store(cluster)
     }
@@ -26,7 +33,7 @@ extension LifecycleService {
     try await submit { catalog in
       var cluster = try catalog.changeable(cluster)
       guard cluster.isStopped else { throw cluster.stateError("is not stopped, so it cannot be started.") }
-      cluster.isStopped = false
+      (cluster.isStopped, cluster.stopTime) = (false, nil)
       return try catalog.store(cluster)
     }
   }
@@ -85,6 +92,7 @@ extension Catalog {
   /// Returns the current record of a cluster if it can begin a backtrack.
   fileprivate func backtrackable(_ cluster: ClusterRecord) throws(LifecycleError) -> ClusterRecord {
     let cluster = try started(cluster)
+    try checkIsInNoDeployment(cluster, toDo: "backtrack")
     guard cluster.backtrackWindowSeconds > 0 else {
       throw cluster.stateError("has no backtrack window. Set one, or restore the cluster to a point in time.")
     }

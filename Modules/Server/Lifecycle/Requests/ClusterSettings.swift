@@ -91,7 +91,9 @@ public struct ClusterSettings: Sendable {
   private func applyVersionAndGroups(to cluster: inout ClusterRecord, in catalog: Catalog) throws(LifecycleError) {
     let resumed = engineVersion == nil && timing == .withDeferred ? cluster.deferredVersion : nil
     if engineVersion != nil || resumed != nil { cluster.deferredVersion = nil }
-    var change = resumed ?? ClusterRecord.VersionChange(version: engineVersion ?? cluster.engineVersion)
+    let version = try InstalledEngine.version(
+      engineVersion, of: InstalledEngine.rdsName(of: cluster.engine), replacing: cluster.engineVersion)
+    var change = resumed ?? ClusterRecord.VersionChange(version: version)
     change.clusterGroup = parameterGroup ?? change.clusterGroup
     change.instanceGroup = instanceParameterGroup ?? change.instanceGroup
     guard change.version != cluster.engineVersion else { return try cluster.setGroups(of: change, in: catalog) }

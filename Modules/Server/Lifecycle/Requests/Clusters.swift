@@ -20,16 +20,16 @@ extension LifecycleService {
   ) async throws(LifecycleError) -> ClusterRecord {
     let global = catalog.globalClusters.first { $0.identifier == globalCluster?.lowercased() }
     let globalVersion = global.flatMap { InstalledEngine.rdsName(of: $0.engine) == engine ? $0.engineVersion : nil }
-    let version = settings.engineVersion ?? globalVersion
-    let installed = try await onThread(throwing: { () throws(LifecycleError) in
-      try InstalledEngine.find(rdsEngine: engine, version: version)
+    let (installed, version) = try await onThread(throwing: { () throws(LifecycleError) in
+      let version = try InstalledEngine.version(settings.engineVersion, of: engine, replacing: globalVersion)
+      return (try InstalledEngine.find(rdsEngine: engine, version: version), version)
     })
     if let masterUsername { try Catalog.check(masterUsername: masterUsername, engine: installed.engine) }
     if let password { try Catalog.check(password: password, engine: installed.engine) }
     if let databaseName { try Catalog.check(databaseName: databaseName, engine: installed.engine) }
     let cluster = try await submit { [self] catalog in
       var cluster = try newCluster(
-        identifier, in: region, engine: installed.engine, version: version ?? installed.version,
+        identifier, in: region, engine: installed.engine, version: version,
         port: settings.checkedPort() ?? installed.defaultPort, catalog: catalog)
       cluster.masterUsername = masterUsername ?? ""
       (cluster.pendingPassword, cluster.databaseName) = (password, databaseName)
@@ -47,8 +47,10 @@ extension LifecycleService {
       }
       return try catalog.store(cluster, then: settings.edit)
     }
+    let isOther = installed.engine != "postgresql" && !installed.server.contains(" \(installed.majorVersion).")
+    let warning = " That is not MySQL \(installed.majorVersion), so some statements and authentication plugins differ."
     post(
-      "DB cluster created. Engine version \(cluster.engineVersion) is served by \(installed.server).",
+      "DB cluster created. Engine version \(cluster.engineVersion) is served by \(installed.server).\(isOther ? warning : "")",
       category: "creation", sourceType: "db-cluster", source: cluster.identifier, region: region)
     return cluster
   }
@@ -67,6 +69,7 @@ extension LifecycleService {
       if let password {
         try Catalog.check(password: password, engine: cluster.engine)
         try catalog.checkIsWritable(cluster, toDo: "change the master password")
+        if cluster.isReadOnly == true { try catalog.checkIsInNoDeployment(cluster, toDo: "have its own password") }
         guard
           settings.passwordOverlapSeconds == nil || cluster.pendingPassword == nil
             || cluster.pendingOverlapSeconds == nil
@@ -211,8 +214,9 @@ extension Catalog {
     throw cluster.stateError("is a secondary cluster, so it cannot \(action). Use the primary cluster.")
   }
 
-  /// Throws if the cluster shares a global cluster with other clusters; `action` follows "cannot" in the message.
+  /// Throws if the cluster replicates to or from another one; `action` follows "cannot" in the message.
   func checkIsAlone(_ cluster: ClusterRecord, toDo action: String) throws(LifecycleError) {
+    try checkIsInNoDeployment(cluster, toDo: action)
     guard let global = globalCluster(of: cluster), global.members.count > 1 else { return }
     throw cluster.stateError(
       "is a part of a global cluster with other members, so it cannot \(action). Remove the secondary clusters from "

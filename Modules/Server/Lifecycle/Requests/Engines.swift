@@ -67,6 +67,30 @@ public struct InstalledEngine: Equatable, Sendable {
     return found
   }
 
+  /// Returns the version that a cluster reports after a request, which is never later than the one that runs; may block.
+  ///
+  /// A major version stands for the current version if that has it, and otherwise for the installed one.
+  static func version(_ requested: String?, of rdsEngine: String, replacing current: String?) throws(LifecycleError)
+    -> String
+  {
+    if let current, requested.map({ (current + ".").hasPrefix($0 + ".") }) ?? true { return current }
+    let installed = try find(rdsEngine: rdsEngine, version: requested)
+    guard let requested, requested != installed.majorVersion else { return installed.version }
+    guard installed.engine == "postgresql" else { return requested }
+    func precedes(_ one: String, _ other: String) -> Bool {
+      let numbers = [one, other].map { $0.split(separator: ".").prefix(2).compactMap { Int($0) } }
+      return numbers[0].lexicographicallyPrecedes(numbers[1])
+    }
+    guard !precedes(installed.version, requested) else {
+      throw LifecycleError(
+        .invalidCombination, .cluster,
+        "Cannot find version \(requested) for \(rdsEngine), because \(installed.version) is installed. Update the "
+          + "server's package first.")
+    }
+    guard let current, precedes(requested, current), !precedes(installed.version, current) else { return requested }
+    throw LifecycleError(.invalidCombination, .cluster, "Cannot upgrade \(rdsEngine) from \(current) to \(requested).")
+  }
+
   /// Throws unless two versions have the same major version and are both served by `engine`; may block.
   static func checkChange(from old: String, to new: String, of engine: String) throws(LifecycleError) {
     let requested = try find(rdsEngine: rdsName(of: engine), version: new)

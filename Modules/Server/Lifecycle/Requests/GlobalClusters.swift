@@ -40,6 +40,7 @@ extension Catalog {
         .invalidCombination, .globalCluster,
         "Cluster \(cluster.identifier) cannot join global cluster \(global.identifier), because \(reason).")
     }
+    try checkIsInNoDeployment(cluster, toDo: "join a global cluster")
     guard cluster.engine == global.engine else {
       throw refusal("their engines differ; use \(InstalledEngine.rdsName(of: global.engine))")
     }

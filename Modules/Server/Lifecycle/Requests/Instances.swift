@@ -132,6 +132,8 @@ extension LifecycleService {
         throw instance.stateError("is already rebooting. Wait until it is available.")
       }
       cluster.commands.append(.reboot(instance: instance.id))
+      // As in RDS, a former blue cluster is read-only until a reboot.
+      if catalog.deployment(of: cluster) == nil { cluster.isReadOnly = nil }
       _ = try catalog.store(cluster)
     }
   }
@@ -142,6 +144,9 @@ extension LifecycleService {
       var cluster = catalog.cluster(id: cluster.id) ?? cluster
       cluster.instances[try cluster.index(ofChangeable: instance)].isDeleting = true
       _ = try catalog.changeable(cluster)
+      if cluster.instances.allSatisfy(\.isDeleting) {
+        try catalog.checkIsInNoDeployment(cluster, toDo: "lose its last instance")
+      }
       for index in cluster.endpoints.indices {
         cluster.endpoints[index].staticMembers?.removeAll { $0 == instance.id }
         cluster.endpoints[index].excludedMembers.removeAll { $0 == instance.id }
@@ -175,7 +180,9 @@ extension LifecycleService {
   ///
   /// The instances of one class in a cluster are equal. The first one gets at most a quarter of the unused budget, so
   /// that the others fit too.
-  private func memoryLimit(of instance: InstanceRecord, in cluster: ClusterRecord, catalog: Catalog)
+  func memoryLimit(
+    of instance: InstanceRecord, in cluster: ClusterRecord, catalog: Catalog, like model: InstanceRecord? = nil
+  )
     throws(LifecycleError) -> Int?
   {
     if instance.instanceClass == InstanceRecord.serverlessClass {
@@ -190,9 +197,11 @@ extension LifecycleService {
     }
     let others = catalog.clusters.flatMap(\.instances).filter { $0.id != instance.id && !$0.isDeleting }
     let unused = others.reduce(Int(options.memory.value >> 20)) { $0 - ($1.memoryLimit ?? $1.classMemory ?? 0) }
-    let equal = cluster.instances.first {
-      $0.id != instance.id && !$0.isDeleting && $0.instanceClass == instance.instanceClass
-    }
+    let equal =
+      model
+      ?? cluster.instances.first {
+        $0.id != instance.id && !$0.isDeleting && $0.instanceClass == instance.instanceClass
+      }
     let minimum = equal.map { $0.memoryLimit ?? wanted } ?? 256
     guard unused >= minimum else {
       throw LifecycleError(

@@ -117,6 +117,14 @@ extension LifecycleService {
     _ name: String, kind: ParameterGroupRecord.Kind, family: String, description: String, in region: String,
     annotations: Annotations = Annotations()
   ) async throws -> ParameterGroupRecord {
+    try await createParameterGroup(
+      name, kind: kind, family: family, description: description, in: region, annotations: annotations, parameters: [:])
+  }
+  /// Creates a parameter group with values that another group of its family has.
+  package func createParameterGroup(
+    _ name: String, kind: ParameterGroupRecord.Kind, family: String, description: String, in region: String,
+    annotations: Annotations, parameters: [String: String]
+  ) async throws -> ParameterGroupRecord {
     let name = name.lowercased()
     guard name.utf8.count <= 255, name.wholeMatch(of: /[a-z]([.-]?[a-z0-9])*/) != nil, !name.hasPrefix("default.")
     else {
@@ -130,9 +138,10 @@ extension LifecycleService {
         throw LifecycleError(
           .alreadyExists, kind.resource, "The \(kind) parameter group \(name) already exists; choose another name.")
       }
-      let group = ParameterGroupRecord(
+      var group = ParameterGroupRecord(
         region: region, kind: kind, name: name, family: try InstalledEngine.find(family: family).family,
         description: description, annotations: annotations)
+      group.parameters = parameters
       catalog.parameterGroups.append(group)
       return group
     }

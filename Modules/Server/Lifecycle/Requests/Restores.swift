@@ -59,7 +59,11 @@ extension LifecycleService {
   private func addCluster(
     _ identifier: String, from source: ClusterRecord, at point: PointInTime, isCopied: Bool, _ settings: ClusterSettings
   ) async throws(LifecycleError) -> ClusterRecord {
-    let (current, point) = (try catalog.restorable(source), point.absolute)
+    let current = try catalog.restorable(source)
+    // Clients drop digits of the only restorable time of a cluster without data.
+    let isEmpty =
+      if case .time(let time) = point { current.hasNoData && time + 1_000_000_000 > current.created } else { false }
+    let point = isEmpty ? .latest : point.absolute
     if point != .latest { try await checkRestorable(point, of: current) }
     return try await submit { [self] catalog in
       var source = try catalog.restorable(source)

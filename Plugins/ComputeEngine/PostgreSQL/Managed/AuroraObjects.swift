@@ -16,7 +16,8 @@ extension AdminClient {
     if hasTemplate { try run("ALTER DATABASE template0 ALLOW_CONNECTIONS true") }
     // A database whose removal was interrupted has the limit -2. This session's own database comes last.
     let others = try texts(
-      "SELECT datname::text FROM pg_database WHERE datallowconn AND datconnlimit <> -2 AND datname <> current_database()")
+      "SELECT datname::text FROM pg_database WHERE datallowconn AND datconnlimit <> -2 AND datname <> current_database()"
+    )
     for database in others {
       defer { close(database) }
       try run(Self.functions, in: database)
@@ -65,7 +66,8 @@ extension AdminClient {
     ("last_error_timestamp", "timestamptz", "NULL"), ("last_update_timestamp", "timestamptz", "statement_timestamp()"),
     ("feedback_xmin", "xid", "NULL"), ("feedback_epoch", "integer", "NULL"),
     ("replica_lag_in_msec", "real", "CASE field[3] WHEN '0' THEN field[4] END"),
-    ("log_stream_speed_in_kib_per_second", "double precision", "NULL"), ("log_buffer_sequence_number", "bigint", "NULL"),
+    ("log_stream_speed_in_kib_per_second", "double precision", "NULL"),
+    ("log_buffer_sequence_number", "bigint", "NULL"),
     ("oldest_read_view_trx_id", "bigint", "NULL"), ("oldest_read_view_lsn", "bigint", "NULL"),
     ("pending_read_ios", "bigint", "NULL"), ("read_ios", "bigint", "NULL"), ("iops", "integer", "NULL"),
     ("cpu", "real", "field[5]"),

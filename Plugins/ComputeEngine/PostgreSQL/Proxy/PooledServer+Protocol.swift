@@ -113,7 +113,9 @@
       } else if let purpose {
         receiveOwn(type, body, for: purpose)
       } else if receiveReply(type, body) {
-        message.withUnsafeReadableBytes { _ = owner?.output.writeBytes(UnsafeRawBufferPointer(rebasing: $0[..<length])) }
+        message.withUnsafeReadableBytes {
+          _ = owner?.output.writeBytes(UnsafeRawBufferPointer(rebasing: $0[..<length]))
+        }
       }
       if wasAligning, !replies.isAligning { owner?.process() }
       return true

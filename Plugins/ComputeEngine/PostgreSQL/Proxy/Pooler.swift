@@ -179,7 +179,9 @@
       server.output.writeMessage("X")
       server.close()
     }
-    private func probeIfNecessary(_ server: PooledServer) { if server.isIdle, server.needsProbe { server.startProbe() } }
+    private func probeIfNecessary(_ server: PooledServer) {
+      if server.isIdle, server.needsProbe { server.startProbe() }
+    }
 
     private func dispatch() {
       needsDispatch = true
@@ -214,7 +216,9 @@
       for other in servers where other.pool !== pool && other.isIdle {
         let isWanted = other.pool.nextClient != nil
         let isSpare = !isWanted && SystemClock.now >= other.idleSince.advanced(byMilliseconds: Self.settleMilliseconds)
-        guard isSpare || (other.wasLent || !isWanted) && (own == 0 || other.pool.sharedCount > own + 1) else { continue }
+        guard isSpare || (other.wasLent || !isWanted) && (own == 0 || other.pool.sharedCount > own + 1) else {
+          continue
+        }
         retire(other)
         if other.isClosed { return open(pool) }
       }
@@ -226,7 +230,8 @@
       guard let secret = secrets[pool.key.role], let lease = start.lease(revoke) else { return false }
       openedCount += 1
       let name = pool.nextClient?.parameters[PooledClient.applicationName]
-      let login = ServerLogin(pool.key, secret, applicationName: name?.isEmpty == true ? nil : name, tls: policy.serverTLS)
+      let login = ServerLogin(
+        pool.key, secret, applicationName: name?.isEmpty == true ? nil : name, tls: policy.serverTLS)
       let server = PooledServer(number, pool, lease, login)
       servers.append(server)
       pool.servers.append(server)
@@ -239,7 +244,8 @@
     }
     private func connect(to lease: ServerLease) -> EventLoopFuture<any Channel> {
       let (host, port) = (lease.address.host, Int(lease.address.port))
-      let options = ClientBootstrap(group: loop).connectTimeout(.seconds(2)).channelOption(.socketOption(.so_keepalive), value: 1)
+      let options = ClientBootstrap(group: loop).connectTimeout(.seconds(2)).channelOption(
+        .socketOption(.so_keepalive), value: 1)
       // An IP address needs no resolver, and so no other thread.
       guard let address = try? SocketAddress(ipAddress: host, port: port) else {
         return options.connect(host: host, port: port)

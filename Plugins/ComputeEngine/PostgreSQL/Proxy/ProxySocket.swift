@@ -117,7 +117,9 @@
       }
       process()
     }
-    final func read(context: ChannelHandlerContext) { if hasInputSpace { context.read() } else { isReadDeferred = true } }
+    final func read(context: ChannelHandlerContext) {
+      if hasInputSpace { context.read() } else { isReadDeferred = true }
+    }
     final func channelWritabilityChanged(context: ChannelHandlerContext) {
       isWritable = context.channel.isWritable
       if isWritable { becameWritable() }

@@ -25,8 +25,10 @@ extension ServerConfiguration {
       (type, "+" + PostgreSQLEngine.rotationGroup, ldap("password:\(instance)")), (type, "all", "scram-sha-256"),
     ]
     return rules.flatMap { rule in
-      sources.compactMap { source in
-        rule.method.map { "\(rule.type ?? source.type)  all,replication  \(rule.role)  \(source.address)  \($0)" }
+      // A physical copy would show the users of a managed cluster its files.
+      let databases = access.topologyFile == nil || rule.role == ClusterRole.name ? "all,replication" : "all"
+      return sources.compactMap { source in
+        rule.method.map { "\(rule.type ?? source.type)  \(databases)  \(rule.role)  \(source.address)  \($0)" }
       }
     }
   }

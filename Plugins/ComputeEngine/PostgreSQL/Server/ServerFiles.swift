@@ -103,7 +103,8 @@ struct ServerFiles: Sendable {
   func prepareManaged(version: Int) throws(PostgreSQLError) -> [String] {
     let link = "\(directory)/\(Self.topologyLink)"
     unlink(link)
-    guard let topology = configuration.access.topologyFile, symlink(topology, link) == 0, let library = AccessLibrary.path
+    guard let topology = configuration.access.topologyFile, symlink(topology, link) == 0,
+      let library = AccessLibrary.path
     else { return [] }
     // The server's user may be unable to reach the original.
     try SystemFiles.write(Files.bytes(of: library), to: "\(directory)/\(AccessLibrary.name)", mode: 0o755)

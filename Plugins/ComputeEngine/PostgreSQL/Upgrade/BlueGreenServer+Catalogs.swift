@@ -15,7 +15,7 @@ extension BlueGreenServer {
     \(owner)::regrole, ARRAY(
       SELECT DISTINCT concat_ws(' ', grantee::regrole, privilege_type, is_grantable) COLLATE "C"
       FROM aclexplode(nullif(coalesce(\(list), acldefault((\(kind))::"char", \(owner))), '{}'))
-      WHERE privilege_type <> 'MAINTAIN' ORDER BY 1)
+      WHERE privilege_type <> 'MAINTAIN' AND grantee::regrole::text <> '\(name)' ORDER BY 1)
     """
   }
   /// In SQL: the object is not one that PostgreSQL creates as a part of another, such as an array type.
@@ -30,12 +30,13 @@ extension BlueGreenServer {
       FROM pg_tablespace
     UNION ALL SELECT format('the role %I', rolname), ROW(rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin,
         rolreplication, rolbypassrls, rolconnlimit, shobj_description(oid, 'pg_authid'))::text
-      FROM pg_roles WHERE rolname !~ '^pg_|^borealis_(previous_|rotating$)'
+      FROM pg_roles WHERE rolname !~ '^pg_|^borealis_(previous_|rotating$|blue_green$)'
     UNION ALL SELECT format('the membership of %s in %s', member::regrole, roleid::regrole), ROW(bool_or(admin_option),
         bool_or(coalesce((to_jsonb(m) ->> 'inherit_option')::bool, rolinherit)),
         bool_or(coalesce((to_jsonb(m) ->> 'set_option')::bool, true)))::text
       FROM pg_auth_members m JOIN pg_roles r ON r.oid = member
-      WHERE rolname !~ '^pg_' AND roleid::regrole::text <> '\(PostgreSQLEngine.rotationGroup)' GROUP BY member, roleid
+      WHERE rolname !~ '^pg_|^\(name)$' AND roleid::regrole::text <> '\(PostgreSQLEngine.rotationGroup)'
+        AND NOT (rolname = '\(AdminClient.masterGroup)' AND roleid < 16384) GROUP BY member, roleid
     UNION ALL SELECT concat('the setting ', lower(name), ' of role ' || nullif(setrole, 0)::regrole::text,
         ' in database ' || quote_ident(datname)),
         CASE WHEN name ~ 'search_path|tablespaces|libraries' THEN translate(value, ' "', '') ELSE value END

@@ -68,7 +68,8 @@ package struct BlueGreenServer {
         END IF;
         IF FOUND THEN
           RAISE '% is not allowed during a blue/green deployment, because it would not be replicated', tg_tag
-            USING ERRCODE = 'object_not_in_prerequisite_state', HINT = 'Run `borealis blue-green finish` first.';
+            USING ERRCODE = 'object_not_in_prerequisite_state', 
+              HINT = 'Run `borealis blue-green finish` or `aws rds delete-blue-green-deployment` first.';
         END IF;
       END $$;
       \(triggers.joined(separator: "\n"))
@@ -79,6 +80,9 @@ package struct BlueGreenServer {
   /// Removes everything that the deployment has added, except the read-only default.
   package func tearDown() throws(SQLError) {
     try unsubscribe()
+    if try !client.texts("SELECT to_regrole('\(Self.name)')::text").isEmpty {
+      try client.run("DROP OWNED BY \(Self.name); DROP ROLE \(Self.name)")
+    }
     // The first database and the slots go last, because they show that something is left.
     for database in databases.reversed() {
       try client.run(
@@ -121,26 +125,68 @@ package struct BlueGreenServer {
   }
   /// Follows the server at an address, from a position in its WAL or else from the creation of its slots.
   package func subscribe(to address: EngineAddress, after position: String? = nil) throws(SQLError) {
+    try createSubscriptions(to: address, as: ClusterRole.name, password: client.password, after: position)
+    try enableSubscriptions()
+  }
+  /// Follows another server in a way that gives the users of neither server the privileges of a superuser.
+  ///
+  /// Members of `pg_read_all_data` can read the password of a subscription. Before version 16, the expressions of a
+  /// table run as the owner of the subscription.
+  package func subscribeWithoutPrivileges(to source: BlueGreenServer, at address: EngineAddress, after position: String)
+    throws(SQLError)
+  {
+    let password = ServerDirectories.randomPassword()
+    try source.createRole("REPLICATION PASSWORD \(AdminClient.literal(password))")
+    try createSubscriptions(to: address, as: Self.name, password: password, after: position)
+    if try client.majorVersion() < 16 {
+      try createRole("BYPASSRLS")
+      let owners = """
+        SELECT format('GRANT %I TO \(Self.name)', rolname) FROM pg_roles WHERE rolname ~ '^pg_(read|write)_all_data$'
+          OR NOT rolsuper AND oid IN (SELECT relowner FROM \(Self.userRelations))
+        """
+      for database in databases { for grant in try client.texts(owners, in: database) { try client.run(grant) } }
+      try client.run("UPDATE pg_subscription SET subowner = '\(Self.name)'::regrole WHERE subname = '\(Self.name)'")
+    }
+    try enableSubscriptions()
+  }
+  private func createRole(_ options: String) throws(SQLError) {
+    let exists = try !client.texts("SELECT to_regrole('\(Self.name)')::text").isEmpty
+    try client.run("\(exists ? "ALTER" : "CREATE") ROLE \(Self.name) LOGIN \(options)")
+    let grants = """
+      SELECT format('GRANT CONNECT ON DATABASE %I TO \(Self.name)', datname) FROM pg_database
+      WHERE NOT has_database_privilege('\(Self.name)', oid, 'CONNECT')
+      """
+    for grant in try client.texts(grants) { try client.run(grant) }
+  }
+  private func enableSubscriptions() throws(SQLError) {
+    for database in databases { try client.run("ALTER SUBSCRIPTION \(Self.name) ENABLE", in: database) }
+  }
+  private func createSubscriptions(
+    to address: EngineAddress, as user: String, password: String, after position: String?
+  )
+    throws(SQLError)
+  {
     for database in databases {
-      if try client.run("SELECT FROM \(Self.subscription)", in: database).isEmpty {
-        let target = [
-          ("host", address.host), ("port", "\(address.port)"), ("dbname", database), ("user", ClusterRole.name),
-          ("password", client.password), ("sslcert", "/dev/null/none"), ("sslrootcert", "/dev/null/none"),
-          ("gssencmode", "disable"),
-        ].map { "\($0)=\(ServerFiles.quoted($1))" }.joined(separator: " ")
-        let slot = try client.texts("SELECT \(Self.slot)", in: database).first ?? ""
-        try client.run(
-          """
-          CREATE SUBSCRIPTION \(Self.name) CONNECTION \(AdminClient.literal(target)) PUBLICATION \(Self.name)
-          WITH (create_slot = false, slot_name = '\(slot)', copy_data = false, enabled = false)
-          """, in: database)
-        if let position {
-          try client.run(
-            "SELECT pg_replication_origin_advance('pg_' || oid, $1::pg_lsn)::text FROM \(Self.subscription)", position,
-            in: database)
-        }
+      let target = [
+        ("host", address.host), ("port", "\(address.port)"), ("dbname", database), ("user", user),
+        ("password", password), ("sslcert", "/dev/null/none"), ("sslrootcert", "/dev/null/none"),
+        ("gssencmode", "disable"),
+      ].map { "\($0)=\(ServerFiles.quoted($1))" }.joined(separator: " ")
+      let connection = "SUBSCRIPTION \(Self.name) CONNECTION \(AdminClient.literal(target))"
+      guard try client.run("SELECT FROM \(Self.subscription)", in: database).isEmpty else {
+        try client.run("ALTER \(connection)", in: database)
+        continue
       }
-      try client.run("ALTER SUBSCRIPTION \(Self.name) ENABLE", in: database)
+      let slot = try client.texts("SELECT \(Self.slot)", in: database).first ?? ""
+      // One transaction, so that a subscription never exists without its position.
+      let advance = position.map {
+        "SELECT pg_replication_origin_advance('pg_' || oid, \(AdminClient.literal($0)))::text FROM \(Self.subscription)"
+      }
+      try client.run(
+        """
+        CREATE \(connection) PUBLICATION \(Self.name)
+        WITH (create_slot = false, slot_name = '\(slot)', copy_data = false, enabled = false); \(advance ?? "")
+        """, in: database)
     }
   }
   /// Drops the subscriptions without contacting their source; its commit also makes all applied changes durable.
@@ -247,6 +293,8 @@ package struct BlueGreenServer {
       }
     }
   }
+  /// Makes all commits durable, including asynchronous ones.
+  package func checkpoint() throws(SQLError) { try client.run("CHECKPOINT") }
   /// Sets the default of all transactions, and returns when new sessions have it.
   package func setReadOnly(_ isReadOnly: Bool) throws(SQLError) {
     let loaded = "SELECT pg_conf_load_time()::text"

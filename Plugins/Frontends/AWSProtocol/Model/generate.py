@@ -26,7 +26,8 @@ OPERATIONS = {
         | (Create|Delete|Describe)DBSecurityGroups? | (Authorize|Revoke)DBSecurityGroupIngress
         | (Create|Modify|Delete)DBProxy | DescribeDBProxies | (Create|Delete|Describe)DBProxyEndpoints?
         | (Register|Deregister|Describe)DBProxyTargets | (Modify|Describe)DBProxyTargetGroups?
-        | (Describe|Delete)DBClusterAutomatedBackups?
+        | (Describe|Delete)DBClusterAutomatedBackups? | DescribeCertificates
+        | (Create|Describe|Switchover|Delete)BlueGreenDeployments?
         | DescribeDBLogFiles | DownloadDBLogFilePortion | (Enable|Disable)HttpEndpoint | PromoteReadReplicaDBCluster""",
     ),
     "sts": ("sts", "GetCallerIdentity"),

@@ -1,0 +1,117 @@
+import Borealis
+import BorealisArchive
+import BorealisClusterDirectory
+import BorealisPostgreSQL
+import BorealisSystem
+
+/// The steps of a blue/green deployment between two clusters of `borealis serve`; all calls block and can be repeated.
+///
+/// The service creates the copy and moves the addresses itself, so its catalog decides which cluster is production.
+/// As in RDS, replication ends with the switchover.
+package struct ManagedBlueGreen {
+  /// The beginning of the problem that a cluster reports while the standby does not follow.
+  package static let stalled = "the green cluster does not follow the blue one"
+
+  private let steps = BlueGreen { _ in }
+  private let blue: String
+  private let green: String
+
+  /// Names the directories of the two clusters; that of green need not exist yet.
+  package init(blue: String, green: String) {
+    (self.blue, self.green) = (RestoreTarget.resolved(blue), RestoreTarget.resolved(green))
+  }
+
+  /// Returns whether a cluster is part of a deployment, or has yet to leave one.
+  package static func isJoined(_ directory: String) -> Bool { BlueGreen.Record.exists(in: directory) }
+  /// Removes the replication, the DDL guard and the read-only default from a running cluster.
+  package static func leave(_ directory: String) throws {
+    try BlueGreenServer.removeRemains(BlueGreen.Side(directory, isManaged: true).server.client)
+    BlueGreen.Record.remove(in: directory)
+  }
+
+  /// Publishes the changes of blue, so that any later copy of it can follow.
+  package func publish(upgradingTo version: Int?) throws {
+    if Self.isJoined(blue) { try Self.leave(blue) }
+    let production = try BlueGreen.Side(blue, isManaged: true)
+    let obstacles = try production.server.obstacles(isSetUp: false)
+    guard obstacles.isEmpty else { throw ControlError(obstacles.joined(separator: "\n")) }
+    if let version { try production.perform(EngineOperation.checkUpgrade(to: version)) }
+    var record = BlueGreen.Record(production: blue, standby: green)
+    try record.save()
+    try production.server.publish()
+    record.definitions = [blue: try production.server.digestOfDefinitions()]
+    try record.save()
+    try production.server.createSlots()
+  }
+  /// Marks the new directory of green, so that its first start keeps the publication and the DDL guard.
+  package func enrollGreen() throws {
+    var record = try record()
+    try record.save()
+  }
+  /// Makes green read-only, and returns the position in the WAL of blue up to which it has the changes.
+  package func detachGreen() throws -> String {
+    let standby = try BlueGreen.Side(green, isManaged: true)
+    try standby.server.dropSlots()
+    try standby.server.setReadOnly(true)
+    return try standby.server.endOfRecovery()
+  }
+  /// Upgrades green unless it has that major version, and subscribes it to the writer endpoint of blue.
+  package func follow(_ endpoint: EngineAddress, after position: String, version: Int) throws {
+    do {
+      let standby = try BlueGreen.Side(green, isManaged: true)
+      if try standby.server.client.majorVersion() < version {
+        try standby.perform(EngineOperation.upgrade(to: version, snapshot: nil))
+      }
+    }
+    let (production, standby) = try sides()
+    try standby.server.client.installAuroraObjects()
+    try standby.server.subscribeWithoutPrivileges(to: production.server, at: endpoint, after: position)
+    let digest = try standby.server.digestOfDefinitions()
+    var record = try record()
+    record.definitions?[green] = digest
+    record.isReady = true
+    try record.save()
+  }
+
+  /// Closes both clusters to clients, and calls `commit` when green durably has all that blue has.
+  ///
+  /// After an error or a crash before `commit` has returned, the caller must call `reopen`.
+  package func switchOver(timeout: Duration, commit: () throws -> Void) throws {
+    let (old, new) = try sides()
+    let record = try record()
+    let comparison = try steps.prepareSwitch(record, old, new, timeout: timeout)
+    do {
+      // Both servers restart afterwards, which then has little left to write.
+      try new.server.checkpoint()
+      try new.perform(BlueGreen.Listeners.closing)
+      try old.perform(BlueGreen.Listeners.closing)
+      try steps.handOver(record, from: old, to: new, comparison)
+      // The subscription does not wait until its commits are durable.
+      try new.server.checkpoint()
+      try commit()
+    } catch {
+      try? comparison.stopWatching()
+      throw error
+    }
+  }
+  /// Lets clients use blue as before a switchover that has not been committed.
+  package func reopen() throws {
+    let production = try BlueGreen.Side(blue, isManaged: true)
+    try production.server.setReadOnly(false)
+    try production.perform(BlueGreen.Listeners(production.file).opening)
+    // A green cluster that is not running opens its endpoints when it starts.
+    guard let standby = try? BlueGreen.Side(green, isManaged: true) else { return }
+    _ = try? standby.perform(BlueGreen.Listeners(standby.file).opening)
+  }
+
+  private func sides() throws -> (BlueGreen.Side, BlueGreen.Side) {
+    (try BlueGreen.Side(blue, isManaged: true), try BlueGreen.Side(green, isManaged: true))
+  }
+  private func record() throws -> BlueGreen.Record {
+    guard let record = try BlueGreen.Record.load(from: blue), record.standby == green else {
+      throw ControlError(
+        "the blue cluster no longer publishes its changes; delete the deployment, and create a new one")
+    }
+    return record
+  }
+}

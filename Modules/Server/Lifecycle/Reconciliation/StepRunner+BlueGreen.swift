@@ -1,0 +1,90 @@
+import Borealis
+import BorealisService
+import BorealisSystem
+
+// Each step of a deployment is performed by the worker of one cluster, and none waits for the other worker.
+extension StepRunner {
+  /// The commands that the steps advise, with what a user of the API does instead.
+  private static let advice = [
+    ("run `borealis blue-green finish`, and create a new deployment", "delete the deployment, and create a new one"),
+    ("set it with `borealis parameters`, and run `borealis patch`", "set it in the parameter group, and reboot"),
+    (
+      "run `borealis parameters DIRECTORY set wal_level=logical` and `borealis patch DIRECTORY`", "reboot the instances"
+    ),
+  ]
+
+  func steps(of deployment: BlueGreenRecord) -> ManagedBlueGreen {
+    let layout = supervisor.layout
+    return ManagedBlueGreen(blue: layout.directory(of: deployment.blue), green: layout.directory(of: deployment.green))
+  }
+
+  func advance(_ deployment: BlueGreenRecord) throws {
+    switch deployment.phase {
+    case .publishing:
+      try steps(of: deployment).publish(upgradingTo: deployment.upgrade.flatMap { Self.major(of: $0.version) })
+      try supervisor.change { catalog in
+        catalog.update(cluster: deployment.green) { $0.origin?.point = .time(SystemClock.wallClock) }
+        catalog.update(deployment: deployment.id) { $0.phase = .copying }
+      }
+    case .copying: try follow(deployment)
+    case .switching: try switchOver(deployment)
+    case .moving:
+      try supervisor.change { $0.update(deployment: deployment.id) { $0.phase = .switched } }
+      post("The switchover of the blue/green deployment \(deployment.name) has completed", "notification")
+    case .following, .switched, .failed: break
+    }
+  }
+  /// Ends a deployment whose creation keeps failing; blue then stops publishing.
+  func abandon(_ deployment: BlueGreenRecord, _ error: any Error) throws {
+    guard deployment.phase == .publishing || deployment.phase == .copying else { return }
+    try supervisor.change { catalog in
+      catalog.update(deployment: deployment.id) { ($0.phase, $0.failure) = (.failed, Self.explanation(of: error)) }
+      catalog.update(cluster: deployment.green) {
+        if $0.phase == .new { $0.failure = "its blue/green deployment has failed" }
+      }
+    }
+  }
+  static func explanation(of error: any Error) -> String {
+    advice.reduce("\(error)") { $0.replacing($1.0, with: $1.1) }.replacing(/`borealis logs [^`]*`/, with: "its log")
+      .replacing(/\n */, with: " ")
+  }
+
+  private func follow(_ deployment: BlueGreenRecord) throws {
+    guard let position = deployment.position else {
+      let position = try steps(of: deployment).detachGreen()
+      return try supervisor.change { $0.update(deployment: deployment.id) { $0.position = position } }
+    }
+    guard let blue = supervisor.store.current.cluster(id: deployment.blue) else { return }
+    awaitChanges()
+    try steps(of: deployment).follow(
+      EngineAddress(host: blue.writerAddress, port: blue.port), after: position,
+      version: Self.major(of: deployment.upgrade?.version ?? record.engineVersion) ?? 0)
+    try supervisor.change { catalog in
+      if let change = deployment.upgrade, var green = catalog.cluster(id: record.id) {
+        green.engineVersion = change.version
+        try green.setGroups(of: change, in: catalog, checkingCurrent: true)
+        _ = try catalog.store(green)
+      }
+      catalog.update(deployment: deployment.id) { $0.phase = .following }
+    }
+    post("The cluster follows \(blue.identifier) in the blue/green deployment \(deployment.name)", "notification")
+  }
+
+  /// The change of the catalog is the point of no return, after which both clusters restart at their new addresses.
+  private func switchOver(_ deployment: BlueGreenRecord) throws {
+    let steps = steps(of: deployment)
+    // An earlier attempt may have been interrupted while blue was closed.
+    try steps.reopen()
+    do {
+      try steps.switchOver(timeout: .seconds(deployment.timeout)) {
+        try supervisor.change { try $0.exchangeRoles(in: deployment) }
+      }
+    } catch {
+      try steps.reopen()
+      let reason = Self.explanation(of: error)
+      try supervisor.change { $0.update(deployment: deployment.id) { ($0.phase, $0.failure) = (.following, reason) } }
+      post("The switchover was not carried out: \(reason)", "failure")
+    }
+  }
+  private static func major(of version: String) -> Int? { Int(version.prefix { $0 != "." }) }
+}
