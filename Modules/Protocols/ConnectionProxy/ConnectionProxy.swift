@@ -34,7 +34,9 @@ package struct ServerLease: Sendable {
   /// Reports that the connection has been closed.
   package let release: @Sendable () -> Void
 
-  package init(_ address: EngineAddress, isHeld: @escaping @Sendable () -> Bool, release: @escaping @Sendable () -> Void) {
+  package init(
+    _ address: EngineAddress, isHeld: @escaping @Sendable () -> Bool, release: @escaping @Sendable () -> Void
+  ) {
     (self.address, self.isHeld, self.release) = (address, isHeld, release)
   }
 }

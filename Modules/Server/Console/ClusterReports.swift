@@ -15,18 +15,27 @@
     /// The status, the findings and the names.
     func overview() async -> JSON {
       let (seen, findings) = isMeantToRun ? await check() : (nil, [])
-      var addresses: [String: String]?
-      if let record {
-        let custom = record.endpoints.map { ($0.id, record.address(of: $0)) }
-        let hosts = [("cluster", record.writerAddress), ("reader", record.readerAddress)] + custom
-        addresses = Dictionary(hosts.map { ($0, "\($1):\(record.port)") }) { $1 }
-      }
       return [
         "id": id, "name": name, "engine": engine, "directory": ShellWord.quoted(directory), "region": record?.region,
         "state": state?.status.rawValue, "tags": record?.annotations.tags, "names": names, "addresses": addresses,
         "user": record?.masterUsername, "database": record?.databaseName, "status": seen?.status,
-        "global": seen?.global,
+        "global": seen?.global, "configuration": configuration, "authority": authority,
         "findings": findings, "now": SystemClock.wallClock,
+      ]
+    }
+    /// What the catalog of a service has of the cluster, which is known also while that is stopped.
+    private var configuration: JSON? {
+      guard let record else { return nil }
+      let instances = (state?.instances ?? []).map { instance -> JSON in
+        [
+          "name": instance.record.identifier, "isWriter": instance.isWriter, "size": instance.record.instanceClass,
+          "status": instance.status.rawValue, "group": instance.record.parameterGroup,
+        ]
+      }
+      return [
+        "version": record.engineVersion, "group": record.parameterGroup, "isEncrypted": record.keyName != nil,
+        "isProtected": record.hasDeletionProtection, "retentionDays": record.backupRetentionDays,
+        "instances": instances,
       ]
     }
     /// The row in the list of clusters.

@@ -7,10 +7,14 @@
     /// A change that a user can make.
     enum Action: String, Decodable, Sendable {
       case create, start, stop, delete, failover, addReader, removeInstance, killWriter, loseZone, restoreZone
-      case snapshot, restore, clone, backtrack, switchover, reboot, set
+      case snapshot, restore, clone, backtrack, switchover, reboot, set, restoreSnapshot, deleteSnapshot
 
-      /// Whether the user has to type the name of the cluster.
-      var isDestructive: Bool { [.stop, .delete, .removeInstance, .killWriter, .loseZone, .backtrack].contains(self) }
+      /// Whether the action concerns an existing cluster.
+      var needsCluster: Bool { ![.create, .restoreSnapshot, .deleteSnapshot].contains(self) }
+      /// Whether the user has to type the name of the cluster or the snapshot.
+      var isDestructive: Bool {
+        [.stop, .delete, .removeInstance, .killWriter, .loseZone, .backtrack, .deleteSnapshot].contains(self)
+      }
     }
 
     var code: String?

@@ -88,9 +88,10 @@
         return [:]
       case "api/clusters":
         let rows = await onThread { [backend] in backend.clusters }.concurrentMap { await $0.summary() }
-        return ["clusters": rows, "isService": backend is ServiceBackend]
+        let service = backend as? ServiceBackend
+        return ["clusters": rows, "isService": service != nil, "snapshots": service?.snapshots]
       case "api/engines": return ["engines": await onThread { [backend] in backend.engines }]
-      case "api/action" where input.action == .create: return try await perform(input, on: nil)
+      case "api/action" where input.action?.needsCluster == false: return try await perform(input, on: nil)
       default: break
       }
       guard let cluster = await onThread({ [backend] in backend.clusters }).first(where: { $0.id == input.cluster })
@@ -110,12 +111,15 @@
     private func perform(_ input: ConsoleRequest, on cluster: MonitoredCluster?) async throws -> JSON {
       guard let action = input.action else { throw ControlError("The request names no action.") }
       let steps = try await onThread(throwing: { [backend] in
-        try cluster.map { try backend.steps(of: action, input, on: $0) } ?? backend.creation(input)
+        if let cluster { return try backend.steps(of: action, input, on: cluster) }
+        guard action != .create else { return try backend.creation(input) }
+        guard let service = backend as? ServiceBackend else { throw ControlError("Only a service lists snapshots.") }
+        return try service.steps(of: action, onSnapshot: input)
       })
       var output: [String] = []
       if input.isPreview != true {
-        guard !action.isDestructive || input.confirmation == cluster?.name else {
-          throw ControlError("Nothing was changed, because the name of the cluster was not confirmed.")
+        guard !action.isDestructive || input.confirmation == cluster?.name ?? input.snapshot else {
+          throw ControlError("Nothing was changed, because the name was not confirmed.")
         }
         for (index, step) in steps.enumerated() {
           do { output.append(try await step.run()) } catch  where index > 0 {

@@ -53,6 +53,7 @@
       }
       switch action {
       case .create, .delete: throw ControlError("To delete this cluster, stop it and remove \(directory).")
+      case .restoreSnapshot, .deleteSnapshot: return []
       case .start: return [start(directory, ["--existing"])]
       case .stop: return [.tool("down", directory)]
       case .failover:

@@ -20,6 +20,10 @@
     /// These two are nil unless a service manages the cluster.
     var record: ClusterRecord?
     var state: ClusterState?
+    /// The hosts and ports of a service's endpoints, by the names that they have inside the cluster.
+    var addresses: [String: String]?
+    /// The file with which clients verify the servers of a service.
+    var authority: String?
 
     /// Describes the cluster in a directory; blocks.
     init(in directory: String) {
@@ -30,6 +34,10 @@
     init(_ record: ClusterRecord, of service: LifecycleService) {
       (id, name, engine, directory) = (record.id, record.identifier, record.engine, service.directory(of: record))
       (self.record, state) = (record, service.state(of: record))
+      let custom = record.endpoints.map { ($0.id, record.address(of: $0)) }
+      let hosts = [("cluster", record.writerAddress), ("reader", record.readerAddress)] + custom
+      addresses = Dictionary(hosts.map { ($0, "\(service.hostName(of: $1)):\(record.port)") }) { $1 }
+      authority = service.certificateAuthority
     }
 
     /// Whether it is a problem if the cluster does not respond.

@@ -17,11 +17,35 @@
     var engines: [String] { Set(InstalledEngine.all.map { InstalledEngine.rdsName(of: $0.engine) }).sorted(by: >) }
 
     func events(of cluster: MonitoredCluster) throws -> [ConsoleEvent] {
-      let instances = Set(cluster.names.values)
+      let snapshots = service.catalog.snapshots.filter { $0.source.id == cluster.id }.map(\.identifier)
+      let sources = [
+        "db-cluster": [cluster.name], "db-instance": Array(cluster.names.values), "db-cluster-snapshot": snapshots,
+      ]
       return service.events(since: cluster.record?.created ?? 0).filter { event in
-        event.region == cluster.record?.region
-          && (event.sourceType == "db-cluster" ? event.source == cluster.name : instances.contains(event.source))
+        event.region == cluster.record?.region && sources[event.sourceType]?.contains(event.source) == true
       }.map { ConsoleEvent(time: $0.time, kind: $0.category, text: "\($0.source): \($0.message)") }
+    }
+
+    /// All snapshots, including those of deleted clusters, the latest first.
+    var snapshots: [JSON] {
+      let catalog = service.catalog
+      return catalog.snapshots.reversed().map { snapshot in
+        let cluster = catalog.cluster(id: snapshot.source.id)
+        return [
+          "name": snapshot.identifier, "region": snapshot.region, "time": snapshot.created,
+          "status": snapshot.status.rawValue, "engine": snapshot.source.engine,
+          "cluster": (cluster ?? snapshot.source).identifier, "isClusterDeleted": cluster == nil,
+        ]
+      }
+    }
+    func steps(of action: ConsoleRequest.Action, onSnapshot request: ConsoleRequest) throws -> [ConsoleStep] {
+      let snapshot = try service.catalog.snapshot(
+        request.word(\.snapshot, "a snapshot"), in: request.word(\.target, "a Region"))
+      guard action == .deleteSnapshot else {
+        return try copy(of: snapshot.source, request, isClone: false, region: snapshot.region)
+      }
+      let members: Members = [("DBClusterSnapshotIdentifier", .string(snapshot.identifier))]
+      return [rds("DeleteDBClusterSnapshot", members, region: snapshot.region)]
     }
 
     func creation(_ request: ConsoleRequest) throws -> [ConsoleStep] {
@@ -50,19 +74,23 @@
       }
       let target = request.instance.map(cluster.name(ofInstance:))
       switch action {
-      case .create: return []
+      case .create, .restoreSnapshot, .deleteSnapshot: return []
       case .start: return [step("StartDBCluster")]
       case .stop: return [step("StopDBCluster")]
       case .delete:
         guard !record.hasDeletionProtection, service.catalog.globalCluster(of: record) == nil else {
           throw ControlError("This cluster has deletion protection or belongs to a global cluster. Change that first.")
         }
+        let taken = Set(service.catalog.snapshots.map(\.identifier))
+        let stem = cluster.name.prefix(50).split(separator: "-").joined(separator: "-")
+        let final = (1...).lazy.map { "\(stem)-final-\($0)" }.first { !taken.contains($0) } ?? ""
         let readersFirst = (cluster.state?.instances ?? []).sorted { !$0.isWriter && $1.isWriter }
         return readersFirst.map { removal($0.record.identifier) }
-          + [step("DeleteDBCluster", [("FinalDBSnapshotIdentifier", .string(record.id + "-final"))])]
+          + [step("DeleteDBCluster", [("FinalDBSnapshotIdentifier", .string(final))])]
       case .failover:
         return [step("FailoverDBCluster", target.map { [("TargetDBInstanceIdentifier", .string($0))] } ?? [])]
-      case .addReader: return [instance(try request.word(\.name, "a name"), in: cluster.name, like: record)]
+      case .addReader:
+        return [instance(try request.word(\.name, "a name"), in: cluster.name, like: record, region: record.region)]
       case .removeInstance, .reboot:
         guard let target, cluster.names.values.contains(target) else {
           throw ControlError("The cluster has no such instance.")
@@ -84,11 +112,13 @@
         ]
       case .backtrack: return [step("BacktrackDBCluster", [("BacktrackTo", .string(try request.timestamp()))])]
       case .switchover: return [try switchover(of: record, to: request.word(\.target, "a Region"))]
-      case .restore, .clone: return try copy(of: record, request, isClone: action == .clone)
+      case .restore, .clone: return try copy(of: record, request, isClone: action == .clone, region: record.region)
       }
     }
 
-    private func copy(of source: ClusterRecord, _ request: ConsoleRequest, isClone: Bool) throws -> [ConsoleStep] {
+    private func copy(of source: ClusterRecord, _ request: ConsoleRequest, isClone: Bool, region: String) throws
+      -> [ConsoleStep]
+    {
       let name = try request.word(\.name, "a name")
       var members: Members = [("DBClusterIdentifier", .string(name))]
       if let id = request.snapshot {
@@ -103,13 +133,18 @@
           ("RestoreType", isClone ? "copy-on-write" : "full-copy"),
         ]
       }
-      if let group = source.parameterGroup { members.append(("DBClusterParameterGroupName", .string(group))) }
+      // The group of a deleted cluster may have been deleted too.
+      if let group = source.parameterGroup,
+        (try? service.catalog.parameterGroup(group, kind: .cluster, region: region)) != nil
+      {
+        members.append(("DBClusterParameterGroupName", .string(group)))
+      }
       if let range = source.serverless {
         let limits: AWSValue = ["MinCapacity": .double(range.minimum), "MaxCapacity": .double(range.maximum)]
         members.append(("ServerlessV2ScalingConfiguration", limits))
       }
       let operation = request.snapshot == nil ? "RestoreDBClusterToPointInTime" : "RestoreDBClusterFromSnapshot"
-      return [rds(operation, members, region: source.region), instance(name + "-1", in: name, like: source)]
+      return [rds(operation, members, region: region), instance(name + "-1", in: name, like: source, region: region)]
     }
     private func switchover(of cluster: ClusterRecord, to region: String) throws -> ConsoleStep {
       let catalog = service.catalog
@@ -123,10 +158,13 @@
       return rds("SwitchoverGlobalCluster", members, region: cluster.region)
     }
 
-    private func instance(_ name: String, in cluster: String, like model: ClusterRecord) -> ConsoleStep {
-      let size = model.instances.first?.instanceClass ?? Self.defaultClass
+    private func instance(_ name: String, in cluster: String, like model: ClusterRecord, region: String) -> ConsoleStep
+    {
+      let size =
+        model.instances.first?.instanceClass
+        ?? (model.serverless == nil ? Self.defaultClass : InstanceRecord.serverlessClass)
       return instance(
-        name, in: cluster, engine: InstalledEngine.rdsName(of: model.engine), class: size, region: model.region)
+        name, in: cluster, engine: InstalledEngine.rdsName(of: model.engine), class: size, region: region)
     }
     private func instance(_ name: String, in cluster: String, engine: String, class size: String, region: String)
       -> ConsoleStep

@@ -54,11 +54,11 @@ export function backupsPage(app) {
 
   function timeline() {
     const { snapshots, holds } = reply.backup;
-    // The holds of temporary clones expire, and a snapshot can be older than every window.
+    // Temporary and deleted clones are not shown, and a snapshot can be older than every window.
     const pins = [
       ...snapshots.map(({ name, point }) => ({ kind: "snapshot", name, label: reply.names[name] ?? name, point })),
       ...holds
-        .filter(({ expires }) => !expires)
+        .filter(({ expires, owner }) => !expires && (!app.cluster.state || reply.names[owner]))
         .map(({ owner, point }) => ({ kind: "clone", label: reply.names[owner] ?? owner, point })),
     ]
       .map((pin) => ({ ...pin, time: Math.ceil(pin.point.time / 1e6) }))
@@ -126,7 +126,7 @@ export function backupsPage(app) {
           "div.tools",
           action("Clone", "clone", "primary"),
           action("Restore", "restore"),
-          action("Backtrack", "backtrack"),
+          action("Backtrack", "backtrack", "destructive"),
         ),
       ),
       h("div", !isRestorable && h("p.notice.warning", "This moment is outside the restorable windows.")),

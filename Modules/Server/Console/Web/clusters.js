@@ -8,6 +8,12 @@ import { read } from "./server.js";
 export const link = (cluster, page = "overview") => `#/${encodeURIComponent(cluster.id)}/${page}`;
 export const capitalized = (text) => text[0].toUpperCase() + text.slice(1);
 
+/** The name by which users know an instance or an endpoint; a service adds a suffix to it inside the cluster. */
+export const nameOf = (cluster, id) => cluster.names[id] ?? (cluster.state ? id.replace(/-[0-9a-f]{8}$/, "") : id);
+/** A message of the cluster with those names. */
+export const withNames = (cluster, text) =>
+  Object.entries(cluster.names).reduce((result, [id, name]) => result.replaceAll(id, name), text);
+
 /** The result of `borealis check` in a word. */
 export function health({ findings, state, status }) {
   const worst = findings[0];
@@ -37,6 +43,38 @@ function row({ overview, load, cost }) {
     sparkline(load, "The load of the last 30 minutes"),
     latest ? dateAndTime(latest / 1e6) : "–",
     cost ? money(cost.bill[cost.tier].total, cost.bill.book.currency) : "–",
+  ];
+}
+
+function snapshotRow(app, { name, region, time, status, engine, cluster, isClusterDeleted }) {
+  const request = { snapshot: name, target: region };
+  const restore = () =>
+    act({
+      title: "Restore snapshot",
+      effect: "A new cluster with one instance gets the data and the passwords of the snapshot.",
+      request: { action: "restoreSnapshot", ...request },
+      fields: [{ name: "name", label: "Name", value: isClusterDeleted ? cluster : `${cluster}-restored` }],
+      done: app.refresh,
+    });
+  const remove = () =>
+    act({
+      title: "Delete snapshot",
+      effect: "The snapshot can no longer be restored. Clusters that were restored from it are not affected.",
+      cluster: { name },
+      request: { action: "deleteSnapshot", ...request },
+      done: app.refresh,
+    });
+  return [
+    [h("strong.snapshot", name), h("div.muted", region)],
+    badge({ available: "ok", failed: "critical" }[status] ?? "idle", capitalized(status)),
+    [cluster, isClusterDeleted && h("div.muted", "The cluster was deleted.")],
+    engineTitles[engine] ?? engine,
+    dateAndTime(time / 1e6),
+    h(
+      "div.tools",
+      status === "available" && button("Restore", restore, "small"),
+      ["available", "failed"].includes(status) && button("Delete", remove, "small destructive"),
+    ),
   ];
 }
 
@@ -75,11 +113,21 @@ export function clustersPage(app) {
     async load() {
       reply = await read("clusters");
     },
-    view: () =>
+    view: () => [
       card(
         "Clusters",
         button("Create cluster", create, "primary"),
         reply.clusters.length > 0 ? table(titles, reply.clusters.map(row)) : empty("There are no clusters yet."),
       ),
+      reply.snapshots?.length > 0 &&
+        card(
+          "Snapshots",
+          null,
+          table(
+            ["Snapshot", "Status", "Cluster", "Engine", "Time", "Actions"],
+            reply.snapshots.map((snapshot) => snapshotRow(app, snapshot)),
+          ),
+        ),
+    ],
   };
 }

@@ -1,7 +1,7 @@
 // The picture of one cluster: its endpoints, and the instances and storage nodes of each zone.
 
 import { act } from "./actions.js";
-import { capitalized } from "./clusters.js";
+import { capitalized, nameOf, withNames } from "./clusters.js";
 import {
   badge,
   button,
@@ -43,7 +43,7 @@ function instanceBox(cluster, instance) {
   return h(
     "div.instance",
     { class: `${role} ${isUp ? "" : "down"}`, "data-instance": identifier },
-    h("div.title", h("strong", cluster.names[identifier] ?? identifier), h("span.role", capitalized(role))),
+    h("div.title", h("strong", nameOf(cluster, identifier)), h("span.role", capitalized(role))),
     h("div.muted", [instance.size, instance.host].filter(Boolean).join(" on ")),
     isUp
       ? h(
@@ -106,7 +106,7 @@ function picture(cluster, action) {
   const drill = (zone) =>
     isLost(zone)
       ? action(`Restore zone ${zone}`, "restoreZone", { target: zone }, "small primary")
-      : action(`Lose zone ${zone}`, "loseZone", { target: zone }, "small");
+      : action(`Lose zone ${zone}`, "loseZone", { target: zone }, "small destructive");
   return h(
     "div.picture",
     h("div.endpoints", endpoints),
@@ -150,16 +150,50 @@ function connections(cluster) {
     if (!cluster.addresses)
       return endpoint.connectionString ?? `borealis sql --cluster ${cluster.directory} --endpoint ${endpoint.name}`;
     const scheme = cluster.engine === "postgresql" ? "postgresql" : "mysql";
-    return `${scheme}://${cluster.user}@${address(cluster, endpoint)}/${cluster.database ?? ""}`;
+    const authority = encodeURIComponent(cluster.authority).replaceAll("%2F", "/");
+    const tls = scheme === "mysql" ? "ssl-mode=VERIFY_IDENTITY&ssl-ca" : "sslmode=verify-full&sslrootcert";
+    return `${scheme}://${cluster.user}@${address(cluster, endpoint)}/${cluster.database ?? ""}?${tls}=${authority}`;
   };
+  const endpoints =
+    cluster.status?.endpoints ??
+    Object.keys(cluster.addresses)
+      .sort()
+      .map((name) => ({ name }));
   return card(
     "Connect",
     null,
-    cluster.status.endpoints.map((endpoint) => [
-      h("h3", endpointTitle(cluster, endpoint.name)),
-      copyable(text(endpoint)),
-    ]),
+    endpoints.map((endpoint) => [h("h3", endpointTitle(cluster, endpoint.name)), copyable(text(endpoint))]),
   );
+}
+
+function configuration({ version, group, isEncrypted, isProtected, retentionDays, instances }) {
+  const rows = instances.map((instance) => [
+    instance.name,
+    instance.isWriter ? "Writer" : "Reader",
+    instance.size,
+    instance.group ?? "default",
+    capitalized(instance.status),
+  ]);
+  return card(
+    "Configuration",
+    null,
+    h(
+      "dl.facts",
+      fact("Engine version", version),
+      fact("Parameter group", group ?? "default"),
+      fact("Encryption", isEncrypted ? "On" : "Off"),
+      fact("Deletion protection", isProtected ? "On" : "Off"),
+      fact("Backup retention in days", retentionDays),
+    ),
+    rows.length > 0 && table(["Instance", "Role", "Class", "Parameter group", "Status"], rows),
+  );
+}
+
+function absence({ state, configuration }) {
+  if (state === "stopped") return "The cluster is stopped. Its data, instances and addresses are kept.";
+  if (configuration?.instances.length === 0) return "The cluster has no instance.";
+  if (["creating", "starting", "stopping", "deleting"].includes(state)) return `The cluster is ${state}.`;
+  return "There is no current status, because the cluster is not running or does not respond.";
 }
 
 function failovers(cluster) {
@@ -169,7 +203,7 @@ function failovers(cluster) {
     writerUnresponsive: "Writer unresponsive",
     zoneLost: "Zone lost",
   };
-  const name = (id) => cluster.names[id] ?? id;
+  const name = (id) => nameOf(cluster, id);
   const rows = cluster.status.failovers
     .slice(-5)
     .reverse()
@@ -197,7 +231,7 @@ export function overviewPage(app) {
   }
 
   function tools({ status, name, names, state }) {
-    const deletion = state && action("Delete", "delete");
+    const deletion = state && action("Delete", "delete", {}, "destructive");
     if (!status) return [(!state || state === "stopped") && action("Start", "start", {}, "primary"), deletion];
     const options = (list) => list.map(({ identifier }) => [identifier, names[identifier] ?? identifier]);
     const choose = (label, list) => [{ name: "instance", label, value: list[0].identifier, options: options(list) }];
@@ -207,13 +241,19 @@ export function overviewPage(app) {
       (label) => !taken.includes(label),
     );
     return [
-      readers.length > 0 && action("Fail over", "failover", {}, "primary", choose("New writer", readers)),
+      readers.length > 0 && action("Fail over", "failover", {}, "", choose("New writer", readers)),
       action("Add reader", "addReader", {}, "", [{ name: "name", label: "Name", value: free }]),
       status.instances.length > 1 &&
-        action("Remove instance", "removeInstance", {}, "", choose("Instance", status.instances.toReversed())),
+        action(
+          "Remove instance",
+          "removeInstance",
+          {},
+          "destructive",
+          choose("Instance", status.instances.toReversed()),
+        ),
       action("Reboot", "reboot", {}, "", choose("Instance", status.instances.toReversed())),
-      action("Kill writer", "killWriter"),
-      action("Stop", "stop"),
+      action("Kill writer", "killWriter", {}, "destructive"),
+      action("Stop", "stop", {}, "destructive"),
       deletion,
     ];
   }
@@ -224,20 +264,18 @@ export function overviewPage(app) {
       const { cluster } = app;
       const notices = [
         ...cluster.findings.map(({ severity, message }) =>
-          h("p.notice", { class: severity }, badge(severity, capitalized(severity)), message),
+          h("p.notice", { class: severity }, badge(severity, capitalized(severity)), withNames(cluster, message)),
         ),
-        ...(cluster.status?.underWay ?? []).map((text) => h("p.notice", badge("idle", "In progress"), text)),
+        ...(cluster.status?.underWay ?? []).map((text) =>
+          h("p.notice", badge("idle", "In progress"), withNames(cluster, text)),
+        ),
       ];
       return [
-        card(
-          "Topology",
-          tools(cluster),
-          cluster.status
-            ? picture(cluster, action)
-            : empty("There is no current status, because the cluster is not running or does not respond."),
-        ),
         h("div.notices", notices),
-        cluster.status && h("div.columns", connections(cluster), failovers(cluster)),
+        card("Topology", tools(cluster), cluster.status ? picture(cluster, action) : empty(absence(cluster))),
+        (cluster.status || cluster.addresses) &&
+          h("div.columns", connections(cluster), cluster.status && failovers(cluster)),
+        cluster.configuration && configuration(cluster.configuration),
       ];
     },
     after: () => drawArrows(app.cluster.status),

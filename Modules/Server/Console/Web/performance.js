@@ -1,6 +1,7 @@
 // The pages Load and Metrics.
 
 import { chart, color, latestRange, rangeChoice, swatch } from "./chart.js";
+import { nameOf } from "./clusters.js";
 import {
   badge,
   button,
@@ -30,6 +31,9 @@ const explanations = {
   "LWLock:WALWrite": "another commit's flush",
   "Lock:transactionid": "row lock",
 };
+
+/** Colors follow the order in which the wait events first appeared, so that all instances have the same. */
+const knownWaits = new Set(["CPU"]);
 
 /** A bar whose parts are pairs of a color and a value. */
 function bar(parts, total) {
@@ -88,9 +92,18 @@ export function loadPage(app) {
 
   function view() {
     const { range, whole, part } = shown;
-    const name = (id) => app.cluster.names[id] ?? id;
-    // Colors follow the order in which the wait events first appeared, so that they stay the same.
-    state.waits = [...new Set(["CPU", ...(state.waits ?? []), ...whole.waits.slice(0, 7).map(({ name }) => name)])];
+    const name = (id) => nameOf(app.cluster, id);
+    for (const wait of whole.waits.slice(0, 7)) knownWaits.add(wait.name);
+    state.waits = [...knownWaits];
+    const failovers = (app.cluster.status?.failovers ?? [])
+      .filter(({ endpointMovedAt }) => endpointMovedAt / 1e9 >= range.start)
+      .map(({ endpointMovedAt, oldWriter, newWriter }) =>
+        h(
+          "p.notice",
+          `The writer changed from ${name(oldWriter)} to ${name(newWriter)} at ${clock(endpointMovedAt / 1e6)}. ` +
+            "The chart shows one instance at a time.",
+        ),
+      );
     const kind = (wait) => (state.waits.includes(wait) ? color(state.waits.indexOf(wait)) : "color-other");
     const series = whole.waits
       .filter(({ name }) => state.waits.includes(name))
@@ -137,6 +150,7 @@ export function loadPage(app) {
             ),
           rangeChoice(state.length, 0, (length) => change({ length, selection: undefined })),
         ],
+        h("div.notices", failovers),
         chart({ axis, series, format: number, label: "Active sessions by wait event", isStacked: true, limit }),
         h(
           "p.muted",
@@ -206,7 +220,7 @@ const units = {
 
 /** Finds the failovers, the scaling and the pauses in the history, which also covers earlier runs of the cluster. */
 function markers(series, range, cluster) {
-  const name = (id) => cluster.names[id] ?? id;
+  const name = (id) => nameOf(cluster, id);
   const found = (cluster.status?.failovers ?? []).map((report) => ({
     time: report.endpointMovedAt / 1e9,
     symbol: "F",
@@ -261,7 +275,7 @@ function systemCard(system, cluster) {
     .slice(0, 12)
     .map(({ id, name, instance, cpuPercent, residentBytes }) => [
       h("code", name),
-      cluster.names[instance] ?? instance ?? "–",
+      instance ? nameOf(cluster, instance) : "–",
       id,
       `${number(cpuPercent)} %`,
       bytes(residentBytes),
@@ -289,7 +303,7 @@ export function metricsPage(app) {
       const [first, second] = own.filter((one) => one.instance === instance);
       const values = first.values.map((value, index) => value ?? second?.values[index] ?? null);
       return {
-        name: app.cluster.names[instance] ?? instance ?? "Cluster",
+        name: instance ? nameOf(app.cluster, instance) : "Cluster",
         color: color(Math.max(0, instances.indexOf(instance))),
         values,
       };

@@ -1,7 +1,7 @@
 // The pages Events, Logs, Regions and Cost.
 
 import { act } from "./actions.js";
-import { capitalized } from "./clusters.js";
+import { capitalized, nameOf } from "./clusters.js";
 import {
   badge,
   button,
@@ -62,7 +62,7 @@ export function eventsPage(app) {
 export function logsPage(app) {
   const state = { isSlowOnly: false };
   let entries;
-  const row = ({ instance, text }) => [h("span.name", app.cluster.names[instance] ?? instance), h("pre", text)];
+  const row = ({ instance, text }) => [h("span.name", nameOf(app.cluster, instance ?? "")), h("pre", text)];
   const filter = (isSlowOnly) => {
     state.isSlowOnly = isSlowOnly;
     app.refresh();
