@@ -115,8 +115,19 @@ def topology(service: Service, engine: str) -> None:
 def postgresql_topology(service: Service) -> None:
     topology(service, POSTGRESQL)
     shop = service.login("shop")
+    service.add_instance("shop", "shop-3")
+    service.wait("shop")
+    successor = dataclasses.replace(shop, host=service.instance("shop-3")["Endpoint"]["Address"])
+    with connect(shop) as busy:
+        busy.execute("BEGIN; SELECT pg_current_xact_id()")
+        service.rds.failover_db_cluster(**SHOP)
+        wait_until("the failover has begun", lambda: sum("has started" in one for one in service.events()) == 2, 0.02)
+        # A driver that looks for the next writer must not be given a connection that the promotion ends.
+        equal(successor.sql("SELECT pg_is_in_recovery()"), "f")
+        busy.close()
+    service.wait("shop")
     shop.sql("CREATE DATABASE other TEMPLATE template0")
-    equal(dataclasses.replace(shop, database="other").sql(OWN_INSTANCE[POSTGRESQL]), "shop-2")
+    equal(dataclasses.replace(shop, database="other").sql(OWN_INSTANCE[POSTGRESQL]), "shop-3")
     command = ["pg_dump", "--schema-only", f"host={shop.host} port={shop.port} user={USER} dbname=other"]
     dump = subprocess.run(command, env=service.environment | {"PGPASSWORD": PASSWORD}, capture_output=True, text=True)
     expect(dump.returncode == 0 and "aurora" not in dump.stdout and "pg_stat_reset" not in dump.stdout, dump)
@@ -160,6 +171,9 @@ def master_user(service: Service) -> None:
         "UPDATE pg_authid SET rolsuper = true",
     ):
         expect(shop.attempt(statement).returncode != 0, f"the master user may run `{statement}`")
+    shop.sql(f"GRANT rds_replication TO {USER}")
+    equal(shop.sql("IDENTIFY_SYSTEM", "replication=database").split("|")[-1], "shop")
+    expect("pg_hba" in shop.attempt("IDENTIFY_SYSTEM", "replication=true").stderr, "physical replication is allowed")
     shop.sql("CREATE USER app PASSWORD 'other'; GRANT ALL ON DATABASE shop TO app")
     dataclasses.replace(shop, user="app", password="other").denied("CREATE EXTENSION amcheck", "permission denied")
     equal(shop.sql("SELECT rolsuper FROM pg_roles WHERE rolname = current_user"), "f")

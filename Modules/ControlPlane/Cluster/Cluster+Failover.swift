@@ -96,6 +96,9 @@ extension Cluster {
     let oldEpoch = lastEpoch
     // First: who hears of it, as a router does, finds the endpoints changed.
     if cause == .planned { directory.drain(old.identifier) } else { directory.setAvailable(old.identifier, false) }
+    // Aurora's drivers connect to every instance when they lose the writer, and the promotion would end that connection.
+    let successor = cause == .planned ? target ?? candidates.first : nil
+    if let successor { directory.drain(successor) }
     log.add(.failoverBegan(cause, from: old.identifier))
     if cause == .planned {
       await handOver(old)
@@ -129,6 +132,7 @@ extension Cluster {
         tried.append(next)
         // An engine that failed at it: the next one may be able to. Storage that failed would fail for all.
         if case .engine = error, next != old.identifier, target == nil { continue }
+        if let successor { publish(successor) }
         log.add(.failoverStalled(reason: "\(error)"))
         hosts?.hasFailed = true
         change(old.identifier) { $0.state = .failed }
