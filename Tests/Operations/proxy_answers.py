@@ -143,7 +143,8 @@ def random_request(choice: random.Random, may_pin: bool, has_routines: bool) -> 
     def step() -> bytes:
         name = choice.choice(["a", "b", "c"])
         setting = parse("", "SELECT set_config($1, $2, false)") + run("", b"app.bound", name.encode())
-        described = message("D", b"S", name)
+        # In an aborted transaction, the proxy cannot prepare a statement in order to describe it.
+        described = run(name) if may_pin else message("D", b"S", name)
         closed = message("C", b"S", name)
         unnamed = parse("", statement()) + run("")
         return choice.choice([parse(name, statement()), run(name), run(name), described, closed, unnamed, setting])

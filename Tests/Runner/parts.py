@@ -396,8 +396,8 @@ PARTS = [
     Part("aws-targets", LONG, 900, 3600, aws("targets.py"), alone=True, needs=("aws",)),
     Part("operations-targets", LONG, 900, 3600,
          "export BOREALIS_FULL_SIZE=1; " + operations(
-             connection_proxy="failovers pause many_clients", engine_versions="patch upgrade", blue_green="switches",
-             sizes="benchmark"), alone=True, needs=WITH_PROXY, needs_root=True),
+             connection_proxy="failovers pause many_clients throughput", engine_versions="patch upgrade",
+             blue_green="switches", sizes="benchmark"), alone=True, needs=WITH_PROXY, needs_root=True),
     Part("monitoring-targets", LONG, 400, 3600, aws("targets.py", "", "Monitoring"), alone=True,
          needs=("aws", "chromium")),
     Part("screenshot", LONG, 45, 900, aws("screenshot.py", '"$BUILD/console.png"', "Monitoring"),
