@@ -2,8 +2,7 @@
 //
 //     swift run -c release --traits Router ServerlessApp
 //
-// It needs PostgreSQL and PgBouncer 1.21 or later. pgbench plays the functions: each invocation connects, inserts one
-// row and disconnects.
+// It needs PostgreSQL. pgbench plays the functions: each invocation connects, inserts one row and disconnects.
 //
 // Example output (the figures depend on the machine):
 //

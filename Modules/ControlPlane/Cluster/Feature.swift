@@ -95,7 +95,7 @@ package enum Feature: String, CaseIterable, Sendable {
     if frontEnd == .swift, self == .blueGreen { throw refusal(.missing, "Swift", "use `borealis blue-green`") }
     guard frontEnd == .api else { return }
     if engine == "sqlite" { throw refusal(.meaningless, frontEnd.rawValue, "it offers only server engines") }
-    let lacking: [Feature] = [.balancing, .pastQueries, .recoveryPoint, .blueGreen, .parallelQuery, .models]
+    let lacking: [Feature] = [.balancing, .pastQueries, .recoveryPoint, .parallelQuery, .models]
     if lacking.contains(self) || layout == .nodes || layout == .hosts || self == .majorUpgrade && layout == .regions {
       throw refusal(.missing, frontEnd.rawValue, "use the command line")
     }
