@@ -96,7 +96,7 @@ extension Cluster {
     let oldEpoch = lastEpoch
     // First: who hears of it, as a router does, finds the endpoints changed.
     if cause == .planned { directory.drain(old.identifier) } else { directory.setAvailable(old.identifier, false) }
-    // Aurora's drivers connect to every instance when they lose the writer, and the promotion would end that connection.
+    // Aurora's drivers connect to every instance when they lose the writer; the promotion would end that connection.
     let successor = cause == .planned ? target ?? candidates.first : nil
     if let successor { directory.drain(successor) }
     log.add(.failoverBegan(cause, from: old.identifier))

@@ -77,8 +77,12 @@ package struct EngineKind: Sendable {
     for (name, value) in auditParameters { parameters[name] = isOn ? (wasOn ? parameters[name] : nil) ?? value : nil }
     let libraries = listed(parameters["shared_preload_libraries"] ?? "")
     guard isOn, dialect == .postgresql, !libraries.contains("pgaudit") else { return }
-    let base = Files.parent(of: try PostgreSQLInstallation.find().directory)
-    guard ["lib", "lib/postgresql", "lib64/pgsql"].contains(where: { Files.exists("\(base)/\($0)/pgaudit.so") }) else {
+    // The trial start that follows shows whether the cluster's own version has the library.
+    let bases = (try [PostgreSQLInstallation.find()] + PostgreSQLInstallation.all()).map {
+      Files.parent(of: $0.directory)
+    }
+    let places = bases.flatMap { base in ["lib", "lib/postgresql", "lib64/pgsql"].map { "\(base)/\($0)/pgaudit.so" } }
+    guard places.contains(where: Files.exists) else {
       throw ControlError("it needs pgaudit; install that, for example with `apt-get install postgresql-15-pgaudit`")
     }
     parameters["shared_preload_libraries"] = (libraries + ["pgaudit"]).joined(separator: ",")

@@ -48,8 +48,8 @@ public struct ProxySettings: Hashable, Sendable {
     try require(sessionRoles.count <= 1000, "at most 1000 roles can have session pooling")
     for role in sessionRoles {
       try require(
-        isPlain(role, besides: "_.-"),
-        "the name of a role with session pooling must have 1 to 63 ASCII letters, digits, '_', '.' or '-'")
+        (1...63).contains(role.utf8.count) && !role.utf8.contains { $0 < 32 },
+        "the name of a role with session pooling must have 1 to 63 bytes, and no control characters")
     }
     for address in [host, readerHost].compactMap(\.self) {
       try require(isPlain(address, besides: ".:-"), "the proxy's host must be an IP address or a host name")

@@ -66,7 +66,8 @@ final class FUSESession: Sendable {
       .notPossible, path,
       "\(said). Mounting as root requires CAP_SYS_ADMIN (for a container, use `--cap-add SYS_ADMIN "
         + "--security-opt apparmor=unconfined`); an unprivileged user must own the directory, and "
-        + "\(MountPrerequisites.helper) must be setuid root")
+        + "\(MountPrerequisites.helper) must be setuid root. If it has an AppArmor profile, that must allow the directory"
+    )
   }
 
   /// Takes requests and has them served, until the connection ends.

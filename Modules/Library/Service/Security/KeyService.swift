@@ -70,7 +70,8 @@ actor KeyService {
       throw ManagementError(.refused, "host \(host): \(error). The key was not changed")
     }
     var behind = try await onThread(throwing: { try machines?.rotate(to: key) ?? [] })
-    let holds = try await adopt(name)
+    // A cluster can have several holds, and those for its restorable window have a prefix.
+    let holds = Set(try await adopt(name).map { $0.trimmingPrefix("the window of ") }).sorted()
     applied = key
     let others = await settings.deployment.host?.performOnOtherHosts { _ in SecurityOperation.followKey } ?? []
     behind += others.filter { (try? $0.result.get()) == nil }.map { "host \($0.host)" }

@@ -111,7 +111,7 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   var isStopped = false
   /// The time at which `isStopped` takes effect, or nil for at once.
   var stopTime: UInt64?
-  /// Whether transactions are read-only by default, as in the cluster of a blue/green deployment that is not production.
+  /// Whether transactions are read-only by default, as on the side of a blue/green deployment that is not production.
   var isReadOnly: Bool?
   var origin: Origin?
   /// Whether the cluster is meant to replace its origin, so that it needs none of the precautions of a copy.

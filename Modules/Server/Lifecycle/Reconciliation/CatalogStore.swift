@@ -1,5 +1,5 @@
+import Borealis
 import BorealisClusterDirectory
-import BorealisCore
 import BorealisSystem
 import Foundation
 

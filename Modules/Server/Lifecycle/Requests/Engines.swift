@@ -67,7 +67,7 @@ public struct InstalledEngine: Equatable, Sendable {
     return found
   }
 
-  /// Returns the version that a cluster reports after a request, which is never later than the one that runs; may block.
+  /// Returns the version that a cluster reports after a request, which is at most the installed one; may block.
   ///
   /// A major version stands for the current version if that has it, and otherwise for the installed one.
   static func version(_ requested: String?, of rdsEngine: String, replacing current: String?) throws(LifecycleError)

@@ -31,7 +31,7 @@
       if endsConnection { return .connectionLost }
       switch number {
       case 1290 where message.contains("read-only"), 1792, 1836: return .readOnly
-      case 1205, 1213, 3572: return .busy
+      case 1020, 1205, 1213, 3572: return .busy
       case 1040, 1203, 1226: return .tooManyConnections
       case 1021, 1114, 1153, 1197: return .full
       case 1364, 3819: return .constraint

@@ -143,11 +143,10 @@
       }
     }
     private var confinementAdvice: String {
-      guard lastWords.contains("Permission denied"), SystemFiles.exists("/etc/apparmor.d/usr.sbin.mysqld") else {
-        return ""
-      }
-      return
-        "\nAppArmor may confine this server; allow the cluster's directory in /etc/apparmor.d/local/usr.sbin.mysqld"
+      guard lastWords.contains("Permission denied"),
+        let profile = ["usr.sbin.mysqld", "mariadbd"].first(where: { SystemFiles.exists("/etc/apparmor.d/" + $0) })
+      else { return "" }
+      return "\nAppArmor may confine this server; allow the cluster's directory in /etc/apparmor.d/local/" + profile
     }
 
     /// Returns the target of a connection through the socket, as the cluster's account or as the master user.

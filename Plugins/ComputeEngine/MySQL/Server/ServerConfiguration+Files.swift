@@ -54,6 +54,11 @@
         "innodb_buffer_pool_size": "\(reserveBufferPool(for: capacity))",
         "require_secure_transport": requiresTLS || access.acceptsTokens || access.requiresTLS ? "ON" : "OFF",
       ]
+      if settings.flavor == .mariadb {
+        // Some releases otherwise limit the pool to its size at the start. The value only reserves addresses.
+        all["loose_innodb_buffer_pool_size_max"] =
+          "\(max(SystemInfo.memoryBytes / 4, settings.bufferPoolBytes(for: capacity)))"
+      }
       if settings.flavor == .mysql {
         all["innodb_temp_tablespaces_dir"] = files
         // MySQL reloads only a certificate that it can verify.
