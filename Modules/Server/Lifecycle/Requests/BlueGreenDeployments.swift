@@ -65,9 +65,11 @@ extension LifecycleService {
 
   /// Deletes a deployment; unless `deletingGreen`, a green cluster that has not taken over becomes an ordinary one.
   package func deleteDeployment(_ deployment: BlueGreenRecord, deletingGreen: Bool) async throws(LifecycleError) {
-    try await submit { catalog in
+    try await submit { [self] catalog in
       let deployment = try catalog.deployment(id: deployment.id)
-      guard deployment.phase != .switching, deployment.phase != .moving else {
+      // A cluster that cannot start would otherwise be impossible to delete.
+      let isStuck = [deployment.blue, deployment.green].contains { supervisor.observation(of: $0)?.isDown == true }
+      guard deployment.phase != .switching && deployment.phase != .moving || isStuck else {
         throw deployment.stateError("is switching over. Wait until that has ended.")
       }
       guard !deletingGreen || !deployment.hasSwitched else {
@@ -99,6 +101,9 @@ extension LifecycleService {
       let problems = clusters.flatMap { supervisor.observation(of: $0.id)?.status?.definitionProblems ?? [] }
       let stalled = problems.first { $0.hasPrefix(ManagedBlueGreen.stalled) }.map { ("INVALID_CONFIGURATION", $0) }
       if let problem = invalid ?? stalled { return problem }
+      if let rebuilt = clusters.first(where: { supervisor.observation(of: $0.id)?.isInDeployment == false }) {
+        return ("INVALID_CONFIGURATION", "Cluster \(rebuilt.identifier) was recovered. Create a new deployment.")
+      }
       if let failure = deployment.failure { return ("SWITCHOVER_FAILED", failure) }
       return (clusters.last.map(isIdle) == true ? "AVAILABLE" : "PROVISIONING", nil)
     }
@@ -185,6 +190,7 @@ extension Catalog {
 
   /// Gives green the names, the addresses, the proxy and the auto scaling of blue, which becomes read-only.
   mutating func exchangeRoles(in deployment: BlueGreenRecord) throws {
+    _ = try self.deployment(id: deployment.id)
     guard var blue = cluster(id: deployment.blue), var green = cluster(id: deployment.green),
       Set(blue.instances.map(\.host)) == Set(green.instances.map(\.host)),
       Set(blue.endpoints.map(\.host)) == Set(green.endpoints.map(\.host)),
