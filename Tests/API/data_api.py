@@ -225,10 +225,11 @@ def postgresql(service: Service) -> None:
         ("TIME", "time without time zone", "01:02:03.5"),
         ("TIMESTAMP", "timestamp without time zone", "2024-02-29 01:02:03"),
         ("JSON", "json", '{"a":  1}'),
-        ("JSON", "jsonb", '{"a":[1,"b \\" \\\\"],"c":{"d":" "}}'),
         ("UUID", "uuid", "00000000-0000-0000-0000-00000000000a"),
     ):
         db.returns("select :x, pg_typeof(:x)::text", text, name, parameters=parameters(x=(hint, text)))
+    compact = r'{"a":[1,"b \" \\"],"c":{"d":" "}}'
+    db.returns("select :x::jsonb", compact, parameters=parameters(x=compact))
     db.run("create type mood as enum ('a,b')")
     for sql, array in (
         ("array[1, null]", {"longValues": [1, None]}),

@@ -302,6 +302,7 @@ def throughput(binary: str) -> None:
             url = f"postgresql://{USER}:{PASSWORD}@{address}/postgres?sslmode=disable"
             return subprocess.run(["pgbench", *options, url], capture_output=True, text=True, check=True).stdout
 
+        sql(place, f"GRANT ALL ON SCHEMA public TO {USER}")
         pgbench(addresses["direct"], "-i", "-s", "10")
         for script, protocol in itertools.product(("select-only", "tpcb-like"), ("simple", "prepared")):
             rates: dict[str, list[float]] = {name: [] for name in addresses}
