@@ -102,6 +102,8 @@ def related(service: Service) -> None:
     rule = {"IpProtocol": "tcp", "FromPort": 5432, "ToPort": 5432, "IpRanges": [{"CidrIp": "10.0.0.0/8"}]}
     ec2.authorize_security_group_ingress(**group, IpPermissions=[rule])
     refused("InvalidPermission.Duplicate", ec2.authorize_security_group_ingress, **group, IpPermissions=[rule])
+    short = {"IpProtocol": "tcp", "FromPort": 5432, "ToPort": 5432, "CidrIp": "10.0.0.0/8"}
+    refused("InvalidPermission.Duplicate", ec2.authorize_security_group_ingress, **group, **short)
     for wrong in ({"FromPort": 6000}, {"IpRanges": [{"CidrIp": "10.0.0.0/33"}]}):
         refused("InvalidParameterValue", ec2.authorize_security_group_ingress, **group, IpPermissions=[rule | wrong])
     role = iam.create_role(RoleName="monitor", AssumeRolePolicyDocument='{"Statement": []}', Tags=tags)["Role"]

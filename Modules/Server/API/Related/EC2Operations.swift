@@ -13,8 +13,8 @@
     /// The operations of EC2 for the security groups and the Availability Zones of clusters.
     var ec2Operations: [AWSOperation] {
       let listing = ["Filter", "MaxResults"]
-      let adding = ["GroupId", "IpPermissions", "TagSpecification"]
-      let removing = ["GroupId", "IpPermissions", "SecurityGroupRuleId"]
+      let rules = ["GroupId", "IpPermissions", "CidrIp"] + SecurityGroupRules.portMembers
+      let (adding, removing) = (rules + ["TagSpecification"], rules + ["SecurityGroupRuleId"])
       func changing(
         _ name: String, _ members: [String],
         _ body: @escaping @Sendable (inout SecurityGroupRules, AWSRequest) throws -> AWSValue

@@ -101,13 +101,17 @@
     private func position(of rule: AWSValue) -> Int? {
       all.firstIndex { one in Self.identity.allSatisfy { one[$0] == rule[$0] } }
     }
-    /// Returns one rule for each source in the `IpPermissions` of a request.
+    /// The members with which a request can give one rule, together with `CidrIp`.
+    static let portMembers = ["IpProtocol", "FromPort", "ToPort"]
+    /// Returns one rule for each source in the `IpPermissions` of a request, and the one in its own members.
     private func rules(in request: AWSRequest, isEgress: Bool) throws -> [AWSValue] {
       let kinds = [
         ("IpRanges", "CidrIp", "CidrIpv4"), ("Ipv6Ranges", "CidrIpv6", "CidrIpv6"),
         ("Groups", "GroupId", "ReferencedGroupId"), ("PrefixListIds", "PrefixListId", "PrefixListId"),
       ]
-      return try (request["IpPermissions"].list ?? []).flatMap { permission in
+      var own: AWSValue = ["IpRanges": .list(request.given("CidrIp").map { [["CidrIp": .string($0)]] } ?? [])]
+      for member in Self.portMembers { own[member] = request[member] }
+      return try ((request["IpPermissions"].list ?? []) + [own]).flatMap { permission in
         try kinds.flatMap { list, member, name in
           try (permission[list].list ?? []).map { source in
             var described = permission
