@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """engines.py BINARY [SCENARIO...]: expects of the endpoints and the engines what Aurora's drivers and tools need."""
 
+import contextlib
 import dataclasses
 import re
 import subprocess
@@ -126,8 +127,16 @@ def postgresql_topology(service: Service) -> None:
         equal(successor.sql("SELECT pg_is_in_recovery()"), "f")
         busy.close()
     service.wait("shop")
+    successor = dataclasses.replace(shop, host=service.instance("shop-2")["Endpoint"]["Address"])
+    successor.sees("SELECT pg_is_in_recovery()", "t")
+    with connect(shop) as busy, contextlib.suppress(psycopg.OperationalError):
+        kill = subprocess.Popen([service.binary, "chaos", *service.cluster_directories(), "kill-writer"])
+        busy.execute("SELECT pg_sleep(%s)", [TIMEOUT])
+    with connect(successor) as promoted:
+        equal(promoted.execute("SELECT pg_is_in_recovery()").fetchone(), (False,))
+    equal(kill.wait(), 0)
     shop.sql("CREATE DATABASE other TEMPLATE template0")
-    equal(dataclasses.replace(shop, database="other").sql(OWN_INSTANCE[POSTGRESQL]), "shop-3")
+    equal(dataclasses.replace(shop, database="other").sql(OWN_INSTANCE[POSTGRESQL]), "shop-2")
     command = ["pg_dump", "--schema-only", f"host={shop.host} port={shop.port} user={USER} dbname=other"]
     dump = subprocess.run(command, env=service.environment | {"PGPASSWORD": PASSWORD}, capture_output=True, text=True)
     expect(dump.returncode == 0 and "aurora" not in dump.stdout and "pg_stat_reset" not in dump.stdout, dump)

@@ -44,6 +44,8 @@ final class EndpointDirectory: Sendable {
     var wakingSince: Instant?
     /// Until when the reader endpoint of a cluster that has woken waits for a reader, instead of leading to the writer.
     var readersDueAt = Instant.zero
+    /// Until when the endpoints of instances wait for the failover from a writer that has ended.
+    var failoverDue: (run: InstanceRun?, at: Instant)?
     var wake: (@Sendable () -> Void)?
     var followers: [@Sendable () async -> Void] = []
 
@@ -227,6 +229,18 @@ final class EndpointDirectory: Sendable {
     guard endpoint == .cluster else { return readers.first { endpoint == .instance($0.instance) } }
     return available.contains { $0.role == .writer } ? nil : readers.randomElement()
   }
+  /// Whether a failover is about to close all connections to the readers, which AWS's drivers do not recover from.
+  ///
+  /// The wait is limited, because the readers keep serving if no writer can start.
+  private func awaitsFailover(among entries: [Entry], at now: Instant) -> Bool {
+    guard let writer = entries.first(where: { $0.role == .writer }),
+      (writer.engine as? any ProcessEngineInstance)?.hasEnded == true
+    else { return false }
+    return state.withLock { state in
+      if state.failoverDue?.run != writer.run { state.failoverDue = (writer.run, now.advanced(byMilliseconds: 3000)) }
+      return now < state.failoverDue?.at ?? now
+    }
+  }
   /// The instance for a new connection; nil where there is none now.
   func choose(_ endpoint: Endpoint, from zone: ZoneID?) -> Entry? {
     let now = SystemClock.now
@@ -237,6 +251,7 @@ final class EndpointDirectory: Sendable {
       return (state.entries(for: endpoint, at: now), isFirst ? state.wake : nil)
     }
     wake?()
+    if case .instance = endpoint, awaitsFailover(among: entries, at: now) { return nil }
     // Counting connections asks the engines: not under the lock.
     let eligible = endpoint.eligible(entries.map(\.member))
     return state.withLock { state in

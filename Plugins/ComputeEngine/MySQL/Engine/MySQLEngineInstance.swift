@@ -221,7 +221,8 @@
     var serverProcess: Int32? { database?.server.pid }
   }
 
-  extension MySQLEngineInstance: EndReportingEngineInstance {
+  extension MySQLEngineInstance: EndReportingEngineInstance, ProcessEngineInstance {
+    var hasEnded: Bool { database?.server.isRunning != true }
     func whenEnded(_ body: @escaping @Sendable () -> Void) {
       state.withLock { state in
         state.own.onEnd = body

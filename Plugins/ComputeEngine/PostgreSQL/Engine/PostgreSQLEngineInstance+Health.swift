@@ -269,7 +269,8 @@ extension PostgreSQLEngineInstance {
   }
 }
 
-extension PostgreSQLEngineInstance: EndReportingEngineInstance {
+extension PostgreSQLEngineInstance: EndReportingEngineInstance, ProcessEngineInstance {
+  package var hasEnded: Bool { state.attachment?.database.server.isRunning != true }
   package func whenEnded(_ body: @escaping @Sendable () -> Void) {
     state.attachment?.database.server.onExit.current = body
   }
