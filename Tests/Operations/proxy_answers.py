@@ -25,7 +25,7 @@ from workload import (
     value,
 )
 
-SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
+SEED = int(os.environ.get("BOREALIS_PROXY_SEED", 12))
 STEPS = int(os.environ.get("BOREALIS_PROXY_STEPS", 3000))
 SCHEMA = """
 CREATE TABLE notes (n int); INSERT INTO notes VALUES (1); CREATE TABLE shape (a int); INSERT INTO shape VALUES (1);
@@ -33,7 +33,7 @@ CREATE SCHEMA hidden; CREATE TABLE hidden.notes (n text); GRANT USAGE ON SCHEMA 
 """
 ROUTINES = """
 CREATE FUNCTION enter(tenant text) RETURNS text LANGUAGE sql AS $$ SELECT set_config('app.inner', tenant, false) $$;
-CREATE FUNCTION keep() RETURNS void LANGUAGE plpgsql AS $$ BEGIN CREATE TEMP TABLE notes (kept bool); END $$
+CREATE FUNCTION keep() RETURNS void LANGUAGE plpgsql AS $$ BEGIN CREATE TEMP TABLE scratch (kept bool); END $$
 """
 SETTINGS = ["search_path", "work_mem", "TimeZone", "application_name", "role", "default_transaction_read_only"]
 # A custom setting that any session of a server process has ever had is an empty text instead of NULL.
@@ -42,6 +42,7 @@ READS = [
     "SELECT " + ", ".join([f"current_setting('{name}')" for name in SETTINGS] + CUSTOM),
     "SELECT * FROM notes ORDER BY 1",
     "SELECT * FROM public.shape",
+    "SELECT * FROM scratch",
     "SELECT pg_listening_channels()",
     "SELECT name FROM pg_cursors WHERE is_holdable",
     "SELECT 1 / 0",
@@ -68,8 +69,8 @@ MOVABLE = [
 PINNING = [
     "SELECT pg_try_advisory_lock(42)",
     "SELECT pg_advisory_unlock_all()",
-    "CREATE TEMP TABLE notes AS SELECT {n} AS temporary",
-    "SELECT {n} AS selected INTO TEMP notes",
+    "CREATE TEMP TABLE scratch AS SELECT {n} AS temporary",
+    "SELECT {n} AS selected INTO TEMP scratch",
     "DISCARD TEMP",
     "LISTEN news",
     "UNLISTEN *",

@@ -292,6 +292,9 @@ PARTS = [
 
     # The proxy, patches, upgrades and instance sizes.
     Part("proxy-smoke", QUICK, 15, 900, operations(proxy_answers="sessions clients"), needs=("aws",)),
+    Part("proxy-long", LONG, 300, 3600,
+         "for n in $(seq 30); do export BOREALIS_PROXY_SEED=$((SEED + n)); "
+         + operations(proxy_answers="sessions") + "; done", needs=("aws",)),
     Part("proxy", CI, 90, 1500,
          operations(connection_proxy="drivers failovers supervision tokens allow_list pause many_clients "
                     "revocations session_roles", proxy_answers="failover malformed",

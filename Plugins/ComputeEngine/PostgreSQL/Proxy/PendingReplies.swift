@@ -58,6 +58,7 @@
       guard queue.isEmpty else { return }
       if isAligning || !isUnsynced { isCurrent = true }
       isAligning = false
+      if !proposed.isEmpty { proposed = [:] }
     }
     /// Forgets the replies that the server omits after an error.
     mutating func fail() {
@@ -68,7 +69,7 @@
     mutating func finishBatch() {
       while queue.first?.isReadyForQuery == false { removeFirst() }
       removeFirst()
-      if queue.isEmpty, !deallocations.isEmpty || !proposed.isEmpty { (deallocations, proposed) = ([], [:]) }
+      if queue.isEmpty, !isUnsynced, !deallocations.isEmpty { deallocations = [] }
     }
     mutating func beginCopy() {
       if case .query = queue.first { return }

@@ -92,7 +92,9 @@
         return true
       case "Q" where isReadable:
         guard hasReceived(length) else { return false }
-        let scan = input.messageBody(length: length).withUnsafeReadableBytes(server.scan)
+        let scan = input.messageBody(length: length).withUnsafeReadableBytes(server.scan).including {
+          scanOfStatement($0, on: server)
+        }
         guard server.align(for: scan) else { return false }
         server.willRun(scan)
       case "P" where isReadable:
@@ -115,10 +117,13 @@
       }
       let statement = PreparedStatement(
         text: text, parameterTypes: Array(body.readableBytesView), scan: text.withUnsafeBytes(server.scan))
-      guard name.isEmpty || server.alignExistence(of: name), server.align(for: statement.scan) else { return false }
+      guard name.isEmpty || server.alignNew(name), server.align(for: statement.scan) else { return false }
       _ = pass(length, to: server)
       server.sentParse(of: statement, named: name)
       return true
+    }
+    private func scanOfStatement(_ name: [UInt8], on server: PooledServer) -> StatementScan? {
+      (server.replies.proposed[name] ?? statements[name])?.scan
     }
     /// Tracks a Bind, Describe or Close message.
     private func use(_ type: MessageType, _ length: Int, on server: PooledServer) -> Bool {
@@ -130,7 +135,7 @@
         return true
       }
       guard let name else { return true }
-      let scan = (server.replies.proposed[name] ?? statements[name])?.scan ?? StatementScan()
+      let scan = scanOfStatement(name, on: server)?.including { scanOfStatement($0, on: server) } ?? StatementScan()
       guard server.align(for: scan), server.align(name) else { return false }
       guard type == "B" else { return true }
       if scan.traits.contains(.setsConfiguration) {

@@ -41,7 +41,8 @@
         owner?.statements[name] = statement
         return
       }
-      replies.proposed[name] = statement
+      // The server refuses a name that is taken.
+      if !replies.isSkipping, owner?.statements[name] == nil { replies.proposed[name] = statement }
       output.writeMessage("D", statement: name)
       replies.append(.description(name: name, isCheck: false))
     }
@@ -64,12 +65,24 @@
       replies.isAligning = true
       return false
     }
+    /// Returns whether all messages of the client have been answered, and otherwise makes it wait for that.
+    private func catchUp() -> Bool {
+      guard !replies.isCurrent, !replies.isSkipping else { return true }
+      replace(Array("borealis: no such statement".utf8), with: nil)
+      return awaitReplies()
+    }
+    /// Returns false if the client has to wait until it is known whether the name of a new statement is free.
+    func alignNew(_ name: [UInt8]) -> Bool {
+      (replies.proposed[name] == nil && owner?.statements[name] == nil || catchUp()) && alignExistence(of: name)
+    }
     /// Aligns the prepared statements that SQL names.
     func align(for scan: StatementScan) -> Bool {
-      scan.namedStatements.allSatisfy(align) && scan.deallocated.allSatisfy(alignExistence)
+      // A command tag does not name the statement that was deallocated.
+      (scan.deallocated.isEmpty || replies.deallocations.isEmpty || catchUp())
+        && scan.namedStatements.allSatisfy(align) && scan.deallocated.allSatisfy(alignExistence)
     }
     /// Aligns only whether a name is taken, which also works if the client's statement is no longer valid.
-    func alignExistence(of name: [UInt8]) -> Bool {
+    private func alignExistence(of name: [UInt8]) -> Bool {
       guard (owner?.statements[name] == nil) != (statements[name] == nil), !replies.isSkipping else { return true }
       replace(name, with: replies.isCurrent && statements[name] == nil ? .empty : nil)
       return awaitReplies()

@@ -93,7 +93,7 @@
         pinForGood()
       }
       watch(scan.settingNames)
-      replies.deallocations += scan.deallocated
+      if !scan.deallocated.isEmpty { replies.deallocations = scan.deallocated }
     }
     func watch(_ names: [[UInt8]]) {
       guard !names.isEmpty, pin == .none || pin == .whileStateExists else { return }
@@ -110,7 +110,8 @@
         guard replies.isAtRest, owner.map({ $0.remaining == 0 && $0.input.readableBytes == 0 }) ?? true else { return }
         (isInUse, idleSince) = (false, SystemClock.now)
         owner?.since = idleSince
-        let isUrgent = watchedNames.count > StatementScan.namesMax / 10 || pool.isSurveyDue && pool.surveyor == nil
+        let isUrgent =
+          pin == .none && watchedNames.count > StatementScan.namesMax / 10 || pool.isSurveyDue && pool.surveyor == nil
         if isUrgent, needsProbe { return startProbe() }
       }
       pool.pooler.noteIdle(self)
@@ -197,7 +198,9 @@
         needsReset = needsReset || isSuspect || pool.routines.mayChangeState
         (isUnchecked, isSuspect) = (false, false)
         guard error == nil else { break }
-        (settings, owner.settings, watchedNames) = (probe.settings, probe.settings, [])
+        (settings, owner.settings) = (probe.settings, probe.settings)
+        // A statement of `PREPARE` sets its names only when it is executed.
+        if pin == .none { watchedNames = [] }
         // A client that has waited for longer goes first.
         pool.pooler.noteIdle(self)
         guard self.owner === owner else { return }

@@ -36,7 +36,8 @@ struct StatementScan: Sendable {
       let word = Word(bytes: UnsafeRawBufferPointer(rebasing: text[range]))
       let before = range.lowerBound > 0 ? text[range.lowerBound - 1] : 0
       if word.bytes.contains(UInt8(ascii: ".")) {
-        let isQuoted = before == UInt8(ascii: "'") && (takesQuotedNames || traits.contains(.setsConfiguration))
+        let mayBeArgument = takesQuotedNames || traits.contains(.setsConfiguration) || !namedStatements.isEmpty
+        let isQuoted = before == UInt8(ascii: "'") && mayBeArgument
         if previous == .set || isQuoted, let name = word.settingName { Self.add(name, to: &settingNames) }
         if word.begins(with: "pg_temp") || word.begins(with: "\"pg_temp") { traits.insert(.changesState) }
       }
@@ -44,6 +45,21 @@ struct StatementScan: Sendable {
       if isCall { note(call: word.lastComponent) }
       previous = note(word, after: previous)
     }
+  }
+  /// Adds what the prepared statements do that `EXECUTE` runs, directly or through one another.
+  func including(_ scanOfStatement: ([UInt8]) -> StatementScan?) -> StatementScan {
+    var (all, next) = (self, 0)
+    while next < all.namedStatements.count {
+      defer { next += 1 }
+      guard let inner = scanOfStatement(all.namedStatements[next]) else { continue }
+      all.traits.formUnion(inner.traits)
+      for name in inner.settingNames { Self.add(name, to: &all.settingNames) }
+      for name in inner.deallocated { Self.add(name, to: &all.deallocated) }
+      for name in inner.namedStatements where !all.namedStatements.contains(name) {
+        Self.add(name, to: &all.namedStatements)
+      }
+    }
+    return all
   }
   /// Returns the words of a Bind message that look like the names of custom settings.
   static func settingNames(inParameters bytes: UnsafeRawBufferPointer) -> [[UInt8]] {
