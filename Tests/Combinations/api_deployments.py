@@ -1,6 +1,6 @@
 """The operations of the RDS API for blue/green deployments and associated roles."""
 
-from deployment import NEW_VERSION
+from deployment import NEW_VERSION, Refused
 from history import require
 from rds_api import API, Cluster, Description, operation
 
@@ -36,7 +36,12 @@ def blue_green(d: API, number: int) -> None:
     replicate_logically(d, {version})
     target = {"TargetEngineVersion": version, "TargetDBClusterParameterGroupName": d.group_name(version)}
     target = target if version != d.version else {}
-    created = d.rds("create_blue_green_deployment", BlueGreenDeploymentName="next", Source=blue.arn, **target)
+    try:
+        created = d.rds("create_blue_green_deployment", BlueGreenDeploymentName="next", Source=blue.arn, **target)
+    except Refused as refusal:
+        # The memory budget depends on the machine, and need not fit every instance twice.
+        require("InsufficientDBInstanceCapacity" in str(refusal), "a blue/green deployment proceeds", refusal)
+        return
     name = {"BlueGreenDeploymentIdentifier": created["BlueGreenDeployment"]["BlueGreenDeploymentIdentifier"]}
 
     def reach(status: str) -> Description:
