@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """configurations.py BINARY [SCENARIO...]: sends what real configurations send, and expects the answers of RDS."""
 
+import contextlib
 import datetime
 import subprocess
 
@@ -50,7 +51,13 @@ def deferred(service: Service) -> None:
     rds.modify_db_cluster(**SHOP, PreferredMaintenanceWindow=window(-1))
     wait_until("the window has applied the class", lambda: classes() == ("local.small", {}))
 
-    rds.failover_db_cluster(**SHOP)
+    def fails_over() -> bool:
+        # The reader is unavailable during the reboot that applies the class.
+        with contextlib.suppress(rds.exceptions.InvalidDBClusterStateFault):
+            return bool(rds.failover_db_cluster(**SHOP))
+        return False
+
+    wait_until("the failover is accepted", fails_over)
     wait_until("the failover is an event", lambda: len(service.events(EventCategories=["failover"])) >= 2)
     equal(service.events(EventCategories=["failure"]), [])
 
