@@ -21,7 +21,8 @@
 #   plpython  PL/Python for the installed PostgreSQL, which the extension aws_ml needs
 #   postgresql17  PostgreSQL 16 and two minor versions of PostgreSQL 17, for patches and upgrades
 #
-# Debian packages are installed only as root; other users are told what to install. No service is started.
+# Debian packages are installed only as root; other users are told what to install. No service is started or
+# enabled, and the services that were enabled before remain so.
 # The exit code is 3 if a program from conda-forge cannot be installed on this machine, and 1 for other failures.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -40,17 +41,46 @@ header() {                                  # header GLOB PKG_CONFIG_NAME PACKAG
 }
 wants() { [[ " ${packages[*]} " == *" $1 "* ]]; }
 
-install_packages() {
-  if [ ${#packages[@]} = 0 ] || [ "$(uname)" = Darwin ]; then return; fi
-  if [ "$(id -u)" != 0 ]; then
-    echo "Some packages are missing. Run 'sudo apt-get install ${packages[*]}', and then try again." >&2
-    exit 1
-  fi
-  # Debian starts a service when it installs one. This policy forbids that, unless the machine has its own policy.
-  local policy=/usr/sbin/policy-rc.d
-  if [ ! -e $policy ] && [ ! -L $policy ]; then
-    trap 'rm -f /usr/sbin/policy-rc.d' EXIT
-    trap 'exit 1' HUP INT TERM
+# Prints the links that start a service at boot, under systemd or SysV init. The login prompts do not count.
+boot_links() {
+  local link
+  for link in /etc/systemd/system/*.{wants,requires}/* /etc/rc[2-5S].d/S[0-9][0-9]*; do
+    if [ -L "$link" ] && [[ $link != */getty@* ]]; then echo "$link"; fi
+  done
+}
+
+# Debian enables a service when it installs one, also as a dependency. This disables those that had no link before.
+disable_new_services() { # disable_new_services EARLIER_LINKS
+  local link name
+  boot_links | while read -r link; do
+    name=${link##*/}
+    name=${name#S[0-9][0-9]}
+    if grep -qxF -- "${name%.service}" < <(sed -E 's,.*/(S[0-9]{2})?,,; s,\.service$,,' <<<"$1"); then continue; fi
+    case $link in
+    /etc/rc*) mv "$link" "${link%/*}/K${link##*.d/S}" ;; # Without any link, an upgrade would enable it again.
+    *) rm "$link" ;;
+    esac
+  done
+  if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
+}
+
+# This runs in a subshell, whose trap also cleans up after a failed or interrupted installation.
+install_without_services() (
+  policy=/usr/sbin/policy-rc.d
+  earlier=$(boot_links)
+  restore=:
+  trap 'set +e; eval "$restore"; disable_new_services "$earlier"' EXIT
+  trap 'exit 1' HUP INT TERM
+  # Debian starts a service when it installs one, unless the policy answers 101, as it does in most containers.
+  answer=0
+  $policy --quiet borealis-tests start &>/dev/null || answer=$?
+  if [ $answer != 101 ]; then
+    if [ -e $policy ] || [ -L $policy ]; then
+      mv $policy $policy.before-borealis
+      restore="mv -f $policy.before-borealis $policy"
+    else
+      restore="rm -f $policy"
+    fi
     printf '#!/bin/sh\nexit 101\n' >$policy
     chmod 755 $policy
   fi
@@ -62,12 +92,16 @@ install_packages() {
     echo "create_main_cluster = false" >>/etc/postgresql-common/createcluster.conf
   fi
   apt-get install -y -q --no-install-recommends "${packages[@]}"
-  local package
-  for package in etcd-server mariadb-server prometheus; do
-    wants $package || continue
-    update-rc.d "${package%-server}" disable
-    if [ -d /run/systemd/system ]; then systemctl disable --now "${package%-server}"; fi
-  done
+)
+
+install_packages() {
+  if [ ${#packages[@]} = 0 ] || [ "$(uname)" = Darwin ]; then return; fi
+  if [ "$(id -u)" != 0 ]; then
+    echo "Some packages are missing. Run 'sudo apt-get install ${packages[*]}', and then try again." >&2
+    echo "That command starts and enables any services in these packages. Borealis needs none of them to run." >&2
+    exit 1
+  fi
+  install_without_services
   packages=()
 }
 
