@@ -70,10 +70,11 @@ test-ci: test-build
 	$(RUN) .build-tests/debug ci,changed
 
 # Runs every part on a release build. `make test-long PART=name` runs one, and SIM_MINUTES=30 extends the campaigns.
+# Without PART, it continues where it stopped: parts that have passed for the same commit and tree are not run again.
 test-long: setup-server setup-rados
 	$(SWIFT_BUILD) $(TEST_BUILD) --scratch-path .build-long -c release -Xswiftc -enable-testing --build-tests
 	$(call server_plugin,.build-long/release)
-	SIM_MINUTES=$(SIM_MINUTES) $(RUN) .build-long/release $(or $(PART),quick$(comma)ci$(comma)long)
+	SIM_MINUTES=$(SIM_MINUTES) $(RUN) .build-long/release $(or $(PART),quick$(comma)ci$(comma)long --resume)
 
 test-list:
 	@$(RUN)

@@ -13,6 +13,7 @@ import changes
 from execution import Executor, Result
 from part import Part
 from parts import EXPECTED_SKIPS, LONG_BUDGET_SECONDS, PARTS
+from progress import Progress
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The exit code of install-dependencies.sh for a program that cannot be installed on this machine.
@@ -82,8 +83,22 @@ def show(result: Result, progress: str) -> None:
         print(excerpt(result, 60))
 
 
-def run(parts: list[Part], build: pathlib.Path, is_strict: bool) -> bool:
+def unexpected_skips(result: Result) -> list[str]:
+    return [test for test in result.skipped if not any(reason in test for reason in EXPECTED_SKIPS)]
+
+
+def run(parts: list[Part], build: pathlib.Path, is_strict: bool, resumes: bool = False) -> bool:
     """Runs the parts and prints a summary. Returns whether the run has passed."""
+    progress = Progress(ROOT, build / "passed-parts", resumes)
+    earlier = [part for part in parts if progress.has_passed(part)]
+    if earlier:
+        print(
+            f"{len(earlier)} parts have passed for this commit and tree, and are not run again: "
+            f"{', '.join(part.name for part in earlier)}\nTo run them again, remove {progress.folder}."
+        )
+    elif resumes and progress.fingerprint is None:
+        print("This run cannot be continued if it stops, because git cannot identify the commit.")
+    parts = [part for part in parts if part not in earlier]
     reasons = unavailable(parts)
     parts = [part for part in parts if part not in reasons]
     logs = build / "test-logs"
@@ -97,22 +112,20 @@ def run(parts: list[Part], build: pathlib.Path, is_strict: bool) -> bool:
 
     def report(result: Result) -> None:
         results.append(result)
+        progress.record(result.part, has_passed=not result.failure and not unexpected_skips(result))
         show(result, f"[{len(results):2}/{len(parts)}]")
 
     began = time.monotonic()
     executor.run_all(parts, report)
     skips = [f"{part.name}: {reason}" for part, reason in reasons.items()]
-    skips += [
-        f"{result.part.name}: {test}"
-        for result in results
-        for test in result.skipped
-        if not any(reason in test for reason in EXPECTED_SKIPS)
-    ]
+    skips += [f"{result.part.name}: {test}" for result in results for test in unexpected_skips(result)]
     for skip in skips:
         print(f"SKIPPED {skip}")
     failed = [result.part.name for result in results if result.failure]
+    shares = f", {len(earlier)} in earlier runs and {len(results) - len(failed)}" if earlier else ""
     print(
-        f"{len(results) - len(failed)} of {len(parts)} parts passed in {time.monotonic() - began:.0f} s, "
+        f"{len(earlier) + len(results) - len(failed)} of {len(earlier) + len(parts)} parts passed{shares} "
+        f"in {time.monotonic() - began:.0f} s, "
         f"with {sum(result.cpu for result in results):.0f} s of CPU time. Their output is in {logs}."
     )
     # The causes are repeated here, because a long log is often read only at its end.
@@ -130,6 +143,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", type=pathlib.Path, nargs="?", help="the build directory; without it, list the parts")
     parser.add_argument("names", nargs="?", default="quick", help="quick, ci, long, changed or parts, with commas")
+    parser.add_argument("--resume", action="store_true", help="omit the parts that passed for this commit and tree")
     options = parser.parse_args()
     sys.stdout.reconfigure(line_buffering=True)
     if options.build is None:
@@ -138,7 +152,8 @@ def main() -> None:
             print(f"{part.name:24} {part.tier.value:6} {part.seconds:5} s {part.timeout:6} s")
         return
     parts = list(dict.fromkeys(part for name in options.names.split(",") for part in select(name)))
-    sys.exit(0 if run(parts, options.build.resolve(), is_strict=bool(os.environ.get("CI"))) else 1)
+    has_passed = run(parts, options.build.resolve(), is_strict=bool(os.environ.get("CI")), resumes=options.resume)
+    sys.exit(0 if has_passed else 1)
 
 
 if __name__ == "__main__":

@@ -1,13 +1,17 @@
 """Tests of the runner, and of its table: no Swift test and no script may be left out of the tiers."""
 
+import contextlib
+import io
 import os
 import pathlib
 import re
 import subprocess
 import tempfile
 import unittest
+from unittest import mock
 
 import changes
+import run
 from execution import Executor, Result
 from part import Part, Tier
 from parts import PARTS
@@ -59,6 +63,78 @@ class ExecutionTests(unittest.TestCase):
     def test_a_skipped_test_is_reported(self) -> None:
         result = self.execute("", tests=r"^WireTests\.FixtureTests")
         self.assertEqual((result.failure, len(result.skipped)), ("", 1))
+
+
+class ResumptionTests(unittest.TestCase):
+    """Runs parts in a repository of their own. Each part appends its name to a file in the build directory."""
+
+    def setUp(self) -> None:
+        stack = contextlib.ExitStack()
+        self.addCleanup(stack.close)
+        self.root = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        self.build = self.root / "build"
+        self.build.mkdir()
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith("GIT_")}
+        isolated = inherited | {"GIT_CONFIG_GLOBAL": os.devnull, "GIT_CEILING_DIRECTORIES": str(self.root.parent)}
+        stack.enter_context(mock.patch.dict(os.environ, isolated, clear=True))
+        stack.enter_context(mock.patch("run.ROOT", self.root))
+        stack.enter_context(mock.patch("signal.signal"))
+        self.shell("git init -q; git config user.name Test; git config user.email test@example.com")
+        self.shell("echo build >.gitignore; echo 1 >source; git add .; git commit -qm First")
+
+    def shell(self, command: str) -> None:
+        subprocess.run(["sh", "-ec", command], cwd=self.root, check=True)
+
+    def executed(self, resumes: bool = True, **commands: str) -> list[str]:
+        """Runs a part for each command, and returns the names of those that were started."""
+        trace = self.build / "trace"
+        trace.write_text("")
+        parts = [Part(name, Tier.LONG, 1, 300, f"echo {name} >>build/trace; {text}") for name, text in commands.items()]
+        with contextlib.redirect_stdout(io.StringIO()) as output:
+            self.has_passed = run.run(parts, self.build, is_strict=True, resumes=resumes)
+        self.output = output.getvalue()
+        return sorted(trace.read_text().split())
+
+    def test_only_the_remaining_parts_run_and_the_summary_counts_all(self) -> None:
+        self.assertEqual(self.executed(a="true", b="false"), ["a", "b"])
+        self.assertFalse(self.has_passed)
+        self.assertEqual(self.executed(a="true", b="true", c="true"), ["b", "c"])
+        self.assertTrue(self.has_passed)
+        self.assertIn("are not run again: a\n", self.output)
+        self.assertIn("3 of 3 parts passed, 1 in earlier runs and 2 in", self.output)
+        self.assertEqual((self.executed(a="true", b="true", c="true"), self.has_passed), ([], True))
+
+    def test_any_change_of_the_commit_the_tree_or_the_settings_repeats_a_part(self) -> None:
+        self.executed(a="true")
+        edits = ["echo 2 >source", "echo 3 >source", "chmod +x source", "rm source", "mkdir d; echo 1 >'d/a b'"]
+        for command in ["git commit -qm Second --allow-empty", *edits, "echo 2 >'d/a b'"]:
+            self.shell(command)
+            self.assertEqual((self.executed(a="true"), self.executed(a="true")), (["a"], []), command)
+        os.environ["SIM_MINUTES"] = "123"
+        self.assertEqual(self.executed(a="true"), ["a"])
+
+    def test_an_ordinary_run_omits_nothing_and_its_failure_cancels_a_pass(self) -> None:
+        self.executed(a="true", b="true")
+        self.assertEqual(self.executed(resumes=False, a="true", b="false"), ["a", "b"])
+        self.assertEqual(self.executed(a="true", b="true"), ["b"])
+
+    def test_a_pass_does_not_count_with_a_skipped_test(self) -> None:
+        for _ in range(2):
+            self.assertEqual((self.executed(a="echo '- Test x() skipped.'"), self.has_passed), (["a"], False))
+
+    def test_a_pass_does_not_count_if_the_tree_changed_during_the_run(self) -> None:
+        self.executed(a="echo 2 >source")
+        self.shell("echo 1 >source")
+        self.assertEqual(self.executed(a="true"), ["a"])
+
+    def test_nothing_is_omitted_outside_a_repository(self) -> None:
+        self.shell("rm -rf .git")
+        self.assertEqual((self.executed(a="true"), self.executed(a="true")), (["a"], ["a"]))
+
+    def test_only_the_whole_long_run_resumes(self) -> None:
+        lines = [line for line in (ROOT / "Makefile").read_text().splitlines() if "--resume" in line]
+        self.assertEqual(len(lines), 1)
+        self.assertRegex(lines[0], r"\.build-long/release \$\(or \$\(PART\),\S+ --resume\)$")
 
 
 class SelectionTests(unittest.TestCase):
