@@ -457,8 +457,8 @@ let package = Package(
       name: "BorealisLifecycle",
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
-        "BorealisEncryption", "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisService",
-        "BorealisSystem",
+        "BorealisEncryption", "BorealisEtcd", "BorealisMachines", "BorealisMount", "BorealisMySQL", "BorealisParsing",
+        "BorealisPostgreSQL", "BorealisRouter", "BorealisService", "BorealisSystem", "CBorealisSystem",
       ], path: "Modules/Server/Lifecycle"),
     .target(
       name: "BorealisConsole",

@@ -492,6 +492,37 @@ def isolation(service: Service) -> None:
     replace(other, password=mine.password).denied("SELECT 1", "password")
 
 
+def storage_limit(service: Service) -> None:
+    """The limit stops a MySQL cluster's growth, also after a stop and a start, and a clone has its own."""
+    rds, shop = service.rds, {"DBClusterIdentifier": "shop"}
+    login = service.create("shop", MYSQL, Tags=[{"Key": "borealis:storage-limit", "Value": "64MiB"}])
+    login.sql("CREATE TABLE t (t text)")
+    numbers = "WITH RECURSIVE s (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < 100)"
+    rows = f"INSERT INTO t {numbers} SELECT repeat(md5(rand()), 30) FROM s a, s b"
+
+    def expect_limit() -> None:
+        error = next(filter(None, (login.attempt(rows).stderr for _ in range(40))), "the limit has no effect")
+        expect("full" in error, error)
+
+    expect_limit()
+    rds.stop_db_cluster(**shop)
+    service.wait("shop", "stopped")
+    service.restart()
+    rds.start_db_cluster(**shop)
+    service.wait("shop")
+    expect_limit()
+    source = {"SourceDBClusterIdentifier": "shop", "UseLatestRestorableTime": True, "RestoreType": "copy-on-write"}
+    rds.restore_db_cluster_to_point_in_time(DBClusterIdentifier="clone", **source)
+    service.add_instance("clone", "clone-1")
+    service.wait("clone")
+    for _ in range(3):
+        service.login("clone").sql(rows)
+    rds.remove_tags_from_resource(
+        ResourceName=service.cluster("shop")["DBClusterArn"], TagKeys=["borealis:storage-limit"]
+    )
+    login.sees(f"{rows}; {rows}; SELECT 1", "1")
+
+
 def manual(_: Service) -> None:
     """The manual names every operation that has a handler."""
     sources = "".join(path.read_text() for path in (ROOT / "Modules/Server/API").rglob("*.swift"))
@@ -504,5 +535,5 @@ def manual(_: Service) -> None:
 if __name__ == "__main__":
     run_scenarios(
         *(smoke, authentication, refusals, listing, manual, commands),
-        *(postgresql, history, scaling, mysql, regions, isolation),
+        *(postgresql, history, scaling, mysql, regions, isolation, storage_limit),
     )

@@ -28,6 +28,23 @@ struct FormatTests {
     #expect(try copy.contents(nil).catalog.clusters.map(\.identifier) == ["shop"])
   }
 
+  /// The secrets were removed from the replica when the fixture was made.
+  @Test func theFilesOfAMachineKeepEveryValue() throws {
+    let folder = try #require(Bundle.module.resourcePath) + "/Fixtures/machines-1"
+    func text(_ name: String) throws -> String { try String(contentsOfFile: "\(folder)/\(name)", encoding: .utf8) }
+    #expect(StoredJSON.encode(try MachineIdentity(in: folder)) + "\n" == (try text("machine.json")))
+    #expect(try MachineDisk.load(from: folder)?.machine == "a of rds")
+    let ports: HostPorts = try StoredJSON.decode(text("ports.json"), at: "ports.json")
+    #expect(ports.writer == 10 && ports.ports[10] == 40_455)
+    #expect(try ManagedNetwork.load(from: folder)?.storageLimit == 1 << 30)
+
+    let replica: ServiceReplica = try StoredJSON.decode(text("replica.json"), at: "replica.json")
+    let stored = try #require(replica.files["catalog.json"])
+    let catalog: Catalog = try StoredJSON.decode(stored, at: "catalog.json")
+    #expect(StoredJSON.encode(catalog) + "\n" == stored)
+    #expect(catalog.clusters.first?.placement?.hosts.map(\.machine) == ["a", "b"])
+  }
+
   @Test func theNetworkHasItsAddresses() throws {
     let network = try #require(try ManagedNetwork.load(from: fixture()))
     #expect(network.hosts.values.sorted() == [3, 10])

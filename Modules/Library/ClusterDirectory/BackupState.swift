@@ -10,7 +10,7 @@ package struct BackupState: Codable, Equatable, Sendable {
   /// The volume's last LSN, or nil if the writer is running or did not stop gracefully.
   package var end: UInt64?
 
-  private static func path(in directory: String) -> String { directory + "/backup.state" }
+  package static func path(in directory: String) -> String { directory + "/backup.state" }
 
   /// Reads the file, and returns nil if it is absent or cannot be understood; blocks.
   package static func load(from directory: String) -> BackupState? {
@@ -20,7 +20,7 @@ package struct BackupState: Codable, Equatable, Sendable {
   /// Updates the file; blocks.
   ///
   /// A failure must not stop the database. The file is then removed if possible, so that it does not stay outdated.
-  static func record(history: String?, end: LSN?, in directory: String) {
+  package static func record(history: String?, end: LSN?, in directory: String) {
     let known = load(from: directory)
     var state = BackupState()
     state.history = history ?? known?.history

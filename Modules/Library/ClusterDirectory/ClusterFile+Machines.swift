@@ -39,6 +39,7 @@ extension ClusterFile {
     options.failover = ClusterHost.FailoverOptions(
       listening: host.listen, store: try etcdStore(host.etcd, bundle: bundlePath(in: directory)))
     options.region = try regionOptions(in: directory)
+    options.includesController = try ManagedNetwork.load(from: directory)?.service != nil
     return options
   }
   /// Probes each member of a host's etcd, and returns nil if that is not possible; blocks for two seconds at most.

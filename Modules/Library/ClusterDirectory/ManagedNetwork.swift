@@ -10,6 +10,8 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package static let instanceHosts = 10...25
   /// The last bytes of the addresses of the readers that auto scaling adds.
   package static let scaledHosts = 31...45
+  /// The numbers that stand for the proxy's two endpoints in `HostPorts`.
+  package static let proxyHosts = (writer: 251, reader: 252)
   /// The end of every DNS name.
   package static let nameSuffix = ".rds.amazonaws.com"
 
@@ -25,6 +27,23 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package var identifiers: [String: String]?
   /// The DNS names of the endpoints, including those of the proxy.
   package var dnsNames: [String]?
+  /// The size from which the cluster's tables cannot grow, in bytes; nil for no limit.
+  package var storageLimit: UInt64?
+  /// Set if the directory is one host in a service of several machines, whose gateways listen on the addresses.
+  package var service: Service?
+
+  /// What a host knows about a service of several machines.
+  package struct Service: Codable, Equatable, Sendable {
+    /// The addresses of all machines, from which the gateways connect.
+    package var machines: [String]
+    /// The names of the cluster's hosts.
+    package var hosts: [String]
+
+    package init(machines: [String], hosts: [String]) {
+      self.machines = machines
+      self.hosts = hosts
+    }
+  }
 
   package init(prefix: String, port: UInt16, hosts: [String: Int]) {
     self.prefix = prefix

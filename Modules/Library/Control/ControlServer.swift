@@ -134,7 +134,7 @@ public final class ControlServer: Sendable {
   }
 }
 
-private func acceptNext(_ listener: Int32) -> Int32 {
+func acceptNext(_ listener: Int32) -> Int32 {
   let descriptor = accept(listener, nil, nil)
   if descriptor >= 0 { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
   return descriptor

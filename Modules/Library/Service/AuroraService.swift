@@ -12,16 +12,21 @@ final class AuroraService: Sendable {
     var written: String?
     /// The run of the writer whose databases have Aurora's functions.
     var preparedWriter: String?
+    /// The contents of `ports.json`.
+    var ports: HostPorts?
   }
   private let definition: DefinitionService
   private let engine: ServerEngine
+  private let listeners: EndpointListeners?
   private let state = Guarded(State())
   private var cluster: Cluster { definition.cluster }
 
   /// Returns nil unless `borealis serve` manages the cluster.
-  init?(_ definition: DefinitionService) {
+  init?(_ definition: DefinitionService, _ listeners: EndpointListeners?) {
     guard let engine = definition.engine, engine.network != nil else { return nil }
-    (self.definition, self.engine) = (definition, engine)
+    self.definition = definition
+    self.engine = engine
+    self.listeners = listeners
   }
 
   func start(with hooks: inout ManagementService.Hooks) async {
@@ -42,12 +47,38 @@ final class AuroraService: Sendable {
   }
   func stop() { for task in state.withLock({ $0.tasks }) { task.cancel() } }
 
+  /// Writes `ports.json` if its contents have changed; blocks.
+  private func publish(ports open: [String: UInt16], of status: ClusterStatus, in network: ManagedNetwork) {
+    var new = HostPorts()
+    let available = status.instances.filter { $0.state == "available" }
+    for name in ["cluster", "reader"] + available.map(\.identifier) {
+      if let host = network.host(of: name) { new.ports[host] = open[name] }
+    }
+    new.writer = available.first { $0.role == "writer" }.map { network.host(of: $0.identifier) ?? 0 }
+    new.ports[ManagedNetwork.proxyHosts.writer] = EngineAddress(reported: status.proxy?.address)?.port
+    new.ports[ManagedNetwork.proxyHosts.reader] = EngineAddress(reported: status.proxy?.readerAddress)?.port
+    state.withLock { state in
+      let path = HostPorts.path(in: definition.store.directory)
+      // After a failure, the next round tries again.
+      guard state.ports != new, (try? Files.write(StoredJSON.encode(new), to: path, mode: 0o600)) != nil else { return }
+      state.ports = new
+    }
+  }
+
   /// Writes the file that Plugins/AccessLibrary/topology.c describes, if its contents have changed.
   private func publishTopology() async {
-    let instances = await cluster.status().instances
+    let status = await cluster.status()
+    let open = await listeners?.ports ?? [:]
+    let remote = definition.deployment.host?.otherInstances ?? []
     await onThread { [self] in
       guard let network = try? ManagedNetwork.load(from: definition.store.directory) else { return }
-      let lines = instances.filter { $0.state != "failed" && $0.state != "leaving" }.compactMap { instance -> String? in
+      engine.storageLimit.update(network.storageLimit, status, cluster)
+      if let service = network.service {
+        publish(ports: open, of: status, in: network)
+        definition.deployment.host?.forgetHosts(besides: service.hosts)
+      }
+      var lines = status.instances.filter { $0.state != "failed" && $0.state != "leaving" }.compactMap {
+        instance -> String? in
         guard let identifier = network.identifier(of: instance.identifier) else { return nil }
         // Drivers must never see two writers, or take an instance that is being promoted for one.
         let isWriter = instance.role == "writer" && ["available", "paused"].contains(instance.state)
@@ -55,7 +86,13 @@ final class AuroraService: Sendable {
         let numbers = [isWriter ? 1 : 0, instance.lagMilliseconds ?? 0, share].map { "\(Int(min(max($0, 0), 1e9)))" }
         return ([instance.identifier, identifier] + numbers).joined(separator: " ") + "\n"
       }
-      state.withLock { state in
+      var isWriterListed = status.instances.contains { $0.role == "writer" && $0.state == "available" }
+      for other in remote where !status.instances.contains(where: { $0.identifier == other.name }) {
+        guard let identifier = network.identifier(of: other.name) else { continue }
+        lines.append("\(other.name) \(identifier) \(other.isWriter && !isWriterListed ? 1 : 0) 0 0\n")
+        isWriterListed = isWriterListed || other.isWriter
+      }
+      state.withLock { [lines] state in
         guard state.written != lines.joined() else { return }
         // After a failure, as on a full disk, the next round tries again.
         state.written =

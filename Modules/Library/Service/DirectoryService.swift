@@ -186,7 +186,7 @@ package struct DirectoryService: Sendable {
     await definition.start(with: &hooks, passwords: security.passwords)
     await security.start(with: &hooks)
     EngineService(definition)?.start(with: &hooks)
-    let aurora = AuroraService(definition)
+    let aurora = AuroraService(definition, listeners)
     await aurora?.start(with: &hooks)
     let proxy = ProxyService(definition, security.access, part: base?.proxy?.part)
     await proxy.start(with: &hooks)

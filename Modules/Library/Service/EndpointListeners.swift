@@ -123,7 +123,9 @@ import BorealisSystem
       }
       return (endpoints + cluster.instances.map { cluster.instance($0) }).compactMap { endpoint in
         network.host(of: "\(endpoint.endpoint)").map {
-          route(endpoint, host: "\(network.prefix).\($0)", port: network.port)
+          // In a service of several machines, the gateways listen on the addresses and connect to these ports.
+          guard network.service == nil else { return route(endpoint, host: engine.endpointHost, port: 0) }
+          return route(endpoint, host: "\(network.prefix).\($0)", port: network.port)
         }
       }
     }
@@ -189,7 +191,7 @@ import BorealisSystem
   extension Route {
     fileprivate var name: String { "\(endpoint.endpoint)" }
     fileprivate func isServed(by open: Route, isManaged: Bool) -> Bool {
-      name == open.name && (!isManaged || address == open.address)
+      name == open.name && (!isManaged || port == 0 || address == open.address)
     }
   }
 #else

@@ -64,8 +64,8 @@ struct ServerSettings {
   var encryptsLocally: Bool { host != nil || network?.isLoopback == false || file.listen?.hasPrefix("127.") == false }
   /// The ports of the servers of a host or a Region, which firewall rules rely on.
   ///
-  /// It is nil on the default loopback address, where no firewall applies and many clusters may run.
-  var ports: ClosedRange<UInt16>? { host == nil || host == "127.0.0.1" ? nil : 7410...7441 }
+  /// It is nil on the default loopback address, where no firewall applies, and in a service, which runs many clusters.
+  var ports: ClosedRange<UInt16>? { host == nil || host == "127.0.0.1" || network?.service != nil ? nil : 7410...7441 }
 }
 
 #if Router
@@ -92,6 +92,22 @@ struct ServerSettings {
       }
       refusal.hasOtherHosts = host != nil
       return refusal
+    }
+  }
+#endif
+
+#if Router
+  extension EngineKind {
+    /// Returns the dialogue that tells a client why it is refused, with the key and certificate in `bundle`; blocks.
+    package func refusalDialogue(reason: String, isDenied: Bool, bundle: String) -> (any RefusalDialogue)? {
+      guard name != "postgresql" else {
+        return PostgreSQLRefusal(message: reason, tls: TLSStream(certificate: bundle, key: bundle), isDenied: isDenied)
+      }
+      #if MySQL
+        return MySQLRefusal(message: reason, isDenied: isDenied)
+      #else
+        return nil
+      #endif
     }
   }
 #endif

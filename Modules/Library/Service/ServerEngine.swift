@@ -13,6 +13,7 @@ package struct ServerEngine: Sendable {
   /// Whether its endpoints also route to the servers of other machines.
   package let isOfHost: Bool
   let adapter: any ServerAdapter
+  let storageLimit = StorageLimit()
   /// The addresses of a managed cluster as they were at the start, or nil if no service manages it.
   let network: ManagedNetwork?
   /// The address on which the endpoints listen.
@@ -62,10 +63,10 @@ package struct ServerEngine: Sendable {
     let showsFailures = network == nil || file.key == nil
     encryptedDirectory = file.key == nil ? nil : directory
     // The Regions of a service share one machine, so their servers need no address that other machines reach.
-    let isLocal = file.listeningHost.map { network != nil && $0.hasPrefix("127.") } ?? true
+    let isLocal = file.listeningHost.map { network != nil && file.host == nil && $0.hasPrefix("127.") } ?? true
     let settings = ServerSettings(
       file: file, folder: kind.folder(in: path), host: isLocal ? nil : file.serverHost(in: directory),
-      network: network, freeSpace: freeSpace,
+      network: network, freeSpace: freeSpace.map(storageLimit.applied),
       onLog: { instance, line in
         // This runs on the thread that empties the server's pipe.
         if let audit, let record = audited(instance, line) { audit.add(record) }

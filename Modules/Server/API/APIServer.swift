@@ -1,16 +1,15 @@
 #if API
-  import BorealisService
   import BorealisAWSProtocol
   import BorealisClusterDirectory
   import BorealisConsole
   import BorealisLifecycle
   import BorealisSystem
+  import Foundation
 
-  /// Serves the AWS APIs, the console and the Prometheus metrics for the clusters of a lifecycle service.
+  /// Accepts the requests for the AWS APIs, the console and the Prometheus metrics.
   package struct APIServer: Sendable {
     private let server: HTTPServer
-    private let tasks: [Task<Void, Never>]
-    private let audit: AuditTrail
+    private var site: APISite?
     /// The environment variables that direct the AWS tools to this server.
     package let environment: [(name: String, value: String)]
 
@@ -21,37 +20,44 @@
       service: LifecycleService, address: String, port: Int, certificate: APICertificate?,
       report: @escaping @Sendable (String) -> Void
     ) async throws {
-      let credentials = try await onThread(throwing: { try Credentials(in: service.directory) })
-      var audited = AWSDispatcher(
-        operations: APIContext(service: service).allOperations,
-        secret: { key in await onThread { credentials.secret(for: key) } },
-        translate: { ($0 as? LifecycleError).map { AWSError($0) } }, report: report)
-      audited.auditor = APIAudit(service.audit)
-      let dispatcher = audited
+      let site = try await APISite(service, isSecure: certificate != nil, report: report)
+      do { try await self.init(service.directory, address, port, certificate) { await site.respond(to: $0) } } catch {
+        await site.close()
+        throw error
+      }
+      self.site = site
+    }
+    /// Starts to accept requests on one machine of a service; `forward` returns the leader's response.
+    package init(
+      in directory: String, address: String, port: Int, certificate: APICertificate?,
+      forward: @escaping @Sendable (Data) async throws -> Data
+    ) async throws {
+      try await self.init(directory, address, port, certificate) { request in
+        var message = ForwardedHTTP(request)
+        message.hasRedeemedLink = await ConsoleSite.redeemLink(of: request, in: directory)
+        do {
+          return try JSONDecoder().decode(ForwardedHTTP.self, from: await forward(JSONEncoder().encode(message)))
+            .response
+        } catch { return AWSDispatcher.unavailable(for: request, "\(error)") }
+      }
+    }
+    private init(
+      _ directory: String, _ address: String, _ port: Int, _ certificate: APICertificate?,
+      handler: @escaping HTTPServer.Handler
+    ) async throws {
       var tls: (@Sendable () -> (any TLSFilter)?)?
       if let certificate { tls = { certificate.makeSession() } }
-      let console = ConsoleSite(service, dispatcher: dispatcher, isSecure: certificate != nil)
-      let metrics = try await onThread(throwing: { try MetricsEndpoint(service) })
-      let server = try await HTTPServer(address: address, port: port, tls: tls) { request in
-        if request.path.hasPrefix(ConsoleSite.root) { return await console.respond(to: request) }
-        return request.path == MetricsEndpoint.path
-          ? await metrics.respond(to: request) : await dispatcher.respond(to: request)
-      }
-      let configuration = service.directory + "/aws-config"
+      let server = try await HTTPServer(address: address, port: port, tls: tls, handler: handler)
+      let configuration = directory + "/aws-config"
       let endpoint = try await onThread(throwing: {
         let endpoint = Self.endpoint(address: address, port: server.port, certificate: certificate)
         let bundle = certificate?.includesRoot == true ? certificate?.path : nil
         try ClientConfiguration.write(to: configuration, endpoint: endpoint, bundle: bundle)
         return endpoint
       })
-      (self.server, audit) = (server, service.audit)
-      tasks = [
-        Task { await EnhancedMonitoring(service: service).run() }, Task { await service.audit.keepShipping() },
-        Task { await APIContext(service: service).maintainMasterSecrets() },
-        Task { await APIContext(service: service).maintainDuringWindows() },
-      ]
+      self.server = server
       environment = [
-        ("AWS_CONFIG_FILE", configuration), ("AWS_SHARED_CREDENTIALS_FILE", credentials.path),
+        ("AWS_CONFIG_FILE", configuration), ("AWS_SHARED_CREDENTIALS_FILE", directory + "/credentials"),
         ("AWS_ENDPOINT_URL", endpoint), ("AWS_REGION", ClientConfiguration.region),
         // boto3 and awscli 1 read only this variable, and an inherited value would override the file.
         ("AWS_DEFAULT_REGION", ClientConfiguration.region), ("AWS_EC2_METADATA_DISABLED", "true"),
@@ -60,14 +66,14 @@
 
     /// Stops accepting connections, and waits briefly for the requests in progress.
     package func close() async {
-      for task in tasks { task.cancel() }
       await server.close()
-      _ = await withTimeLimit(milliseconds: 3000) { [audit] in try? await audit.ship() }
+      await site?.close()
     }
 
     /// Returns the URL of the service that runs in a directory; blocks.
     package static func endpoint(ofServiceIn directory: String) throws(ControlError) -> String {
-      let lock = open(directory + "/serve.lock", O_RDONLY | O_CLOEXEC)
+      let name = try MachineDisk.load(from: directory) == nil ? "/serve.lock" : "/machine.lock"
+      let lock = open(directory + name, O_RDONLY | O_CLOEXEC)
       guard lock >= 0 else {
         throw ControlError(
           errno == ENOENT
@@ -96,32 +102,6 @@
         }
       let host = certificate?.host(among: hosts) ?? hosts[0]
       return "\(certificate == nil ? "http" : "https")://\(host.contains(":") ? "[\(host)]" : host):\(port)"
-    }
-  }
-
-  /// The C function, which the method `close` hides.
-  extension APIContext {
-    fileprivate var allOperations: [AWSOperation] {
-      [
-        stsOperations, clusterOperations, instanceOperations, snapshotOperations, parameterGroupOperations,
-        subnetGroupOperations, tagOperations, engineOperations, globalOperations, endpointOperations, eventOperations,
-        autoScalingOperations, secretOperations, dataOperations(), cloudWatchOperations, insightsOperations,
-        logOperations, securityGroupOperations, rotationOperations, proxyOperations, proxyTargetOperations,
-        logGroupOperations, ec2Operations, roleOperations, keyOperations, blueGreenOperations,
-        certificateOperations,
-      ].flatMap { $0 }
-    }
-
-    /// Every key belongs to the root user of the only account.
-    private var stsOperations: [AWSOperation] {
-      [
-        AWSOperation(.sts, "GetCallerIdentity", members: []) { _ in
-          [
-            "Account": .string(Self.account), "UserId": .string(Self.account),
-            "Arn": "arn:aws:iam::\(Self.account):root",
-          ]
-        }
-      ]
     }
   }
 #endif

@@ -17,7 +17,8 @@
       let (seen, findings) = isMeantToRun ? await check() : (nil, [])
       return [
         "id": id, "name": name, "engine": engine, "directory": ShellWord.quoted(directory), "region": record?.region,
-        "state": state?.status.rawValue, "tags": record?.annotations.tags, "names": names, "addresses": addresses,
+        "state": isPaused && state?.status == .available ? "paused" : state?.status.rawValue,
+        "tags": record?.annotations.tags, "names": names, "addresses": addresses,
         "user": record?.masterUsername, "database": record?.databaseName, "status": seen?.status,
         "global": seen?.global, "configuration": configuration, "authority": authority,
         "findings": findings, "now": SystemClock.wallClock,
@@ -43,6 +44,7 @@
       let overview = await overview()
       return await onThread {
         let end = (Self.now / 60 + 1) * 60
+        if isMeantToRun { fetchFiles(.seconds(30)) }
         let history = MetricHistory(ofClusterIn: directory)
         let load = history.statistics(of: .load, during: end - 1800..<end, period: 60) { source in
           source.instance.map { source == .writer($0) } ?? false
@@ -54,6 +56,7 @@
     }
     /// The use of the machine and of the cluster's processes during half a second.
     func system() async -> JSON {
+      guard !isOnMachines else { return [:] }
       let before = await onThread { SystemReading() }
       try? await Task.sleep(for: .milliseconds(500))
       return ["system": await onThread { SystemReading().sample(since: before, ofClusterIn: directory) }]

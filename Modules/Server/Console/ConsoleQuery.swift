@@ -171,7 +171,8 @@
         if case .status(let found) = $0 { status = found }
       }
       guard let address = EngineAddress(reported: status?.instances.first { $0.identifier == instance }?.address),
-        let authority = status?.certificateAuthority, let file = try ClusterFile.load(from: directory),
+        let authority = (cluster.isOnMachines ? cluster.authority : nil) ?? status?.certificateAuthority,
+        let file = try ClusterFile.load(from: directory),
         let server = try ServerEngine(file, in: directory)
       else { throw ControlError("The cluster has no available writer. Try again in a moment.") }
       let login = UserLogin(

@@ -41,8 +41,17 @@
       (backend, self.directory, isSecure) = (DirectoryBackend(directory), directory, false)
     }
 
-    package func respond(to request: HTTPRequest) async -> HTTPResponse {
-      var response = await route(request)
+    /// Uses up the login link of a request to log in, and returns whether that was one of a directory.
+    package static func redeemLink(of request: HTTPRequest, in directory: String) async -> Bool {
+      guard request.path == root + "api/login", !request.isRead, request.isSameOrigin,
+        let code = (try? JSONDecoder().decode(ConsoleRequest.self, from: Data(request.body)))?.code
+      else { return false }
+      return await onThread { LoginLink.redeem(code, in: directory) }
+    }
+
+    /// Answers a request; with `hasRedeemedLink`, another machine of the service has accepted its login link.
+    package func respond(to request: HTTPRequest, hasRedeemedLink: Bool = false) async -> HTTPResponse {
+      var response = await route(request, hasRedeemedLink)
       response.add(headers: [
         "Content-Security-Policy": Self.policy, "Referrer-Policy": "no-referrer", "X-Frame-Options": "DENY",
         "Cross-Origin-Opener-Policy": "same-origin", "Cross-Origin-Resource-Policy": "same-origin",
@@ -50,7 +59,7 @@
       return response
     }
 
-    private func route(_ request: HTTPRequest) async -> HTTPResponse {
+    private func route(_ request: HTTPRequest, _ hasRedeemedLink: Bool) async -> HTTPResponse {
       guard isSecure || request.isForLoopback else { return .foreignHost }
       guard request.isSameOrigin else {
         return .text(403, "Requests from web pages of another origin are not allowed.")
@@ -69,6 +78,9 @@
         let input = try? JSONDecoder().decode(ConsoleRequest.self, from: Data(request.body))
       else { return .text(400, "The request must be a JSON object of at most 1 MiB with valid members.") }
       do {
+        if name == "api/login", !hasRedeemedLink, await !Self.redeemLink(of: request, in: directory) {
+          throw ControlError("This link has been used or has expired.")
+        }
         guard let output = try await call(name, input, token: request.bearerToken) else {
           return .text(404, "The console has no such call.")
         }
@@ -78,18 +90,17 @@
 
     private func call(_ name: String, _ input: ConsoleRequest, token: String?) async throws -> JSON? {
       switch name {
-      case "api/login":
-        guard await onThread({ [directory] in LoginLink.redeem(input.code ?? "", in: directory) }) else {
-          throw ControlError("This link has been used or has expired.")
-        }
-        return ["token": sessions.withLock { $0.begin() }]
+      case "api/login": return ["token": sessions.withLock { $0.begin() }]
       case "api/logout":
         sessions.withLock { $0.end(token) }
         return [:]
       case "api/clusters":
         let rows = await onThread { [backend] in backend.clusters }.concurrentMap { await $0.summary() }
         let service = backend as? ServiceBackend
-        return ["clusters": rows, "isService": service != nil, "snapshots": service?.snapshots]
+        return [
+          "clusters": rows, "isService": service != nil, "snapshots": service?.snapshots,
+          "fleet": service?.service.status,
+        ]
       case "api/engines": return ["engines": await onThread { [backend] in backend.engines }]
       case "api/action" where input.action?.needsCluster == false: return try await perform(input, on: nil)
       default: break
@@ -98,6 +109,7 @@
       else {
         throw ControlError("This cluster does not exist, or has been deleted.")
       }
+      if name != "api/cluster", name != "api/action" { await onThread { cluster.fetchFiles(.seconds(1)) } }
       switch name {
       case "api/cluster": return await cluster.overview()
       case "api/system": return await cluster.system()

@@ -24,6 +24,11 @@
     var addresses: [String: String]?
     /// The file with which clients verify the servers of a service.
     var authority: String?
+    /// Whether the cluster runs on other machines too, and whether it has no process until a client connects.
+    var isOnMachines = false
+    var isPaused = false
+    /// Copies its logs and metrics from those machines, unless that was done within a time; blocks.
+    var fetchFiles: @Sendable (Duration) -> Void = { _ in }
 
     /// Describes the cluster in a directory; blocks.
     init(in directory: String) {
@@ -38,12 +43,16 @@
       let hosts = [("cluster", record.writerAddress), ("reader", record.readerAddress)] + custom
       addresses = Dictionary(hosts.map { ($0, "\(service.hostName(of: $1)):\(record.port)") }) { $1 }
       authority = service.certificateAuthority
+      isOnMachines = service.options.machine != nil
+      isPaused = service.isPaused(record)
+      fetchFiles = { service.fetchFiles(of: record, unlessWithin: $0) }
     }
 
     /// Whether it is a problem if the cluster does not respond.
     var isMeantToRun: Bool {
       state.map {
-        !$0.instances.isEmpty && ![.creating, .starting, .stopping, .stopped, .deleting].contains($0.status)
+        !isPaused && !$0.instances.isEmpty
+          && ![.creating, .starting, .stopping, .stopped, .deleting].contains($0.status)
       } ?? true
     }
     /// The identifiers of a service's instances and custom endpoints, by the names that they have inside the cluster.

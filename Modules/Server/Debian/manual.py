@@ -22,6 +22,8 @@ from typing import Any
 
 Command = dict[str, Any]
 Argument = dict[str, Any]
+# The path of the command under which an option is described, by the option's spelling and explanation.
+Homes = dict[tuple[str, str], tuple[str, ...]]
 
 REFERENCE = "Documentation/Reference/CLI.md"
 # Every command has these options, so the pages describe them only once.
@@ -33,6 +35,7 @@ INTRODUCTION = """\
 
 This page describes every command of the `borealis` program. `borealis COMMAND --help` prints the same information, and
 the Debian package installs it as man pages, such as `man borealis-up`. `borealis --version` prints the version.
+An option that several commands share is described under the first of them, and the others link to that command.
 
 The commands {laboratory} are implemented by a second program, `borealis-lab`,
 which `borealis` runs from its own directory.
@@ -175,14 +178,39 @@ def markdown(text: str) -> str:
     return "".join(parts)
 
 
-def reference_section(path: tuple[str, ...], command: Command) -> str:
+def option_homes(commands: dict[tuple[str, ...], Command]) -> Homes:
+    """Assigns each option to the first command that has it with the same help."""
+    homes: Homes = {}
+    for path, command in commands.items():
+        for argument in arguments(command):
+            if argument["kind"] != "positional":
+                homes.setdefault((spelling(argument), explanation(argument, path)), path)
+    return homes
+
+
+def argument_rows(path: tuple[str, ...], group: list[Argument], homes: Homes) -> list[str]:
+    """Returns a table row for each argument that is described here, and one for each command that describes others."""
+    rows: list[str] = []
+    shared: dict[tuple[str, ...], list[str]] = {}
+    for argument in group:
+        written, text = spelling(argument), explanation(argument, path)
+        if (home := homes.get((written, text), path)) == path:
+            rows.append(f"| `{written}` | {markdown(text)} |")
+        else:
+            shared.setdefault(home, []).append(f"`{written}`")
+    for home, options in shared.items():
+        rows.append(f"| {', '.join(options)} | See [`{' '.join(home[1:] or home)}`](#{'-'.join(home)}). |")
+    return rows
+
+
+def reference_section(path: tuple[str, ...], command: Command, homes: Homes) -> str:
     """Returns the section of the reference for one command."""
     title = " ".join(path)
     parts = [f"{'#' * max(2, len(path))} {title}", markdown(command.get("abstract") or "")]
     parts.append(f"```text\n{f'{title} {synopsis(command)}'.strip()}\n```")
     parts += [f"```text\n{text}\n```" if is_code else markdown(text) for is_code, text in blocks(command)]
     for heading, group in sections(command).items():
-        rows = [f"| `{spelling(a)}` | {markdown(explanation(a, path))} |" for a in group]
+        rows = argument_rows(path, group, homes)
         parts.append("\n".join([f"| {heading} | Description |", "| --- | --- |", *rows]))
     if subcommands(command):
         rows = [
@@ -201,7 +229,8 @@ def reference(binary: Path) -> str:
         sys.exit(f"cannot generate the reference: {binary} was built without the trait Router; use 'make tool'")
     *names, last = [f"`{command['commandName']}`" for command in subcommands(describe(laboratory(binary)))]
     introduction = INTRODUCTION.format(laboratory=f"{', '.join(names)} and {last}")
-    return "\n".join([introduction, *itertools.starmap(reference_section, commands.items())])
+    homes = option_homes(commands)
+    return "\n".join([introduction, *(reference_section(path, command, homes) for path, command in commands.items())])
 
 
 def main() -> None:

@@ -2,6 +2,7 @@ public import Borealis
 import BorealisClusterDirectory
 import BorealisService
 import BorealisSystem
+import Foundation
 
 /// Creates, modifies, snapshots, restores, clones and deletes the clusters in one directory.
 ///
@@ -40,6 +41,16 @@ public final class LifecycleService: Sendable {
     ///
     /// Without one, endpoints have only addresses.
     public var hostsFile: String?
+    /// The size at which the tables of each cluster stop growing; the tag `borealis:storage-limit` overrides it.
+    public var storageLimit: ByteCount?
+    /// The folder that `borealis join` has written, if the directory is that of one machine of a service.
+    ///
+    /// `borealis serve` must run there. This process then is the leader until it closes the service, and the API is
+    /// unavailable for that time.
+    public var machine: String?
+    /// The time after which the copies of a machine that does not respond are rebuilt on another one of its zone.
+    public var replaceAfter = Duration.seconds(600)
+
     /// The name of the default key.
     public static let defaultKey = "default"
 
@@ -62,14 +73,51 @@ public final class LifecycleService: Sendable {
   /// - Throws: `.unavailable` if another process has opened the directory or its files cannot be used, or if
   ///   the directory is new and the backup destination belongs to a service that still exists.
   public init(directory: String, options: Options = Options()) async throws(LifecycleError) {
+    let fleet = try await onThread(throwing: { () throws(LifecycleError) in try Self.lead(directory, options) })
+    var isOpen = false
+    defer { if !isOpen { fleet?.end() } }
     let layout = try await onThread(throwing: { () throws(LifecycleError) in try ServiceDirectory(directory, options) })
     (self.directory, self.options) = (layout.path, options)
-    store = try await onThread(throwing: { () throws(LifecycleError) in try CatalogStore(layout, options) })
+    store = try await onThread(throwing: { () throws(LifecycleError) in try CatalogStore(layout, options, fleet) })
     audit = try await onThread(throwing: { [store] () throws(LifecycleError) in try layout.openAudit(options, store) })
+    isOpen = true
     log = await onThread { EventLog(in: layout.path) }
     supervisor = Supervisor(layout, options, store, log)
     await supervisor.start()
   }
+  /// Takes the leader's lease if the service has several machines; blocks.
+  private static func lead(_ directory: String, _ options: Options) throws(LifecycleError) -> Fleet? {
+    do {
+      let path = URL(fileURLWithPath: directory).standardizedFileURL.path
+      if let folder = options.machine { return try Fleet(directory: path, folder: folder) }
+      guard let disk = try MachineDisk.load(from: path) else { return nil }
+      throw ControlError("\(path) is the directory of one machine of a service; specify --machine \(disk.folder)")
+    } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
+  }
+
+  /// The machines and the degraded clusters, or nil if the service has one machine.
+  package var status: ServiceStatus? { supervisor.driver?.status(of: catalog) }
+  /// Answers the HTTP requests that the machines forward, and calls `onLoss` when this process stops being the leader.
+  package func serveMachines(
+    _ respond: @escaping @Sendable (Data) async -> Data, onLoss: @escaping @Sendable () -> Void
+  ) {
+    store.fleet?.onHTTP.current = respond
+    store.fleet?.onLoss.current = onLoss
+    if store.fleet?.hasEnded == true { onLoss() }
+  }
+  /// Copies the logs and metrics of a cluster from its machines, unless that was done within `age`; blocks.
+  package func fetchFiles(of cluster: ClusterRecord, unlessWithin age: Duration = .seconds(1)) {
+    supervisor.views?.mirror(cluster.id, unlessWithin: age)
+  }
+  /// Whether a cluster has no process until a client connects.
+  package func isPaused(_ cluster: ClusterRecord) -> Bool { catalog.isPaused(cluster) }
+  /// Throws if the service has several machines, which do not support a feature.
+  func requireOneMachine(for feature: String, instead: String) throws(LifecycleError) {
+    guard options.machine != nil else { return }
+    throw LifecycleError(
+      .invalidCombination, nil, "A service of several machines does not support \(feature). \(instead)")
+  }
+
   /// Stops supervising the clusters, which keep running.
   public func close() async { await supervisor.stop(withClusters: false) }
   /// Stops supervising the clusters and ends their processes; the next service starts them again.

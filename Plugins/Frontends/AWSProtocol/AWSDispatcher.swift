@@ -71,6 +71,11 @@
       }
     }
 
+    /// Returns the response to a request that could not be passed to a dispatcher.
+    package static func unavailable(for request: HTTPRequest, _ message: String) -> HTTPResponse {
+      WireProtocol(request.head.headers).response(AWSError("ServiceUnavailable", message, status: 503), of: nil)
+    }
+
     /// Calls an operation for a user whom the caller has authenticated; `input` has the form of the Query protocol.
     package func perform(_ name: String, of service: AWSService, input: AWSValue, region: String) async throws(AWSError)
     {

@@ -91,11 +91,17 @@ extension ClusterHost {
     for (host, entry) in zip(hosts, reports) {
       if let certificate = certificate(entry.peer) { owners[certificate, default: []].insert(host.machine) }
     }
-    let connected = controllers.filter { link.desk.transport.isListening($0.key) }.map { peer, report in
-      FleetStatus.Controller(
-        machine: owner(peer), hostName: report.machine, release: report.process?.release ?? FormatLevel.firstRelease,
-        reachesEtcd: report.reachesStore)
+    let isController = state.withLock { $0.policy != nil }
+    let included = hosts.filter { isController && $0.isReachable }.map {
+      FleetStatus.Controller(machine: $0.machine, hostName: $0.name, release: $0.release ?? "", reachesEtcd: nil)
     }
+    let connected =
+      included
+      + controllers.filter { link.desk.transport.isListening($0.key) }.map { peer, report in
+        FleetStatus.Controller(
+          machine: owner(peer), hostName: report.machine, release: report.process?.release ?? FormatLevel.firstRelease,
+          reachesEtcd: report.reachesStore)
+      }
     // Controllers connect only to hosts that can run the writer.
     return FleetStatus(
       hosts: hosts.sorted { $0.name < $1.name },

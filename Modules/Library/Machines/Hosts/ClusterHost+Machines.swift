@@ -13,6 +13,16 @@ extension ClusterHost {
   }
   /// Whether `borealis machine remove` has removed the machine on which this host listens.
   package var isMachineRemoved: Bool { link.hasRemoved(link.desk.transport.address?.description) }
+  /// The available instances of the other hosts, of which only the assigned one can have the writer.
+  package var otherInstances: [(name: String, isWriter: Bool)] {
+    let heard = state.withLock { $0.roll.heard(now: SystemClock.now) }.map(\.name)
+    let others = watch.hosts.map(\.report).filter { $0.state.name != name && heard.contains($0.state.name) }
+    return others.flatMap { report in
+      report.instances.filter(\.isAvailable).map {
+        ($0.name, $0.role == .writer && report.state.name == assignment?.host)
+      }
+    }
+  }
   /// Has another client of the cluster store follow etcd members that move.
   package func relocate(_ store: any ClusterStore) { link.relocate(store) }
 

@@ -50,6 +50,8 @@ public final class ClusterHost: Sendable {
     ///
     /// Give all hosts the same Region name, and each its own listening address. It requires `failover`.
     public var region: RegionHost.Options?
+    /// Whether the host is its own failover controller.
+    package var includesController = false
 
     /// Creates the options of a read-only host.
     ///
@@ -70,6 +72,9 @@ public final class ClusterHost: Sendable {
     /// The last report of each failover controller that is connected.
     var controllers: [PeerID: ControlReport] = [:]
     var toldReason: WriterAssignment?
+    /// The failover policy and its last proposal, if the host is its own failover controller.
+    var policy: FailoverPolicy?
+    var proposal: FailoverPolicy.Proposal?
   }
   /// Time between two reports, and between two reads of the store, in milliseconds.
   private static let (reporting, reading): (UInt64, UInt64) = (100, 1000)
@@ -117,6 +122,7 @@ public final class ClusterHost: Sendable {
     var report = HostReport(state: own, startedAt: SystemClock.wallClock, address: address)
     report.region = part
     state = Guarded(State(report: report, lease: WriterLease(host: name, now: SystemClock.now)))
+    if options.includesController { state.withLock { $0.policy = FailoverPolicy(now: SystemClock.now) } }
     sql = SQLService(cluster)
     watch = HostWatch(link) { [sql] sender, report, isNews in
       sql.claim(report.sessions, of: sender)
@@ -291,7 +297,7 @@ public final class ClusterHost: Sendable {
         return (state.report, state.lease)
       }
       cluster.extendLease(until: lease.servesUntil)
-      if lease.awaitsEvidence, !awaitedEvidence { storeWanted.raise() }
+      if decideFailover(now: now) || lease.awaitsEvidence && !awaitedEvidence { storeWanted.raise() }
       awaitedEvidence = lease.awaitsEvidence
       link.desk.tell(.hostReport, report)
       // These inputs of the driver change without a notification.
@@ -329,16 +335,19 @@ public final class ClusterHost: Sendable {
     var trouble: String?
     do throws(MetadataStoreError) {
       let start = SystemClock.now
-      let stored = try keys.appointment().value
+      let found = try keys.appointment()
+      let stored = found.value
       let isAwaited = state.withLock { state in
         defer { state.lease.read(stored, startedAt: start, state.roll) }
         state.roll.learn(stored, now: SystemClock.now)
         return state.lease.awaitsEvidence
       }
       if isAwaited { changed.raise() }
+      try proposeAssignment(after: found, keys)
     } catch { trouble = "\(error.detail); the cluster keeps running, but failover is unavailable" }
     let wasAway = state.withLock { [trouble] state in
       defer { state.storeTrouble = trouble }
+      if trouble != nil { state.policy?.loseStore() }
       return state.storeTrouble != nil
     }
     if wasAway != (trouble != nil) {

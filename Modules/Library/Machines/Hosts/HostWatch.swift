@@ -18,6 +18,7 @@ final class HostWatch: Sendable {
 
   private let link: NodeLink
   private let heard = Guarded<[PeerID: Heard]>([:])
+  private let dialed = Guarded<Set<TCPAddress>>([])
 
   /// - Parameter onReport: Called with each report and whether it concerns roles or routing; it must not block.
   init(_ link: NodeLink, onReport: @escaping @Sendable (PeerID, HostReport, Bool) -> Void = { _, _, _ in }) {
@@ -52,9 +53,29 @@ final class HostWatch: Sendable {
     hosts.filter { !link.hasRemoved($0.report.address) || link.desk.transport.isListening($0.peer) }
   }
 
+  /// Forgets the disconnected hosts whose names match, except the assigned one, and stops dialing them.
+  func forget(_ roll: inout FailureDetector, where isGone: (String) -> Bool) {
+    let gone = heard.withLock { $0.values }.filter { one in
+      let name = one.report.state.name
+      return isGone(name) && name != roll.appointment?.host && !link.desk.transport.isListening(one.peer)
+    }
+    for one in gone {
+      roll.forget(one.report.state.name)
+      heard.withLock { $0[one.peer] = nil }
+    }
+    let known =
+      link.hosts + heard.withLock { $0.values }.compactMap { $0.report.address.flatMap { try? TCPAddress($0) } }
+    dialed.withLock { dialed in
+      for address in dialed.subtracting(known) { link.desk.transport.hangUp(address) }
+      dialed.formIntersection(known)
+    }
+  }
+
   /// Dials hosts that are new, and gives a roll what has come since the last call.
   func feed(_ roll: inout FailureDetector, except own: String? = nil, now: Instant) {
-    for address in link.hosts { link.desk.transport.dial(address) }
+    let addresses = link.hosts
+    dialed.withLock { $0.formUnion(addresses) }
+    for address in addresses { link.desk.transport.dial(address) }
     let hosts = hosts.filter { $0.report.state.name != own }
     for host in hosts {
       let (name, address) = (host.report.state.name, host.report.address.flatMap { try? TCPAddress($0) })

@@ -171,9 +171,11 @@ package final class FleetEditor: Sendable {
     _ = try directory.format(membership)
   }
   /// Tells the machines of the nodes in a directory.
+  ///
+  /// The majority is that of the other machines, because the new one does not run yet and another may be lost.
   package func announce(_ path: String) throws(MachinesError) {
     guard let own = try NodeDirectory.load(from: path) else { return }
-    try retrying { () throws(MachinesError) in try store(own.roster) }
+    try retrying { () throws(MachinesError) in try store(own.roster, ignoring: own.machine) }
   }
   private func emptyDirectory(_ path: String) throws(MachinesError) -> NodeDirectory {
     let directory = try NodeDirectory(path, keyProvider: keyProvider)
@@ -257,15 +259,20 @@ package final class FleetEditor: Sendable {
     try retrying { () throws(MachinesError) in try store(new) }
   }
   /// Sends a roster to all members that respond, and throws unless a majority have stored what `isAccepted` expects.
-  private func store(_ new: Roster, isAccepted: (Roster) -> Bool = { _ in true }) throws(MachinesError) {
+  private func store(_ new: Roster, ignoring newcomer: Int? = nil, isAccepted: (Roster) -> Bool = { _ in true })
+    throws(MachinesError)
+  {
     let before = roster
     let accepting = voters(of: before).filter { _, voter in
       (try? link.ask(voter.address, .learn(new)))?.membership.map { isAccepted($0.roster) } ?? false
     }
     // The replies may have named further members, which count too.
     let after = roster
-    guard accepting.count >= before.majority, accepting.keys.count(where: after.members.contains) >= after.majority
-    else {
+    let hasMajorities = [before, after].allSatisfy { roster in
+      let members = roster.members.filter { $0 != newcomer }
+      return accepting.keys.count(where: members.contains) > members.count / 2
+    }
+    guard hasMajorities else {
       throw MachinesError(
         .network, "only \(accepting.count) of \(after.members.count) machines have stored the change",
         advice: "start the other machines, and run the command again")

@@ -85,7 +85,9 @@ final class NodeDirectory: Sendable {
     return formatted
   }
   /// Starts the machine's nodes, and formats them the first time.
-  func start(_ membership: Membership, on network: any Transport) throws(MachinesError) -> StorageFleet {
+  func start(_ membership: Membership, on network: any Transport, scrubPeriod: UInt64? = nil) throws(MachinesError)
+    -> StorageFleet
+  {
     let (roster, isFormatted) = (membership.roster, membership.isFormatted)
     // By its metadata the fleet knows that empty nodes have lost something.
     let known = InMemoryMetadataStore()
@@ -97,11 +99,13 @@ final class NodeDirectory: Sendable {
     }
     let formatted = Guarded<Set<NodeID>>([])
     let keyring = try keys.open(roster)
+    var configuration = roster.configuration
+    configuration.scrubPeriod = scrubPeriod ?? configuration.scrubPeriod
     do throws(StorageBackendError) {
       return try StorageFleet.encrypted(with: keyring) { () throws(StorageBackendError) in
         try StorageFleet(
           volume: roster.volumeID, topology: roster.nodes(of: membership.machine, generation: membership.generation),
-          metadataStore: known, configuration: roster.configuration, network: network
+          metadataStore: known, configuration: configuration, network: network
         ) { [path] place throws(StorageBackendError) in
           let isNew = !isFormatted && formatted.withLock { $0.insert(place.node).inserted }
           return try FileStorageBackend(

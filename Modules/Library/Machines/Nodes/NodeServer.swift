@@ -38,6 +38,10 @@ public final class NodeServer: Sendable {
     public var keyProvider: @Sendable (_ name: String) -> (any KeyProvider)? = { FileKey.named($0) }
     /// Is called after the server has stopped because its key was revoked.
     package var onRevoked: @Sendable (KeyProviderError) -> Void = { _ in }
+    /// The time between two reports while hosts are connected, in milliseconds.
+    package var reportInterval: UInt64 = 200
+    /// The time within which all data is verified, in nanoseconds, or nil for the default.
+    package var scrubPeriod: UInt64?
 
     /// Creates server options.
     public init(_ directory: String, listening: String, zone: String, security: TCPOptions.Security = .loopback) {
@@ -128,12 +132,17 @@ public final class NodeServer: Sendable {
     return (options.zone, free, hosts.map { ($0.name, $0.host?.statistics) })
   }
 
+  /// Whether a host or a writer is connected.
+  package var hasClients: Bool {
+    !state.withLock { $0.hosts.isEmpty } || desk.transport.peers(at: nil).contains(where: \.isWriter)
+  }
   private var membership: Membership? { state.withLock { $0.membership } }
   private func every(_ name: String, _ body: @escaping @Sendable () -> Void) {
-    _ = WorkerThread(name) { [desk] in
+    _ = WorkerThread(name) { [self] in
       while !desk.isClosed {
         body()
-        ThreadSignal().wait(milliseconds: Self.interval)
+        // A host that starts waits for the next report.
+        ThreadSignal().wait(milliseconds: state.withLock { $0.hosts.isEmpty } ? Self.interval : options.reportInterval)
       }
     }
   }
@@ -155,7 +164,7 @@ public final class NodeServer: Sendable {
       let new = try directory.format(new)
       desk.transport.adopt(cluster: new.roster.cluster)
       desk.transport.raiseFormatLevel(to: new.format)
-      let fleet = try directory.start(new, on: desk.transport)
+      let fleet = try directory.start(new, on: desk.transport, scrubPeriod: options.scrubPeriod)
       desk.transport.flush(through: fleet.transport)
       state.withLock { [new] in ($0.membership, $0.fleet) = (new, fleet) }
       fleet.saveLostCommits(in: options.directory) { [options] in options.onEvent(.error, $0.message) }

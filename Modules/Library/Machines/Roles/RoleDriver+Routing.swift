@@ -52,8 +52,13 @@ extension RoleDriver {
     }
     if let host {
       let desk = host.link.desk
+      var names = Set(cluster.offered.map(\.member.instance.name))
       let remotes = others.filter { $0.report.address != nil && desk.transport.isListening($0.peer) }.flatMap { other in
-        Self.usable(other, assignment, now).map { add($0, as: $0.name, of: other.peer, desk) }
+        Self.usable(other, assignment, now).map { instance in
+          // While a service moves an instance, two hosts have one of that name.
+          let isTaken = !names.insert(instance.name).inserted
+          return add(instance, as: instance.name + (isTaken ? "@\(other.report.state.name)" : ""), of: other.peer, desk)
+        }
       }
       host.state.withLock { $0.remotes = remotes }
     }

@@ -61,7 +61,9 @@ final class AccessService: Sendable {
     try engine.engine.access.set(rules, for: engine.engine.parameters.servers)
   }
   private func ownAddresses(_ file: ClusterFile, _ machines: [String]) -> [NetworkRange] {
-    let names = Set(file.knownMachineNames + machines).sorted()
+    // If the file cannot be read, the machines of the start are admitted.
+    let service = engine.network?.service.map { (try? ManagedNetwork.load(from: directory))?.service ?? $0 }
+    let names = Set(file.knownMachineNames + machines + (service?.machines ?? [])).sorted()
     let known = state.withLock { $0.own }
     if known.names == names, SystemClock.now < known.until { return known.ranges }
     let found = names.map(NetworkRange.addresses(of:))

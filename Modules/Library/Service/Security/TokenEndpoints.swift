@@ -39,6 +39,12 @@ extension TokenEndpoints {
       prefixes = [network.prefix]
       let names = engine.engine.serverNames(of: engine.cluster).filter { $0.hasSuffix(ManagedNetwork.nameSuffix) }
       groups = [Group(hosts: names, ports: [network.port] + [file.proxy?.port].compactMap(\.self))]
+      guard network.service == nil else {
+        // The proxy's addresses are among the names, and its port is that of the gateway.
+        let own = engine.engine.serverNames(of: engine.cluster).filter { !file.knownServerNames.contains($0) }
+        groups = [Group(hosts: own.filter { !machines.contains($0) }, ports: [network.port, 5432])]
+        return
+      }
       if let proxy = file.proxy {
         groups.append(Group(hosts: [proxy.host, proxy.readerHost].compactMap(\.self), ports: [proxy.port]))
       }

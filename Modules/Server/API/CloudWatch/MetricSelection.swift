@@ -12,7 +12,14 @@
     let directory: String
     let includes: @Sendable (MetricSource) -> Bool
 
-    var history: MetricHistory { MetricHistory(ofClusterIn: directory) }
+    /// Copies the metrics from other machines; blocks.
+    var fetch: @Sendable () -> Void = {}
+
+    /// The history; blocks.
+    var history: MetricHistory {
+      fetch()
+      return MetricHistory(ofClusterIn: directory)
+    }
   }
 
   extension APIContext {
@@ -30,7 +37,12 @@
             $0.instance == record.id
           }
         }
-        return [MetricSelection(dimensions: own, directory: directory) { _ in true }] + roles + instances
+        return ([MetricSelection(dimensions: own, directory: directory, includes: { _ in true })] + roles + instances)
+          .map {
+            var selection = $0
+            selection.fetch = { service.fetchFiles(of: cluster) }
+            return selection
+          }
       }
     }
   }

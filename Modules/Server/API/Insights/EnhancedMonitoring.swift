@@ -23,6 +23,8 @@
 
     /// Records until the task is canceled.
     func run() async {
+      // This machine's samples would not be those of the instances.
+      guard service.options.machine == nil else { return }
       var last: [String: (reading: SystemReading, time: Int)] = [:]
       while (try? await Task.sleep(for: .nanoseconds(1_500_000_000 - SystemClock.wallClock % 1_000_000_000))) != nil {
         let now = Int(SystemClock.wallClock / 1_000_000_000)

@@ -14,7 +14,7 @@
         _ name: String, _ members: [String], _ body: @escaping @Sendable (AWSRequest, InsightsSource) throws -> AWSValue
       ) -> AWSOperation {
         AWSOperation(.insights, name, members: members) { request in
-          let source = try insightsSource(request)
+          let source = try await onThread(throwing: { try insightsSource(request) })
           return try await onThread(throwing: { try body(request, source) })
         }
       }
@@ -61,6 +61,7 @@
           "NotAuthorizedException",
           "This Region has no instance with that Identifier. Use the DbiResourceId that DescribeDBInstances returns.")
       }
+      service.fetchFiles(of: cluster)
       return InsightsSource(
         history: ActivityHistory(ofClusterIn: service.directory(of: cluster)), instance: instance.id)
     }

@@ -10,7 +10,8 @@ extension ControlClient {
   }
   /// Returns whether a directory is that of a cluster within the directory of a service.
   static func isManaged(_ directory: String) -> Bool {
-    ManagedNetwork.exists(in: directory) && Files.exists(directory + "/../../catalog.json")
+    ManagedNetwork.exists(in: directory)
+      && ["catalog.json", "disk.json"].contains { Files.exists("\(directory)/../../\($0)") }
   }
   /// Throws if `borealis serve` manages the cluster in a directory, and names the `aws rds` command to use.
   static func checkIsNotManaged(_ directory: String, insteadUse operation: String) throws(ControlError) {

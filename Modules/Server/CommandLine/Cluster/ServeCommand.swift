@@ -27,6 +27,9 @@ struct ServeCommand: AsyncParsableCommand {
       The backup destination also has the catalog. To rebuild a service whose directory is lost, run this command \
       with an empty directory and the same --backup-to and --key. Without a key, the backup has no secrets.
 
+      With --machine, the clusters are spread over three or more machines, and survive the loss of one. Every machine \
+      serves the API and all endpoints. When this command exits, its instances move to the other machines.
+
       Do not use the Region us-east-1 with version 1 of the AWS CLI, which then sends RDS requests to Amazon \
       unless you specify --endpoint-url.
 
@@ -81,6 +84,22 @@ struct ServeCommand: AsyncParsableCommand {
   var key: [String] = []
   @Option(help: ArgumentHelp("The former default key, for the first run with a new one.", valueName: "key"))
   var otherKey: [String] = []
+  @Option(
+    help: ArgumentHelp(
+      "The size at which the tables of each cluster stop growing. The tag borealis:storage-limit overrides it.",
+      valueName: "size"))
+  var storageLimit: String?
+  @Option(
+    help: ArgumentHelp(
+      "Run one machine of a service of several, which `borealis join` has configured in this folder.",
+      valueName: "folder"))
+  var machine: String?
+  @Option(
+    help: ArgumentHelp(
+      "The time after which the copies of a lost machine are rebuilt on another machine of its zone.",
+      valueName: "duration"))
+  var replaceAfter = "10min"
+  @Flag(help: .private) var lead = false
   @Flag(help: "Stop all clusters when this command exits. The next run starts them again.") var stopClusters = false
 
   #if API
@@ -88,6 +107,9 @@ struct ServeCommand: AsyncParsableCommand {
       let (options, certificate) = (try serviceOptions(), try await certificate())
       let (stop, start) = (StopSignal(), SystemClock.wallClock)
       OpenFileLimit.raise()
+      if options.machine != nil {
+        return try await lead ? runLeader(options, certificate, stop) : runMachine(options, certificate, stop)
+      }
       let service = try await LifecycleService(directory: directory, options: options)
       let server: APIServer
       do {
@@ -101,7 +123,7 @@ struct ServeCommand: AsyncParsableCommand {
             ? "cannot write the files for the AWS tools: \(error)"
             : "cannot listen on port \(port) of \(listen): \(error); choose another with --port or --listen")
       }
-      announce(server, service)
+      announce(server, in: service.directory)
       let printer = Task { await Self.printEvents(of: service, since: start) }
       await stop.wait()
       await server.close()
@@ -116,6 +138,63 @@ struct ServeCommand: AsyncParsableCommand {
             + "--stop-clusters and end it.")
       await LineWriter.errors.finish()
       await LineWriter.output.finish()
+    }
+
+    /// Serves the requests that the machines forward, until another machine takes over.
+    private func runLeader(_ options: LifecycleService.Options, _ certificate: APICertificate?, _ stop: StopSignal)
+      async throws
+    {
+      let start = SystemClock.wallClock
+      let service = try await LifecycleService(directory: directory, options: options)
+      let site = try await APISite(service, isSecure: certificate != nil) { LineWriter.errors.add(Self.escaped($0)) }
+      service.serveMachines({ await site.respond(toForwarded: $0) }, onLoss: { stop.raise() })
+      let printer = Task { await Self.printEvents(of: service, since: start) }
+      await stop.wait()
+      await service.close()
+      await site.close()
+      printer.cancel()
+      await printer.value
+      await LineWriter.errors.finish()
+      await LineWriter.output.finish()
+    }
+    private func runMachine(_ options: LifecycleService.Options, _ certificate: APICertificate?, _ stop: StopSignal)
+      async throws
+    {
+      #if Router && Etcd
+        guard !stopClusters else {
+          throw ValidationError("--stop-clusters does not apply to a service of several machines")
+        }
+        let variables = ["environment.local", "environment"].flatMap {
+          EnvironmentFile(Files.text(of: "\(options.machine ?? "")/\($0)") ?? "").variables.filter {
+            $0.hasPrefix("ETCD_")
+          }
+        }
+        let agent = try await onThread(throwing: {
+          try MachineAgent(
+            directory: directory, options: options, etcdVariables: variables,
+            leaderArguments: CommandLine.arguments.dropFirst() + ["--lead"]
+          ) { LineWriter.errors.add(Self.escaped("warning: " + $0)) }
+        })
+        let server: APIServer
+        do {
+          server = try await APIServer(in: agent.directory, address: listen, port: Int(port), certificate: certificate)
+          {
+            try await agent.forward(http: $0)
+          }
+        } catch {
+          await onThread { agent.stop() }
+          throw ControlError("cannot serve the API on port \(port) of \(listen): \(error)")
+        }
+        announce(server, in: agent.directory)
+        await stop.wait()
+        LineWriter.output.add("The instances move to the other machines, and then this machine stops.")
+        await onThread { agent.stop() }
+        await server.close()
+        await LineWriter.errors.finish()
+        await LineWriter.output.finish()
+      #else
+        throw ControlError("a service of several machines needs a build with the traits Router and Etcd")
+      #endif
     }
 
     private func serviceOptions() throws -> LifecycleService.Options {
@@ -135,6 +214,17 @@ struct ServeCommand: AsyncParsableCommand {
       options.otherKeys = try otherKey.map(KeyName.normalized)
       options.storage = storage
       options.replication = replication ?? (storage == nil ? options.replication : "single")
+      options.machine = machine.map(Self.absolute)
+      guard let patience = DurationParser.duration(replaceAfter), patience >= .seconds(10) else {
+        throw ValidationError("--replace-after must be a duration of at least 10s, such as 30min")
+      }
+      options.replaceAfter = patience
+      options.storageLimit = try storageLimit.map { text in
+        guard let bytes = SizeParser.bytes(text) else {
+          throw ValidationError("--storage-limit must be a size such as 100GiB")
+        }
+        return ByteCount(bytes)
+      }
       if let memory {
         guard let bytes = SizeParser.bytes(memory), bytes > 0 else {
           throw ValidationError("--memory must be a size with a unit, such as 8GiB")
@@ -168,13 +258,13 @@ struct ServeCommand: AsyncParsableCommand {
       return found
     }
 
-    private func announce(_ server: APIServer, _ service: LifecycleService) {
+    private func announce(_ server: APIServer, in directory: String) {
       let exports = server.environment.map { "export \($0.name)=\(ShellWord.quoted($0.value))" }
       let lines =
         ["The API accepts requests. To direct the AWS tools to it, run:"] + exports
         + [
-          "The CA certificate of the database servers is \(ShellWord.quoted(service.certificateAuthority))",
-          "To open the console, run: borealis console \(ShellWord.quoted(service.directory))",
+          "The CA certificate of the database servers is \(ShellWord.quoted(directory + "/ca.crt"))",
+          "To open the console, run: borealis console \(ShellWord.quoted(directory))",
         ]
       LineWriter.output.add(lines.joined(separator: "\n"))
       LineWriter.errors.add(

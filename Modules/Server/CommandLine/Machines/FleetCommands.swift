@@ -1,3 +1,4 @@
+import BorealisLifecycle
 import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
@@ -9,7 +10,7 @@ import Foundation
 /// `borealis machine`.
 struct MachineCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "machine", abstract: "List, replace, add and remove the machines of a running cluster.",
+    commandName: "machine", abstract: "List, replace, add and remove the machines of a running cluster or service.",
     discussion: """
       Each command can be repeated, and completes what an interrupted one has left.
 
@@ -18,15 +19,16 @@ struct MachineCommand: ParsableCommand {
         borealis machine add d.pem
         borealis machine remove /var/lib/borealis/orders a
       """,
-    subcommands: [List.self, Replace.self, Add.self, Remove.self, NoCommand<MachineCommand>.self],
+    subcommands: [List.self, Replace.self, Add.self, Drain.self, Remove.self, NoCommand<MachineCommand>.self],
     defaultSubcommand: NoCommand<MachineCommand>.self)
 
   struct List: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "list", abstract: "Show the machines with their zones, storage nodes and segments.")
-    @Argument(help: "The directory of a host, or of a cluster that uses --nodes.") var directory: String
+    @Argument(help: "The directory of a service, of a host, or of a cluster that uses --nodes.") var directory: String
 
     func run() throws {
+      if let service = try LeaderClient(directory: directory) { return try service.printMachines() }
       let rows = try connect(directory).editor.machines.filter { !$0.isRemoved }.map { machine in
         let state = [machine.isDraining ? "draining" : nil, machine.disk == nil ? "unavailable" : nil].compactMap(
           \.self)
@@ -122,11 +124,14 @@ struct MachineCommand: ParsableCommand {
         another machine of that zone, which takes the member over. The command waits until all segments have moved. \
         If you interrupt it, they keep moving; run it again to finish. The removed machine does not need to be running.
         """)
-    @Argument(help: "The directory of a host, or of a cluster that uses --nodes.") var directory: String
+    @Argument(help: "The directory of a service, of a host, or of a cluster that uses --nodes.") var directory: String
     @Argument(help: "The machine's name or address, as `borealis machine list` shows it.") var machine: String
     @Flag(help: "Put a machine that is being drained back into service.") var cancel = false
 
     func run() throws {
+      if let service = try LeaderClient(directory: directory) {
+        return try service.change(machine, to: cancel ? .active : .removing)
+      }
       let (file, editor) = try connect(directory)
       let matches = editor.machines.filter { [$0.name, $0.address, Self.host(of: $0)].contains(machine) }
       let present = matches.filter { !$0.isRemoved }
@@ -228,6 +233,9 @@ struct MachineCommand: ParsableCommand {
   private static func install(_ path: String, _ root: RootOption) throws -> MachineSetup {
     let invitation = try Invitation.read(path).invitation
     let (setup, own) = (MachineSetup(cluster: invitation.cluster, prefix: root.prefix), invitation.own)
+    guard invitation.isService != true else {
+      throw ControlError("\(path) is the file of a service; use `borealis join`")
+    }
     guard TCPAddress(host: own.address, port: 0).isLocal else {
       throw ControlError(
         "\(path) is the file of \(own.address), which is not an address of this machine; run the command there")

@@ -1,3 +1,4 @@
+import BorealisLifecycle
 import Borealis
 import BorealisClusterDirectory
 import BorealisMachines
@@ -20,7 +21,7 @@ struct Invitation: Codable, Equatable {
   /// The ports of the storage nodes, the host, and etcd's clients and members.
   static let (node, host, etcd, etcdPeers): (UInt16, UInt16, UInt16, UInt16) = (7400, 7401, 7402, 7403)
 
-  /// 2 if release 0.2.0 would misread the file, and otherwise 1.
+  /// 3 for a service, 2 if release 0.2.0 would misread the file, and otherwise 1.
   var format = 1
   var cluster: String
   var engine: String
@@ -29,6 +30,8 @@ struct Invitation: Codable, Equatable {
   var key: String?
   /// Further names for the certificates of the database servers.
   var serverNames: [String]?
+  /// Whether the machines run `borealis serve` instead of one cluster; nil for no.
+  var isService: Bool?
   var machines: [Machine]
   /// The name of the one that is invited.
   var machine: String
@@ -38,6 +41,15 @@ struct Invitation: Codable, Equatable {
   var etcdMachines: [Machine] {
     machines.filter { one in machines.first { $0.effectiveZone == one.effectiveZone } == one }
   }
+  /// What `borealis serve` reads, if the machines form a service; the founders are in the zones a, b and c.
+  var identity: MachineIdentity? {
+    guard isService == true else { return nil }
+    func member(_ machine: Machine) -> MachineIdentity.Member {
+      let zone = zip(["a", "b", "c"], etcdMachines).first { $1.effectiveZone == machine.effectiveZone }?.0 ?? ""
+      return .init(name: machine.name, address: machine.address, zone: zone, isFounder: machine.zone == nil)
+    }
+    return MachineIdentity(service: cluster, own: member(own), members: machines.map(member))
+  }
   var line: String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
@@ -46,9 +58,9 @@ struct Invitation: Codable, Equatable {
 
   /// Refuses what could not stand as words in the file that systemd reads.
   func check() throws(ControlError) {
-    guard (1...2).contains(format) else {
+    guard (1...3).contains(format) else {
       throw ControlError(
-        "the invitation has format \(format), but this release supports only formats 1 and 2; upgrade Borealis")
+        "the invitation has format \(format), but this release supports only formats 1 to 3; upgrade Borealis")
     }
     for name in [cluster] + machines.map(\.name) + machines.compactMap(\.zone) {
       if let problem = IdentifierRules.problem(of: name) {
@@ -67,6 +79,9 @@ struct Invitation: Codable, Equatable {
           + "a further machine needs --zone with the name of one of the first three")
     }
     _ = try EngineKind.named(engine)
+    guard isService != true || backupTo != nil && serverNames == nil && engine == EngineKind.standard.name else {
+      throw ControlError("a service needs --backup-to, and takes neither --engine nor --server-names")
+    }
     if let key {
       _ = try KeyName.provider(key)
       guard key.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "/:._-".contains($0)) }) else {
@@ -82,6 +97,11 @@ struct Invitation: Codable, Equatable {
   ///
   /// Everything else in the file is the operator's, and stays as it is.
   func apply(to file: inout EnvironmentFile, in folder: String, etcdData data: String, hasRevocations: Bool) {
+    defer { applyEtcd(to: &file, in: folder, data: data, hasRevocations: hasRevocations) }
+    guard isService != true else {
+      return file.setOptions(
+        ["--machine": folder, "--backup-to": backupTo, "--key": key], in: "BOREALIS_SERVE_OPTIONS")
+    }
     let bundle = folder + "/bundle.pem"
     file.setOptions(
       ["--listen": own.at(Self.node), "--zone": own.effectiveZone, "--bundle": bundle], in: "NODE_OPTIONS")
@@ -102,7 +122,6 @@ struct Invitation: Codable, Equatable {
         "--backup-to": backupTo, "--key": key,
         "--server-names": serverNames.map { $0.isEmpty ? "none" : $0.joined(separator: ",") },
       ], in: "HOST_OPTIONS")
-    applyEtcd(to: &file, in: folder, data: data, hasRevocations: hasRevocations)
   }
   private func applyEtcd(to file: inout EnvironmentFile, in folder: String, data: String, hasRevocations: Bool) {
     let (bundle, authority) = (folder + "/bundle.pem", folder + "/authority.crt")

@@ -13,6 +13,7 @@ struct CertsCommand: ParsableCommand {
     abstract: "Create, list, renew and revoke the certificates of a cluster's machines and applications.",
     discussion: """
         borealis certs keys --name orders a=10.0.0.1 b=10.0.0.2 c=10.0.0.3
+        borealis certs keys --service --name rds --backup-to s3://bucket/rds a=10.0.0.1 b=10.0.0.2 c=10.0.0.3
         borealis certs keys d=10.0.0.4 --zone a
         borealis certs keys --host app1
         borealis certs keys --application shop
@@ -36,7 +37,9 @@ struct CertsCommand: ParsableCommand {
       valueName: "name=address"))
   var machines: [String] = []
   @Option(help: "The zone of a further machine, for `borealis machine add`.") var zone: String?
-  @Option(help: "The cluster's name. Default: demo.") var name: String?
+  @Option(help: "The name of the cluster or the service. Default: demo.") var name: String?
+  @Flag(help: "Make the machines one service, on which the RDS API creates many clusters. It needs --backup-to.")
+  var service = false
   @Option(help: "The SQL engine: \(EngineKind.names). Default: sqlite.") var engine: String?
   @Option(
     help: ArgumentHelp(
@@ -150,7 +153,7 @@ struct CertsCommand: ParsableCommand {
     case .machine:
       let address = cluster?.machines.first { $0.name == name }?.address ?? ""
       return
-        "copy it to \(address), and run `borealis \(zone != nil && isNew ? "machine add" : "join") \(name).pem` there"
+        "copy it to \(address), and run `borealis \(zone != nil && isNew && cluster?.isService != true ? "machine add" : "join") \(name).pem` there"
     }
   }
 
@@ -182,6 +185,10 @@ struct CertsCommand: ParsableCommand {
       throw ControlError("\(directory) belongs to cluster '\(cluster.cluster)'; omit --name, or use another directory")
     }
     (cluster.engine, cluster.backupTo) = (engine ?? cluster.engine, backupTo ?? cluster.backupTo)
+    guard !service || known == nil || cluster.isService == true else {
+      throw ControlError("\(directory) belongs to cluster '\(cluster.cluster)'; use another directory for a service")
+    }
+    if service { cluster.isService = true }
     cluster.key = try key.map(KeyName.normalized) ?? cluster.key
     cluster.serverNames = names.list ?? cluster.serverNames
     for machine in given {
@@ -239,6 +246,9 @@ struct JoinCommand: ParsableCommand {
       Run it again to install renewed certificates while the services run. It keeps the variables and options that you \
       have added, and restarts the etcd member if the authorities or the revocations have changed. To add or replace a \
       machine of a running cluster, use `borealis machine`.
+
+      The file of a service configures `borealis-serve@SERVICE` instead, which is all that a new or a replaced machine \
+      of a service needs.
       """)
 
   @Argument(help: "The file that `borealis certs` created for this machine.") var file: String
@@ -252,7 +262,10 @@ struct JoinCommand: ParsableCommand {
     let wasInstalled = setup.isInstalled
     try setup.install(file, checksPeers: !force)
     let done = "Configured machine \(invitation.machine) of '\(setup.cluster)' in \(setup.folder)."
-    if wasInstalled {
+    if invitation.isService == true {
+      let step = wasInstalled ? "restart" : "enable --now"
+      print("\(done) Delete \(file), and run:\n  systemctl \(step) borealis-serve@\(setup.cluster)")
+    } else if wasInstalled {
       print(
         "\(done) Delete \(file). Running services use the new certificates now, and new options at their next start.")
     } else if invitation.own.zone != nil {

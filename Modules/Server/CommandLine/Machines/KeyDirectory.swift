@@ -158,7 +158,7 @@ struct KeyDirectory {
       try revoked.isEmpty ? [] : authorities.map { try ClusterAuthority(at: $0.path).revocationList(of: revoked) }
     if let known = invitation {
       let isPlain = known.serverNames == nil && known.key == nil && known.machines.allSatisfy { $0.zone == nil }
-      invitation?.format = isPlain && lists.isEmpty && authorities.count == 1 ? 1 : 2
+      invitation?.format = known.isService == true ? 3 : isPlain && lists.isEmpty && authorities.count == 1 ? 1 : 2
     }
     var blocks = ["PRIVATE KEY", "CERTIFICATE"].compactMap { PEM.blocks($0, in: text).first }
     blocks += authorities.map(\.certificate.text) + lists

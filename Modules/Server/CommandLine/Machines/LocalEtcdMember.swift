@@ -41,7 +41,7 @@ struct LocalEtcdMember {
       guard TCPAddress(host: host, port: Invitation.etcd).connectionProblem() != nil || !Self.isServing(local) else {
         return false
       }
-      let (etcd, own) = (try MachineSetup.program("etcd"), Self.peerURL(on: host))
+      let (etcd, own) = (try installedProgram("etcd"), Self.peerURL(on: host))
       guard let data = setup.environment["ETCD_DATA_DIR"], data.hasPrefix("/") else {
         throw ControlError("\(setup.folder)/environment has no absolute ETCD_DATA_DIR; run `borealis join` again")
       }

@@ -1,3 +1,4 @@
+import BorealisLifecycle
 import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
@@ -71,6 +72,9 @@ struct MachineSetup {
       text.split(separator: "\n").count(where: { $0.hasPrefix("-----BEGIN ") })
         == 1 + certificates.count + lists.count
     else { throw ControlError("the keys in \(path) cannot be used: the file is incomplete; copy it again") }
+    guard !isInstalled || Files.exists(MachineIdentity.path(in: folder)) == (invitation.isService == true) else {
+      throw ControlError("a cluster and a service are both named '\(cluster)' on this machine; choose another --name")
+    }
     if checksPeers, let old = Files.text(of: bundle), old != text {
       try checkRevocations(of: path, text, against: old)
       try checkPeers(of: invitation, accept: trial, from: path)
@@ -83,8 +87,8 @@ struct MachineSetup {
     let (authorities, restartMark) = (certificates.dropFirst().map(\.text).joined(), folder + "/restart-etcd")
     let isTrustChanged =
       Files.text(of: folder + "/authority.crt") != authorities || Files.text(of: folder + "/revoked.crl") != lists.first
-    if isInstalled, isTrustChanged { try Files.write("", to: restartMark, mode: 0o600) }
-    if !isInstalled, !invitation.etcdMachines.contains(invitation.own) {
+    if isInstalled, isTrustChanged, invitation.isService != true { try Files.write("", to: restartMark, mode: 0o600) }
+    if !isInstalled, invitation.isService != true, !invitation.etcdMachines.contains(invitation.own) {
       try Files.write("", to: noEtcdMark, mode: 0o644)
     }
     try Files.write(authorities, to: folder + "/authority.crt", mode: 0o644)
@@ -94,7 +98,11 @@ struct MachineSetup {
     var file = environment
     invitation.apply(
       to: &file, in: folder, etcdData: "\(prefix)/var/lib/borealis/\(cluster).etcd", hasRevocations: !lists.isEmpty)
+    if let identity = invitation.identity {
+      try Files.write(StoredJSON.encode(identity) + "\n", to: MachineIdentity.path(in: folder), mode: 0o644)
+    }
     try save(file)
+    guard invitation.isService != true else { return }
     guard Files.exists(restartMark) else { return }
     if try !systemctl("try-restart", unit("etcd")), !Files.exists(noEtcdMark) {
       print("If etcd is running, restart it now, because it reads the authorities only at its start.")
@@ -114,7 +122,8 @@ struct MachineSetup {
   }
   /// Refuses a bundle that a running machine rejects, or that rejects the certificate of a running machine.
   private func checkPeers(of invitation: Invitation, accept trial: String, from path: String) throws {
-    let transport = try TCPTransport(TCPOptions(cluster: cluster, security: .mutualTLS(bundle: trial)))
+    let name = invitation.isService == true ? "" : cluster
+    let transport = try TCPTransport(TCPOptions(cluster: name, security: .mutualTLS(bundle: trial)))
     defer { transport.stop() }
     let others = invitation.machines.filter { $0 != invitation.own }.map {
       TCPAddress(host: $0.address, port: Invitation.node)
@@ -140,17 +149,9 @@ struct MachineSetup {
   func systemctl(_ arguments: String...) throws -> Bool {
     guard prefix.isEmpty, Files.exists("/run/systemd/system") else { return false }
     _ = try ChildProcess.run(
-      Program(path: try Self.program("systemctl"), arguments: arguments), milliseconds: 300_000,
+      Program(path: try installedProgram("systemctl"), arguments: arguments), milliseconds: 300_000,
       failing: SystemError.self)
     return true
-  }
-  /// Returns the path of an installed program.
-  static func program(_ name: String) throws(ControlError) -> String {
-    let folders =
-      ["/usr/bin", "/bin"] + (ProcessInfo.processInfo.environment["PATH"] ?? "").components(separatedBy: ":")
-    guard let path = folders.filter({ $0.hasPrefix("/") }).map({ "\($0)/\(name)" }).first(where: Files.isExecutable)
-    else { throw ControlError("the program \(name) is not installed; install it, and run the command again") }
-    return path
   }
   /// Refuses a data directory whose disk is only not mounted.
   func checkMount(of directory: String) throws(ControlError) {

@@ -2,7 +2,7 @@
 
 import { act } from "./actions.js";
 import { sparkline } from "./chart.js";
-import { badge, button, card, dateAndTime, empty, engineTitles, h, money, table } from "./dom.js";
+import { badge, button, bytes, card, dateAndTime, empty, engineTitles, h, money, problem, table } from "./dom.js";
 import { read } from "./server.js";
 
 export const link = (cluster, page = "overview") => `#/${encodeURIComponent(cluster.id)}/${page}`;
@@ -25,6 +25,24 @@ export function health({ findings, state, status }) {
   if (!status) return badge("idle", "No instances");
   if (state && state !== "available") return badge(state === "failed" ? "critical" : "idle", capitalized(state));
   return status.isPaused ? badge("idle", "Paused") : badge("ok", "Healthy");
+}
+
+function machinesCard({ machines, degraded }) {
+  const rows = machines.map(({ record, responds, isLeader, freeBytes, totalBytes, instances, volumes }) => [
+    [h("strong", record.name), h("div.muted", isLeader ? `${record.address}, leader` : record.address)],
+    responds ? badge(record.state === "active" ? "ok" : "idle", capitalized(record.state)) : badge("critical", "Lost"),
+    record.zone,
+    instances,
+    volumes,
+    responds ? `${bytes(freeBytes ?? 0)} of ${bytes(totalBytes ?? 0)}` : "–",
+  ]);
+  return card(
+    "Machines",
+    null,
+    table(["Machine", "State", "Zone", "#Instances", "#Volumes", "#Free space"], rows),
+    machines.flatMap(({ problems }) => problems.map(problem)),
+    degraded.length > 0 && problem(`These clusters lack a copy: ${degraded.join(", ")}`),
+  );
 }
 
 function row({ overview, load, cost }) {
@@ -119,6 +137,7 @@ export function clustersPage(app) {
         button("Create cluster", create, "primary"),
         reply.clusters.length > 0 ? table(titles, reply.clusters.map(row)) : empty("There are no clusters yet."),
       ),
+      reply.fleet && machinesCard(reply.fleet),
       reply.snapshots?.length > 0 &&
         card(
           "Snapshots",

@@ -18,6 +18,9 @@ public struct Catalog: Codable, Equatable, Sendable {
   var storedSecurityGroups: [SecurityGroupRecord]?
   var storedProxies: [ProxyRecord]?
   var storedDeployments: [BlueGreenRecord]?
+  var storedMachines: [MachineRecord]?
+  /// The size at which the tables of a cluster stop growing, in bytes, unless the cluster has a limit of its own.
+  var storageLimit: UInt64?
   /// The keys by the names that requests use, and the keys that they have replaced, which old backups may need.
   var keys: [String: String]?
   var formerKeys: [String]?

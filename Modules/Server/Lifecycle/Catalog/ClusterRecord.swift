@@ -131,6 +131,8 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   var isRecovering: Bool?
   /// Whether the last attempts to start the cluster have failed; nil for no.
   var cannotStart: Bool?
+  /// Where the cluster runs, once it has a volume in a service of several machines.
+  var placement: ClusterPlacement?
 
   /// The backup with which a new directory begins; a secondary cluster copies its primary instead.
   var startingPoint: Origin? { replication?.sourceAddress == nil ? origin : nil }

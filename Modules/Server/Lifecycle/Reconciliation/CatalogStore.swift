@@ -12,6 +12,8 @@ final class CatalogStore: Sendable {
 
   let backup: CatalogBackup
   let hosts: HostsFile?
+  /// The other machines, if the service has several.
+  let fleet: Fleet?
   /// What the operator has to know about the catalog with which the service has started.
   let warnings: [String]
   private let path: String
@@ -21,10 +23,15 @@ final class CatalogStore: Sendable {
   private let isOpen = Guarded(true)
 
   /// Reads the catalog, restores it if its backup is newer, or creates it; blocks.
-  init(_ layout: ServiceDirectory, _ options: LifecycleService.Options) throws(LifecycleError) {
+  init(_ layout: ServiceDirectory, _ options: LifecycleService.Options, _ fleet: Fleet? = nil) throws(LifecycleError) {
+    self.fleet = fleet
     let (path, folder) = (layout.path + "/catalog.json", SecretFolder(layout.path))
     let found: (catalog: Catalog, backup: CatalogBackup, warnings: [String])
-    do { found = try Self.open(path, layout, options) } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
+    do {
+      try fleet?.installReplica()
+      found = try Self.open(path, layout, options)
+      try fleet?.publish(catalog: folder.sealed(Self.text(of: found.catalog)))
+    } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
     warnings =
       found.warnings
       + layout.unlistedClusters(found.catalog).map {
@@ -34,12 +41,17 @@ final class CatalogStore: Sendable {
     (self.path, self.folder, catalog, backup) = (path, folder, Guarded(found.catalog), found.backup)
     hosts = options.hostsFile.map(HostsFile.init)
     backup.update(found.catalog)
-    guard let hosts else { return }
     let label = "b" + hexadecimal(.random(in: 0..<1 << 44), digits: 11)
-    do { try change { $0.nameLabel = $0.nameLabel ?? label } } catch {
+    do {
+      try change { catalog in
+        if hosts != nil { catalog.nameLabel = catalog.nameLabel ?? label }
+        if fleet != nil { catalog.storedMachines = catalog.machines }
+        catalog.storageLimit = options.storageLimit?.value
+      }
+    } catch {
       throw LifecycleError(.unavailable, nil, "\(error)")
     }
-    if let problem = hosts.update(current) { throw LifecycleError(.unavailable, nil, problem) }
+    if let problem = hosts?.update(current) { throw LifecycleError(.unavailable, nil, problem) }
   }
   private static func open(_ path: String, _ layout: ServiceDirectory, _ options: LifecycleService.Options) throws
     -> (catalog: Catalog, backup: CatalogBackup, warnings: [String])
@@ -92,7 +104,12 @@ final class CatalogStore: Sendable {
           .quotaExceeded, nil,
           "The catalog has reached its limit of \(Self.bytesMax >> 20) MiB. Delete resources first.")
       }
-      do { try folder.write(text, to: path) } catch {
+      do {
+        // With several machines, the leader reads its catalog from their copies.
+        if let fleet { try fleet.publish(catalog: folder.sealed(text)) } else { try folder.write(text, to: path) }
+      } catch let error as LifecycleError {
+        throw error
+      } catch {
         throw LifecycleError(.unavailable, nil, "The request could not be stored, so nothing was changed: \(error)")
       }
       backup.update(after)

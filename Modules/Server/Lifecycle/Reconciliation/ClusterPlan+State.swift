@@ -70,6 +70,7 @@ extension ClusterPlan {
     if seen.failing.contains(.instance(instance.id)) || seen.failedInstances.contains(instance.id) { return .failed }
     guard instance.hasBeenAvailable else { return .creating }
     if cluster.status == .upgrading { return .upgrading }
+    if target.isPaused { return .available }
     guard let found = seen.instance(instance.id) else { return .starting }
     if isModified(instance) || needsRestart { return .modifying }
     if !found.acceptsClients || target.record.commands.contains(.reboot(instance: instance.id)) { return .rebooting }
@@ -78,7 +79,7 @@ extension ClusterPlan {
   }
   private func status(of endpoint: EndpointRecord) -> ClusterState.Status {
     if endpoint.isDeleting { return .deleting }
-    guard target.shouldRun else { return .available }
+    guard target.shouldRun, !target.isPaused else { return .available }
     if isProcessFailing || seen.failing.contains(.endpoint(endpoint.id)) { return .failed }
     guard let status = seen.status else { return .creating }
     guard case .setEndpoint(_, _, let isNew)? = step(for: endpoint, status) else { return .available }

@@ -80,8 +80,8 @@ struct ClusterPlan {
     if let command = record.commands.first, !isPossible(command) { steps.append(.abandon(command)) }
     switch seen.process {
     case .absent: return steps + stepsWithoutProcess
-    case .changing: return steps + (needsProcess ? [] : [.stop])
-    case .unresponsive: return steps + (target.shouldRun && !isLeaving ? [] : [.kill])
+    case .changing: return steps + (needsProcess || record.placement?.activity == .stopping ? [] : [.stop])
+    case .unresponsive: return steps + (target.staysUp && target.shouldRun && !isLeaving || isMaintained ? [] : [.kill])
     case .running(let status): return steps + self.steps(for: status)
     }
   }
@@ -91,13 +91,14 @@ struct ClusterPlan {
     return target.shouldRun || command == .detach
   }
   private var isLeaving: Bool { record.commands.first == .detach }
+  private var isMaintained: Bool { record.placement?.maintenance != nil && record.deletion == nil }
   var needsRecovery: Bool { seen.isLost && record.phase != .new && record.deletion == nil && record.failure == nil }
 
   /// Whether the cluster has to run, for its users or only for a while.
   private var needsProcess: Bool {
     // This secondary cluster can no longer complete its copy.
     if isLeaving, record.phase != .created, dependencies.isPrimaryDown { return false }
-    if target.staysUp { return true }
+    if target.staysUp || isMaintained { return true }
     guard record.failure == nil else { return false }
     if record.isRecovering == true, record.deletion == nil { return true }
     // A restore has no backup of its own until it has run.
@@ -147,7 +148,7 @@ struct ClusterPlan {
     let parameters = parameterChanges
     if !parameters.isEmpty { steps.append(.setParameters(parameters)) }
     if hasOtherSettings { steps.append(.setSettings) }
-    if hasOtherNames { steps.append(.setNames) }
+    if hasOtherNames, record.placement == nil { steps.append(.setNames) }
     if let key = target.key, let file = seen.file, file.key != key { steps.append(.rotateKey) }
     if let file = seen.file, file.proxy != target.proxy { steps.append(.setProxy) }
     if record.commands.isEmpty, target.deployment == nil, let known = record.majorVersion,
@@ -171,7 +172,10 @@ struct ClusterPlan {
   private func instanceSteps(_ status: ClusterStatus) -> (additions: [ClusterStep], removals: [ClusterStep]) {
     let wanted = target.instances
     let additions = wanted.compactMap { instance -> ClusterStep? in
-      guard let found = seen.instance(instance.id) else { return .addInstance(instance) }
+      // In a service of several machines, `PlacementPlan` adds and removes the hosts.
+      guard let found = seen.instance(instance.id) else {
+        return record.placement == nil ? .addInstance(instance) : nil
+      }
       guard !isModified(instance) else {
         // A server takes its memory settings when it starts.
         let size = target.size(of: instance)
@@ -182,7 +186,7 @@ struct ClusterPlan {
     }
     let hasSuccessor = wanted.contains { seen.instance($0.id)?.acceptsClients == true }
     let unwanted = status.instances.filter { found in
-      found.isScaled != true && !wanted.contains { $0.id == found.identifier }
+      record.placement == nil && found.isScaled != true && !wanted.contains { $0.id == found.identifier }
     }
     let removable = unwanted.filter { $0.role != "writer" && status.instances.count > 1 || hasSuccessor }
     let gone = record.instances.filter { $0.isDeleting && seen.instance($0.id) == nil }
@@ -209,12 +213,15 @@ struct ClusterPlan {
   var hasToLeaveDeployment: Bool { seen.isInDeployment && target.deployment?.isReplicating != true }
   var hasOtherSettings: Bool {
     guard let file = seen.file else { return false }
-    return file.readerScaling != target.readerScaling || file.backupDays ?? 1 != record.backupRetentionDays
+    return file.readerScaling != target.readerScaling && record.placement == nil
+      || file.backupDays ?? 1 != record.backupRetentionDays
       || file.storageTier ?? "standard" != target.storageTier || hasOtherAccess
   }
   var hasOtherNames: Bool {
     let wanted = target.network
-    return seen.network.map { $0.identifiers != wanted.identifiers || $0.dnsNames != wanted.dnsNames } ?? false
+    return seen.network.map {
+      $0.identifiers != wanted.identifiers || $0.dnsNames != wanted.dnsNames || $0.storageLimit != wanted.storageLimit
+    } ?? false
   }
   var hasOtherAccess: Bool {
     seen.file.map { $0.allow != target.allow || $0.iamCredentials != target.iamCredentials } ?? false
@@ -233,6 +240,8 @@ struct ClusterPlan {
   func step(for endpoint: EndpointRecord, _ status: ClusterStatus) -> ClusterStep? {
     let found = status.endpoints.first { $0.name == endpoint.id }
     guard !endpoint.isDeleting else { return found == nil ? .forgetEndpoint(endpoint.id) : nil }
+    // The gateways choose the instance.
+    guard record.placement == nil else { return nil }
     let rule = target.rule(of: endpoint, among: status.instances.map(\.identifier))
     let current = ManagementRequest.EndpointRule(
       kind: found?.kind, staticMembers: found?.staticMembers?.sorted(),

@@ -20,14 +20,20 @@ package struct ClusterProcess: Sendable {
   private static let replySeconds = 15
   let directory: String
 
-  package init(directory: String) { self.directory = directory }
+  /// Whether the directory's control socket leads to a process on another machine.
+  private let isRemote: Bool
+
+  package init(directory: String, isRemote: Bool = false) {
+    self.directory = directory
+    self.isRemote = isRemote
+  }
 
   private var logPath: String { directory + "/up.log" }
   private var pid: Int32? { if case .held(let pid) = ClusterLease.state(of: directory) { pid } else { nil } }
   var exists: Bool { pid != nil }
 
   func observe() -> ClusterObservation.Process {
-    switch ClusterLease.state(of: directory) {
+    switch isRemote ? .held(process: 0) : ClusterLease.state(of: directory) {
     case .none: return .absent(wasKilled: false)
     case .left: return .absent(wasKilled: true)
     case .held: break

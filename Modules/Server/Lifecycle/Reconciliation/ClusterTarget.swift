@@ -17,6 +17,11 @@ struct ClusterTarget: Equatable, Sendable {
   private let dnsNames: [String]?
   /// Whether the cluster shares a global cluster with others, so that it has to run even without instances.
   let isReplicating: Bool
+  /// Whether the cluster has no process until a client connects.
+  let isPaused: Bool
+  private let storageLimit: UInt64?
+  /// The machines and the hosts, if the service has several machines.
+  private let service: ManagedNetwork.Service?
   /// The service's access keys, relative to the cluster's directory, if IAM database authentication is enabled.
   var iamCredentials: String? { record.acceptsIAMTokens == true ? "../../credentials" : nil }
 
@@ -27,13 +32,24 @@ struct ClusterTarget: Equatable, Sendable {
     (key, deployment) = (record.keyName.flatMap { catalog.keys?[$0] }, catalog.deployment(of: record))
     // The kernel gives the connection from green the address of the endpoint to which it connects.
     let standby = deployment?.blue == record.id ? [record.writerAddress + "/32"] : []
-    allow = catalog.allowedNetworks(of: record).map { $0 + standby }
-    let hasInstances = record.instances.contains { !$0.isDeleting }
-    proxy = hasInstances ? catalog.proxies.first { $0.cluster == record.id }?.effectiveSettings : nil
-    dnsNames = EndpointNames(in: record.region, of: catalog).map { names in
-      (names.all(of: record) + catalog.proxies.filter { $0.cluster == record.id }.flatMap(names.all)).map(\.name)
+    service = catalog.storedMachines.map { machines in
+      .init(
+        machines: machines.filter { $0.state != .removed }.map(\.address),
+        hosts: record.placement?.hosts.map(\.name) ?? [])
     }
-    sourceKeys = record.keyName != nil && record.origin != nil ? catalog.allKeys : []
+    // The gateways of a service apply the security groups, and the hosts admit only them.
+    allow = service == nil ? catalog.allowedNetworks(of: record).map { $0 + standby } : []
+    isPaused = catalog.isPaused(record)
+    storageLimit = record.storageLimit ?? catalog.storageLimit
+    let hasInstances = record.instances.contains { !$0.isDeleting }
+    let proxies = catalog.proxies.filter { $0.cluster == record.id }
+    proxy =
+      hasInstances ? proxies.first.map { [service] in service == nil ? $0.effectiveSettings : $0.hostSettings } : nil
+    let names = EndpointNames(in: record.region, of: catalog).map { names in
+      (names.all(of: record) + proxies.flatMap(names.all)).map(\.name)
+    }
+    dnsNames = service == nil ? names : (names ?? []) + proxies.flatMap { [$0.address, $0.readerAddress] }
+    sourceKeys = record.keyName != nil && (record.origin != nil || service != nil) ? catalog.allKeys : []
     let global = record.replication == nil ? nil : catalog.globalCluster(of: record)
     isReplicating = global?.members.count ?? 0 > 1 && record.failure == nil
     // A copy must not act on behalf of its source, for example by consuming its subscriptions.
@@ -52,17 +68,19 @@ struct ClusterTarget: Equatable, Sendable {
     !record.isStopped && record.deletion == nil && record.failure == nil && record.instances.contains { !$0.isDeleting }
   }
   /// Whether the process has to keep running, for clients or for replication.
-  var staysUp: Bool { shouldRun || isReplicating }
+  var staysUp: Bool { shouldRun && !isPaused || isReplicating }
   var readerScaling: String? { shouldRun ? record.readerScaling : nil }
   var isSecondary: Bool { parameters == nil }
   /// The name in `cluster.json`.
-  var name: String { record.replication?.databaseID ?? record.id }
+  var name: String { record.databaseID }
   var storageTier: String { record.isIOOptimized ? "io-optimized" : "standard" }
 
   var network: ManagedNetwork {
     let hosts = record.instances.map { ($0.id, $0.host) } + record.endpoints.map { ($0.id, $0.host) }
     var network = ManagedNetwork(prefix: record.network, port: record.port, hosts: Dictionary(hosts) { one, _ in one })
-    network.isClosed = shouldRun ? nil : true
+    network.isClosed = shouldRun || service != nil ? nil : true
+    network.storageLimit = storageLimit
+    network.service = service
     network.identifiers = Dictionary(record.instanceIdentifiers.map { ("\($0.host)", $0.identifier) }) { one, _ in one }
     network.dnsNames = dnsNames
     return network
@@ -138,7 +156,9 @@ struct ClusterTarget: Equatable, Sendable {
   }
   /// Returns the instance that is the writer at the next start.
   func writer(in file: ClusterFile?) -> String? {
-    let (last, wanted) = (file?.instances.first { $0.role == .writer }?.identifier, instances)
+    let (last, wanted) = (
+      record.placement?.writer ?? file?.instances.first { $0.role == .writer }?.identifier, instances
+    )
     return (wanted.first { $0.id == last } ?? wanted.first)?.id
   }
 }
@@ -182,6 +202,8 @@ struct ClusterDependencies: Equatable, Sendable {
 }
 
 extension ClusterRecord {
+  /// The name in `cluster.json`.
+  var databaseID: String { placement?.volume ?? replication?.databaseID ?? id }
   /// The origin of a restore or a clone whose directory has yet to be created.
   var pendingOrigin: Origin? { phase == .new && failure == nil && deletion == nil ? startingPoint : nil }
   /// The resource ID of the cluster whose directory a restore or a clone has yet to read.

@@ -19,6 +19,8 @@ final class ClusterWorker: Sendable {
     var failures: [ClusterStep.Subject: Failures] = [:]
     var failedSince: [String: ContinuousClock.Instant] = [:]
     var lastEvent: UInt64
+    /// Whether a machine has reported a change of the cluster's hosts.
+    var isOutdated = false
     var window: (times: ClosedRange<UInt64>?, until: ContinuousClock.Instant)?
   }
   /// The events of a cluster that are recorded although they are not warnings, with their categories.
@@ -27,6 +29,8 @@ final class ClusterWorker: Sendable {
     "failoverBegan": "failover", "backtracked": "backtrack", "parametersChanged": "configuration change",
   ]
 
+  /// The network of the cluster, by which machines report it.
+  let network: String
   private let id: String
   private let supervisor: Supervisor
   private let process: ClusterProcess
@@ -37,6 +41,7 @@ final class ClusterWorker: Sendable {
 
   init(_ record: ClusterRecord, _ supervisor: Supervisor) {
     (id, self.supervisor) = (record.id, supervisor)
+    network = record.network
     process = ClusterProcess(directory: supervisor.layout.directory(of: record.id))
     state = Guarded(State(lastEvent: supervisor.log.lastTime(of: record)))
   }
@@ -53,15 +58,23 @@ final class ClusterWorker: Sendable {
   /// Makes the worker look at the catalog.
   func wake() { signal.raise() }
 
-  /// Runs until the cluster has been deleted or the service stops.
+  /// Makes the worker observe the cluster now.
+  func refresh() {
+    state.withLock { $0.isOutdated = true }
+    wake()
+  }
+
+  /// Runs until the cluster has been deleted or needs nothing, or the service stops.
   func run() {
     var last: (target: ClusterTarget, dependencies: ClusterDependencies, until: ContinuousClock.Instant)?
     while !supervisor.isStopped, case let catalog = supervisor.store.current, let record = catalog.cluster(id: id) {
       let target = ClusterTarget(record, in: catalog)
       let dependencies = ClusterDependencies(of: record, in: catalog, observation: supervisor.observation)
       if let last, last.target == target, last.dependencies == dependencies, .now < last.until,
-        observation?.isAbsent != process.exists
+        supervisor.views != nil || observation?.isAbsent != process.exists,
+        !state.withLock({ exchange(&$0.isOutdated, with: false) })
       {
+        if observation?.isAbsent == true, supervisor.retire(id) { return }
         _ = signal.wait(milliseconds: UInt64(max(1, min(2000, (last.until - .now) / .milliseconds(1)))))
         continue
       }
@@ -76,6 +89,8 @@ final class ClusterWorker: Sendable {
     let state = plan.state
     let statuses = [state.status] + state.instances.map(\.status)
     if !plan.steps.isEmpty || statuses.contains(where: \.isTransitional) { return .milliseconds(250) }
+    // The machines report changes by themselves.
+    if supervisor.views != nil, plan.target.record.placement?.isDegraded == false { return .seconds(5) }
     return plan.seen.isAbsent || plan.seen.status?.isPaused == true ? .seconds(20) : .seconds(2)
   }
 
@@ -94,7 +109,8 @@ final class ClusterWorker: Sendable {
     let (record, runner) = (plan.target.record, StepRunner(plan: plan, supervisor: supervisor))
     // The status stays current during a long step.
     let done = ThreadSignal()
-    _ = WorkerThread { [self] in while !done.wait(milliseconds: 1000) { observe(record) } }
+    let interval: UInt64 = supervisor.views == nil ? 1000 : 250
+    _ = WorkerThread { [self] in while !done.wait(milliseconds: step == .start ? interval : 1000) { observe(record) } }
     defer { done.raise() }
     do {
       try runner.run(step)
@@ -122,20 +138,24 @@ final class ClusterWorker: Sendable {
 
   private func observe(_ record: ClusterRecord) {
     observing.withLock { _ in
-      var seen = ClusterObservation(process: process.observe())
-      seen.file = try? ClusterFile.load(from: process.directory)
-      seen.isLost = seen.isAbsent && supervisor.layout.hasLostDirectory(record)
-      seen.network = try? ManagedNetwork.load(from: process.directory)
-      seen.isInDeployment = ManagedBlueGreen.isJoined(process.directory)
-      seen.storedWindow = storedWindow(isNeeded: seen.isAbsent && record.phase == .created && !record.isInUse)
+      let seen = supervisor.views?.observe(id) ?? observeDirectory(record)
       let failed = (seen.status?.instances ?? []).filter { $0.state == "failed" }.map(\.identifier)
       state.withLock { [seen] state in
         state.failedSince = Dictionary(failed.map { ($0, state.failedSince[$0] ?? .now) }) { first, _ in first }
         (state.seen, state.seenAt) = (seen, .now)
-        state.seen?.failedInstances = Set(state.failedSince.filter { .now - $0.value > .seconds(60) }.keys)
+        state.seen?.failedInstances.formUnion(state.failedSince.filter { .now - $0.value > .seconds(60) }.keys)
       }
       if seen.status != nil { importEvents(of: record) }
     }
+  }
+  private func observeDirectory(_ record: ClusterRecord) -> ClusterObservation {
+    var seen = ClusterObservation(process: process.observe())
+    seen.file = try? ClusterFile.load(from: process.directory)
+    seen.isLost = seen.isAbsent && supervisor.layout.hasLostDirectory(record)
+    seen.network = try? ManagedNetwork.load(from: process.directory)
+    seen.isInDeployment = ManagedBlueGreen.isJoined(process.directory)
+    seen.storedWindow = storedWindow(isNeeded: seen.isAbsent && record.phase == .created && !record.isInUse)
+    return seen
   }
   private func storedWindow(isNeeded: Bool) -> ClosedRange<UInt64>? {
     if isNeeded, let known = state.withLock({ $0.window }), .now < known.until { return known.times }

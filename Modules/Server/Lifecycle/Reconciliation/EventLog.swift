@@ -8,6 +8,8 @@ final class EventLog: Sendable {
   private static let retention: UInt64 = 14 * 86_400 * 1_000_000_000
   private static let (countMax, bytesMax) = (50_000, 8 << 20)
 
+  /// Receives each new event as a line of the file.
+  let onLine = Callback<@Sendable (String) -> Void>()
   private let path: String
   private let kept: Guarded<[LifecycleEvent]>
 
@@ -26,6 +28,11 @@ final class EventLog: Sendable {
       if events.count > Self.countMax { events.removeFirst(Self.countMax / 10) }
       Files.append(line, to: path, bytesMax: Self.bytesMax)
     }
+    onLine.current?(line)
+  }
+  /// Adds the events of another machine's leader to the file in a directory.
+  static func append(_ lines: [String], in directory: String) {
+    for line in lines { Files.append(line, to: directory + "/events.log", bytesMax: bytesMax) }
   }
   /// Adds an event of a cluster, or of one of its instances.
   func add(

@@ -8,7 +8,7 @@ final class HostsFile: Sendable {
   private struct State: Sendable {
     var names: [String: String] = [:]
     var section = ""
-    var revision: UInt64??
+    var revision: UInt64?
     /// The version of the file when it last had the section.
     var version: Files.Version?
   }
@@ -23,13 +23,18 @@ final class HostsFile: Sendable {
   /// Writes the names of a catalog unless the file has them already, and returns why that has failed; blocks.
   @discardableResult
   func update(_ catalog: Catalog) -> String? {
+    guard let label = catalog.nameLabel else { return nil }
+    return update(label: label, entries: catalog.endpointNames, revision: catalog.revision ?? 0)
+  }
+  /// Does the same for a list of names, which replaces the last one unless it is nil or has no later revision.
+  func update(label: String, entries: @autoclosure () -> [(address: String, name: String)]?, revision: UInt64? = nil)
+    -> String?
+  {
     state.withLock { state in
-      guard let label = catalog.nameLabel else { return nil }
-      if state.revision.map({ $0 ?? 0 < catalog.revision ?? 0 }) ?? true {
-        let entries = catalog.endpointNames
+      if revision.map({ new in state.revision.map { $0 < new } ?? true }) ?? true, let entries = entries() {
         let section = entries.map { "\($0.address) \($0.name)\n" }.joined()
         if section != state.section { state.version = nil }
-        (state.names, state.section, state.revision) = (Dictionary(entries) { $1 }, section, catalog.revision)
+        (state.names, state.section, state.revision) = (Dictionary(entries) { $1 }, section, revision)
       }
       guard state.version == nil || state.version != Files.version(of: path) else { return nil }
       do {

@@ -29,18 +29,20 @@ final class ServiceDirectory: Sendable {
     do {
       let absolute = URL(fileURLWithPath: given).standardizedFileURL.path
       try Self.check(absolute, options)
-      pool = try Self.pool(options.addresses, for: absolute)
+      pool = try Self.pool(options.addresses, for: absolute, machine: options.machine)
       backups =
         try options.backupDestination.map {
           $0.contains("://") ? try BackupDestination(written: $0).location : URL(fileURLWithPath: $0).standardized.path
         } ?? absolute + "/backups"
       path = absolute
-      lock = Guarded(try Self.open(absolute))
+      try ClusterDirectory.prepare(absolute)
+      // A replaced leader on this machine takes a few seconds to exit.
+      lock = Guarded(try Self.lock(absolute, file: "serve.lock", seconds: options.machine == nil ? 2 : 10))
     } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
   }
   deinit { unlock() }
 
-  private static func check(_ path: String, _ options: LifecycleService.Options) throws(ControlError) {
+  static func check(_ path: String, _ options: LifecycleService.Options) throws(ControlError) {
     // The longest resource ID has 25 characters, and the path of a Unix socket has at most 107 bytes.
     let longest = 107 - ClusterDirectory.socketPath(in: "/clusters/").utf8.count - 25
     guard path.utf8.count <= longest else {
@@ -58,6 +60,13 @@ final class ServiceDirectory: Sendable {
     guard options.backupDestination != ClusterFile.noBackup else {
       throw ControlError("the clusters of a service need a backup for snapshots and restores; specify a destination")
     }
+    if options.machine != nil {
+      guard options.backupDestination != nil, options.storage == nil, policy.zones == 3 else {
+        throw ControlError(
+          "a service of several machines needs a --backup-to that all of them reach, and stores its volumes in three "
+            + "zones; omit --storage and --replication")
+      }
+    }
     guard options.keys.isEmpty || options.keys[LifecycleService.Options.defaultKey] != nil else {
       throw ControlError("the service has keys with names, but no default key; also specify --key without a name")
     }
@@ -68,13 +77,12 @@ final class ServiceDirectory: Sendable {
       throw ControlError("\(options.program) is not a program; set the option `program` to the path of borealis")
     }
   }
-  /// Creates and locks the directory, and returns the descriptor of the lock.
-  private static func open(_ path: String) throws -> Int32 {
-    try ClusterDirectory.prepare(path)
-    let lock = Foundation.open(path + "/serve.lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
-    guard lock >= 0 else { throw ControlError("cannot write \(path)/serve.lock: \(Files.reason())") }
+  /// Locks a file of the directory, and returns its descriptor.
+  static func lock(_ path: String, file: String, seconds: Int) throws -> Int32 {
+    let lock = open("\(path)/\(file)", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
+    guard lock >= 0 else { throw ControlError("cannot write \(path)/\(file): \(Files.reason())") }
     // A process that was just killed keeps its lock for a moment.
-    guard waitUntil(seconds: 2, { flock(lock, LOCK_EX | LOCK_NB) == 0 }) else {
+    guard waitUntil(seconds: seconds, { flock(lock, LOCK_EX | LOCK_NB) == 0 }) else {
       close(lock)
       throw ControlError("another process serves \(path); stop it first")
     }
@@ -137,6 +145,7 @@ final class ServiceDirectory: Sendable {
   /// Returns whether the directory of a cluster no longer has the cluster that was created in it.
   func hasLostDirectory(_ cluster: ClusterRecord) -> Bool {
     guard cluster.phase != .new else { return false }
+    if let placement = cluster.placement { return placement.isLost }
     // A process that has outlived its directory may have written `cluster.json` again.
     return !Files.exists(ClusterFile.path(in: directory(of: cluster.id)))
       || cluster.phase == .created && !hasVolume(cluster)
@@ -157,15 +166,26 @@ final class ServiceDirectory: Sendable {
     return address + (address.hasSuffix("/") ? "" : "/") + cluster + backups.dropFirst(address.count)
   }
   /// Gives a cluster the service's certificate authority, unless it has one.
-  func installAuthority(for file: ClusterFile, in directory: String) throws {
+  func installAuthority(for file: ClusterFile, in directory: String, keepsPassword: Bool) throws {
+    try Self.install(for: file, in: directory, keepsPassword: keepsPassword) { name in
+      try SecretFolder(path).text(of: "\(path)/authority/\(name)")
+    }
+  }
+  /// Does the same with the texts of the authority's files.
+  ///
+  /// With `keepsPassword`, the database has a superuser password that the service does not know and must not replace.
+  static func install(
+    for file: ClusterFile, in directory: String, keepsPassword: Bool, authority: (String) throws -> String?
+  ) throws {
     let secrets = ServerSecrets(in: file.secretFolder(in: directory).path)
     guard !Files.exists(secrets.folder.path + "/secrets/ca.crt") else { return }
     try Files.makeDirectory(secrets.folder.path + "/secrets", mode: 0o711)
+    if keepsPassword { try secrets.write("", as: ServerSecrets.unknownMark) }
     defer { secrets.folder.release() }
     if file.key != nil { try file.keyring()?.protect(secrets.folder) }
     for name in ["ca.key", "ca.crt"] {
-      guard let text = try SecretFolder(path).text(of: "\(path)/authority/\(name)") else {
-        throw ControlError("cannot read \(path)/authority/\(name); restore that file")
+      guard let text = try authority(name) else {
+        throw ControlError("cannot read authority/\(name) in the service's directory; restore that file")
       }
       try secrets.write(text, as: name)
     }
@@ -173,10 +193,13 @@ final class ServiceDirectory: Sendable {
 
   // MARK: Addresses
 
-  private static func pool(_ text: String?, for path: String) throws(ControlError) -> (UInt32, UInt32) {
+  private static func pool(_ text: String?, for path: String, machine: String?) throws(ControlError) -> (UInt32, UInt32)
+  {
     guard let text else {
+      let name = try machine.map(MachineIdentity.init(in:))?.service
       // FNV-1a, so that the services of one machine seldom have the same network.
-      let hash = path.utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
+      let hash = (name ?? path).utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
+      guard name == nil else { return (127 << 24 | (1 + hash % 14) << 20, 4096) }
       return (127 << 24 | (1 + hash % 254) << 16, 256)
     }
     let parts = text.split(separator: "/").map(String.init)

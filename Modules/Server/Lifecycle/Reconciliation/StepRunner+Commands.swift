@@ -12,7 +12,7 @@ extension StepRunner {
       if instance.role != "writer" { try process.send(.failover(to: id)) }
     case .reboot(let id):
       guard plan.seen.instance(id) != nil else { break }
-      try process.perform(ManagedOperation.reboot(instance: id))
+      try process.perform(record.placement == nil ? ManagedOperation.reboot(instance: id) : .reboot(id))
       post("DB instance restarted", "availability", instance: id)
     case .backtrack(let id): return try finish(command, failure: try backtrack(id))
     case .patch: try process.perform(EngineOperation.patch())

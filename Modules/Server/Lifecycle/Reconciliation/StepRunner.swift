@@ -11,9 +11,10 @@ struct StepRunner {
   var target: ClusterTarget { plan.target }
   var record: ClusterRecord { target.record }
   var directory: String { supervisor.layout.directory(of: record.id) }
-  var process: ClusterProcess { ClusterProcess(directory: directory) }
+  var process: ClusterProcess { ClusterProcess(directory: directory, isRemote: supervisor.views != nil) }
 
   func run(_ step: ClusterStep) throws {
+    if let driver = supervisor.driver, let views = supervisor.views, try runOnMachines(step, driver, views) { return }
     switch step {
     case .prepare: try prepare()
     case .recover: try recover()
@@ -114,7 +115,7 @@ struct StepRunner {
     if let deployment = target.deployment { try steps(of: deployment).enrollGreen() }
     try update { $0.phase = .prepared }
   }
-  private func resolve(_ origin: ClusterRecord.Origin) throws -> (source: BackupSource, point: ArchivedPoint) {
+  func resolve(_ origin: ClusterRecord.Origin) throws -> (source: BackupSource, point: ArchivedPoint) {
     let reference = BackupReference(cluster: origin.cluster, location: origin.backupLocation)
     let backup = ClusterBackup(reference, keys: target.sourceKeys, supervisor)
     // A directory that was lost before its first start has left a hold, and its snapshot may have been deleted.
@@ -132,14 +133,10 @@ struct StepRunner {
     if plan.seen.wasKilled { post("The cluster's process has ended unexpectedly, and is started again", "recovery") }
     try process.whileAbsent {
       let file = target.applied(to: old)
-      let secrets = file.serverFolder(in: directory) + "/secrets"
       // A restored master user keeps its password, which the service does not know.
       let isRestored = record.startingPoint != nil || record.isRecovering == true && record.phase == .created
-      if isRestored, file.superuser == record.masterUsername, !Files.exists(secrets + "/ca.crt") {
-        try Files.makeDirectory(secrets, mode: 0o711)
-        try Files.write("", to: "\(secrets)/\(ServerSecrets.unknownMark)", mode: 0o600)
-      }
-      try supervisor.layout.installAuthority(for: file, in: directory)
+      try supervisor.layout.installAuthority(
+        for: file, in: directory, keepsPassword: isRestored && file.superuser == record.masterUsername)
       try target.network.save(in: directory)
       if file != old { try file.save(in: directory) }
     }
@@ -173,6 +170,7 @@ struct StepRunner {
   }
 
   func removeDirectory() throws {
+    supervisor.views?.remove(record.id)
     if Files.exists(directory) {
       // Without this file, a process that is just starting fails.
       try process.whileAbsent { Files.removeAll(ClusterFile.path(in: directory)) }
@@ -187,7 +185,9 @@ struct StepRunner {
     var source = record
     source.instances = []
     source.pendingPassword = nil
+    source.placement = nil
     try supervisor.change { catalog in
+      catalog.discard(catalog.cluster(id: record.id)?.placement)
       catalog.clusters.removeAll { $0.id == record.id }
       catalog.retainedBackups.append(
         RetainedBackup(

@@ -12,12 +12,16 @@ final class Supervisor: Sendable {
   let options: LifecycleService.Options
   let store: CatalogStore
   let log: EventLog
+  /// The directories of the clusters, if they run on several machines.
+  let views: ClusterViews?
+  var driver: FleetDriver? { store.fleet.map { FleetDriver(fleet: $0, supervisor: self) } }
   private let state = Guarded(State())
   private let maintenance = ThreadSignal()
   private let stopping = ThreadSignal()
 
   init(_ layout: ServiceDirectory, _ options: LifecycleService.Options, _ store: CatalogStore, _ log: EventLog) {
     (self.layout, self.options, self.store, self.log) = (layout, options, store, log)
+    views = store.fleet.map { ClusterViews($0, store) }
   }
 
   var isStopped: Bool { state.withLock { $0.isStopped } }
@@ -26,6 +30,7 @@ final class Supervisor: Sendable {
   func start() async {
     await onThread { [self] in for warning in store.warnings { post(warning, "recovery") } }
     catalogChanged()
+    if let driver { run { driver.run() } }
     run { [self] in maintainBackups() }
     run { [self] in maintainCatalogBackup() }
     let workers = state.withLock { Array($0.workers.values) }
@@ -41,13 +46,16 @@ final class Supervisor: Sendable {
     maintenance.raise()
     stopping.raise()
     await onThread { [self] in
-      let isIdle = waitUntil(seconds: withClusters ? 60 : 3) { state.withLock { $0.threads == 0 } }
+      store.fleet?.end()
+      let isIdle = waitUntil(seconds: withClusters ? 60 : store.fleet == nil ? 3 : 1) {
+        state.withLock { $0.threads == 0 }
+      }
       store.close()
       let processes =
         withClusters ? store.current.clusters.map { ClusterProcess(directory: layout.directory(of: $0.id)) } : []
       // The first round only asks, so that the clusters stop at the same time.
       for seconds in [0, 600] { for process in processes where process.exists { _ = process.stop(seconds: seconds) } }
-      if isIdle { layout.unlock() }
+      if isIdle || store.fleet != nil { layout.unlock() }
     }
   }
 
@@ -60,7 +68,9 @@ final class Supervisor: Sendable {
   func catalogChanged() {
     let (known, new) = state.withLock { state in
       let known = Array(state.workers.values)
-      let records = state.isStopped ? [] : store.current.clusters.filter { state.workers[$0.id] == nil }
+      let (catalog, dormant) = (store.current, store.current.dormantClusters)
+      let records =
+        state.isStopped ? [] : catalog.clusters.filter { state.workers[$0.id] == nil && !dormant.contains($0.id) }
       for record in records { state.workers[record.id] = ClusterWorker(record, self) }
       return (known, records.map { ($0.id, state.workers[$0.id]) })
     }
@@ -68,10 +78,23 @@ final class Supervisor: Sendable {
     for (id, worker) in new {
       run { [self] in
         worker?.run()
-        state.withLock { $0.workers[id] = nil }
+        state.withLock { if $0.workers[id] === worker { $0.workers[id] = nil } }
       }
     }
     maintenance.raise()
+    store.fleet?.changed.raise()
+  }
+  /// Removes the worker of a cluster that needs nothing, and returns whether it has to end.
+  func retire(_ id: String) -> Bool {
+    state.withLock { state in
+      guard store.current.dormantClusters.contains(id) else { return false }
+      state.workers[id] = nil
+      return true
+    }
+  }
+  func refresh(networks: Set<String>) {
+    guard !networks.isEmpty else { return }
+    for worker in state.withLock({ $0.workers.values }) where networks.contains(worker.network) { worker.refresh() }
   }
   private func run(_ body: @escaping @Sendable () -> Void) {
     state.withLock { $0.threads += 1 }
@@ -82,10 +105,14 @@ final class Supervisor: Sendable {
   }
 
   func state(of record: ClusterRecord, in catalog: Catalog) -> ClusterState {
-    let seen = observation(of: record.id) ?? ClusterObservation(process: .changing)
+    let unobserved = views == nil ? ClusterObservation(process: .changing) : ClusterObservation(withoutProcess: record)
+    let seen = state.withLock { $0.workers[record.id] }?.observation ?? unobserved
     return ClusterPlan(target: ClusterTarget(record, in: catalog), seen: seen).state
   }
-  func observation(of id: String) -> ClusterObservation? { state.withLock { $0.workers[id] }?.observation }
+  func observation(of id: String) -> ClusterObservation? {
+    if let worker = state.withLock({ $0.workers[id] }) { return worker.observation }
+    return views == nil ? nil : store.current.cluster(id: id).map(ClusterObservation.init(withoutProcess:))
+  }
 
   /// Records an event of the service itself in each Region that has a cluster.
   func post(_ message: String, _ category: String) {

@@ -102,7 +102,7 @@ extension CatalogBackup {
     }
     var identity = known ?? ServiceIdentity()
     if let copy, let known {
-      try checkIsOwn(copy, known, in: layout.path)
+      try checkIsOwn(copy, known, in: layout.path, isShared: options.machine != nil)
     } else if let copy {
       try checkIsGone(copy, archive, replacedBy: layout.path)
       (identity.id, identity.generation) = (copy.service.id, copy.service.generation + 1)
@@ -137,7 +137,7 @@ extension CatalogBackup {
     return matching.first
   }
 
-  private static func checkIsOwn(_ copy: CatalogCopy, _ identity: ServiceIdentity, in directory: String)
+  private static func checkIsOwn(_ copy: CatalogCopy, _ identity: ServiceIdentity, in directory: String, isShared: Bool)
     throws(ControlError)
   {
     guard copy.service.generation <= identity.generation else {
@@ -145,7 +145,9 @@ extension CatalogBackup {
         "this service was rebuilt from its backup in \(copy.directory), so \(directory) is outdated; use the rebuilt "
           + "service, and stop the clusters in \(directory)/clusters with `borealis down`")
     }
-    guard !isSame(copy.directory, directory), (try? ServiceIdentity.load(from: copy.directory)) == identity else {
+    // Each machine of a service has a copy of its files.
+    guard !isShared, !isSame(copy.directory, directory), (try? ServiceIdentity.load(from: copy.directory)) == identity
+    else {
       return
     }
     throw ControlError(

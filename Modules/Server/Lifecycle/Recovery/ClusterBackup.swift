@@ -23,6 +23,7 @@ struct ClusterBackup: Sendable {
 
   /// Returns the last commit at or before a point in the history that the cluster is writing.
   func resolveInCurrent(_ point: PointInTime) throws -> Found {
+    try supervisor.views?.update(reference.cluster)
     let source = try BackupSource(supervisor.layout.directory(of: reference.cluster), named: nil, for: point)
     do { return (source, try source.resolve(point)) } catch {
       // Until a restore or a clone has run, its data is that with which its own backup begins.

@@ -19,7 +19,9 @@ extension LifecycleService {
   )
     async throws(LifecycleError) -> BlueGreenRecord
   {
-    try await submit { [self] catalog in
+    try requireOneMachine(
+      for: "blue/green deployments", instead: "Upgrade the cluster in place, after a trial on a clone.")
+    return try await submit { [self] catalog in
       let blue = try catalog.started(source)
       let name = try Catalog.check(identifier: name, of: .cluster)
       guard !catalog.blueGreenDeployments.contains(where: { $0.region == blue.region && $0.name == name }) else {

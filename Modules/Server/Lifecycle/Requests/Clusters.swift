@@ -165,7 +165,7 @@ extension LifecycleService {
     _ identifier: String, in region: String, engine: String, version: String, port: UInt16, catalog: Catalog
   ) throws(LifecycleError) -> ClusterRecord {
     let identifier = try catalog.unusedClusterIdentifier(identifier, in: region)
-    let quota = 250
+    let quota = options.machine == nil ? 250 : 2000
     guard catalog.clusters.count < quota else {
       throw LifecycleError(.quotaExceeded, .cluster, "A service can have \(quota) clusters. Delete one first.")
     }

@@ -116,6 +116,7 @@ extension LifecycleService {
     _ identifier: String, rdsEngine: String, engineVersion: String? = nil, databaseName: String? = nil,
     hasDeletionProtection: Bool = false, annotations: Annotations = Annotations()
   ) async throws -> GlobalClusterRecord {
+    try requireOneMachine(for: "global clusters", instead: "Use `borealis host --region` for several Regions.")
     if let databaseName, databaseName.wholeMatch(of: /[A-Za-z][A-Za-z0-9_]{0,62}/) == nil {
       throw LifecycleError(
         .invalidValue, .globalCluster,
@@ -140,7 +141,8 @@ extension LifecycleService {
     _ identifier: String, from source: String, in region: String, hasDeletionProtection: Bool = false,
     annotations: Annotations = Annotations()
   ) async throws -> GlobalClusterRecord {
-    try await change { catalog in
+    try requireOneMachine(for: "global clusters", instead: "Use `borealis host --region` for several Regions.")
+    return try await change { catalog in
       let identifier = try catalog.freeGlobalIdentifier(identifier)
       var cluster = try catalog.cluster(source, in: region)
       guard catalog.globalCluster(of: cluster) == nil, cluster.deletion == nil else {

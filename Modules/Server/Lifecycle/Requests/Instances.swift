@@ -78,7 +78,11 @@ extension LifecycleService {
         throw LifecycleError(
           .quotaExceeded, .instance, "A cluster can have one writer and 15 readers. Delete an instance first.")
       }
-      let counts = zones.map { zone in (zone: zone, count: others.count { $0.zone == zone && !$0.isDeleting }) }
+      // On several machines, the first instances of all clusters are spread too.
+      let all = options.machine == nil ? [] : catalog.clusters.flatMap(\.instances)
+      let counts = zones.map { zone in
+        (zone: zone, count: (others.count { $0.zone == zone && !$0.isDeleting }, all.count { $0.zone == zone }))
+      }
       var instance = InstanceRecord(
         id: Catalog.newID(for: identifier), identifier: identifier, created: SystemClock.wallClock, host: host,
         instanceClass: instanceClass, zone: zone ?? counts.min { $0.count < $1.count }?.zone ?? "a")
@@ -196,7 +200,10 @@ extension LifecycleService {
           + InstanceClass.all.map(\.name).joined(separator: ", ") + ".")
     }
     let others = catalog.clusters.flatMap(\.instances).filter { $0.id != instance.id && !$0.isDeleting }
-    let unused = others.reduce(Int(options.memory.value >> 20)) { $0 - ($1.memoryLimit ?? $1.classMemory ?? 0) }
+    // The instances must still fit after the loss of the largest machine.
+    let sizes = catalog.machines.filter { $0.state == .active || $0.state == .draining }.map(\.memory).sorted()
+    let budget = sizes.count > 1 ? ByteCount(sizes.dropLast().reduce(0, +)) : options.memory
+    let unused = others.reduce(Int(budget.value >> 20)) { $0 - ($1.memoryLimit ?? $1.classMemory ?? 0) }
     let equal =
       model
       ?? cluster.instances.first {
@@ -207,9 +214,9 @@ extension LifecycleService {
       throw LifecycleError(
         .insufficientCapacity, .instance,
         "An instance needs \(minimum) MiB, but only \(max(0, unused)) MiB of the service's memory budget of "
-          + "\(options.memory) are unused. Delete or shrink an instance, use db.serverless, or raise the budget.")
+          + "\(budget) are unused. Delete or shrink an instance, use db.serverless, or raise the budget.")
     }
-    let granted = equal == nil ? max(minimum, unused / 4) : minimum
+    let granted = equal == nil ? max(minimum, min(unused / 4, Int(options.memory.value >> 20))) : minimum
     return granted < wanted ? granted : nil
   }
 

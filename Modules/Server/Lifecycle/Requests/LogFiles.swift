@@ -97,10 +97,12 @@ extension LifecycleService {
   /// Returns the logs that an instance has written; blocks.
   public func logFiles(ofInstance identifier: String, in region: String) throws(LifecycleError) -> [LogFile] {
     let (cluster, instance) = try instance(identifier, in: region)
+    fetchFiles(of: cluster)
     return LogFile.all(in: folder(of: instance.record, in: cluster), engine: cluster.engine)
   }
   /// Returns the folder with the logs of an instance.
   package func folder(of instance: InstanceRecord, in cluster: ClusterRecord) -> String {
-    "\(directory(of: cluster))/\(cluster.engine)/\(cluster.replication?.databaseID ?? cluster.id)/\(instance.id)"
+    let directory = supervisor.views?.directory(of: instance.id, in: cluster) ?? directory(of: cluster)
+    return "\(directory)/\(cluster.engine)/\(cluster.databaseID)/\(instance.id)"
   }
 }

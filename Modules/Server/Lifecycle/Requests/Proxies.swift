@@ -34,6 +34,15 @@ package struct ProxyRecord: Codable, Equatable, Sendable {
 
   package var address: String { network + ".1" }
   package var readerAddress: String { network + ".2" }
+  /// The settings for a host of a service of several machines, whose gateways listen on the proxy's addresses.
+  var hostSettings: ProxySettings {
+    var all = effectiveSettings
+    all.host = nil
+    all.readerHost = nil
+    all.port = 0
+    all.readerPort = readerEndpoint.map { _ in 0 }
+    return all
+  }
   /// The settings with which the target runs the proxy.
   var effectiveSettings: ProxySettings {
     var all = settings

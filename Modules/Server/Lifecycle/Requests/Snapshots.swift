@@ -119,6 +119,7 @@ extension Catalog {
     }
     var source = source
     (source.instances, source.endpoints, source.backtracks, source.commands) = ([], [], [], [])
+    source.placement = nil
     return SnapshotRecord(
       id: id ?? Self.newID(for: identifier), region: region, identifier: identifier, created: time, source: source)
   }

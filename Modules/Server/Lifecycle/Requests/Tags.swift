@@ -1,3 +1,5 @@
+import BorealisParsing
+
 extension Catalog {
   /// Reads or changes the annotations of a resource.
   package mutating func withAnnotations<Value>(
@@ -18,7 +20,11 @@ extension Catalog {
       }
     case .cluster, .instance, .endpoint:
       for (index, cluster) in clusters.enumerated() where cluster.region == region {
-        if resource == .cluster, cluster.identifier == name { return try body(&clusters[index].annotations) }
+        if resource == .cluster, cluster.identifier == name {
+          let value = try body(&clusters[index].annotations)
+          try clusters[index].checkStorageLimit()
+          return value
+        }
         if resource == .instance, let position = cluster.instances.firstIndex(where: { $0.identifier == name }) {
           return try body(&clusters[index].instances[position].annotations)
         }
@@ -28,5 +34,18 @@ extension Catalog {
       }
     }
     throw LifecycleError(.notFound, resource, "The \(resource) \(identifier) does not exist in \(region).")
+  }
+}
+
+extension ClusterRecord {
+  /// The tag whose value is the storage limit of a cluster, such as `100GiB`.
+  private static let storageLimitTag = "borealis:storage-limit"
+
+  /// The limit in bytes that the cluster's tag sets.
+  var storageLimit: UInt64? { annotations.tags[Self.storageLimitTag].flatMap { SizeParser.bytes($0) } }
+
+  func checkStorageLimit() throws(LifecycleError) {
+    guard annotations.tags[Self.storageLimitTag] != nil, storageLimit == nil else { return }
+    throw LifecycleError(.invalidValue, .cluster, "The tag \(Self.storageLimitTag) must be a size such as 100GiB.")
   }
 }

@@ -1,4 +1,5 @@
 #if API
+  import Foundation
   import NIOHTTP1
 
   /// A request with its complete body.
@@ -16,7 +17,7 @@
     /// False if a browser has sent the request for a page of another site.
     package var isSameOrigin: Bool {
       let host = header("host") ?? ""
-      return head.headers["origin"].allSatisfy { $0 == "http://" + host || $0 == "https://" + host }
+      return head.headers["origin"].allSatisfy { ["http://\(host)", "https://\(host)"].contains($0) }
     }
 
     package func header(_ name: String) -> String? { head.headers.first(name: name) }
@@ -39,6 +40,39 @@
     }
     package mutating func add(headers more: KeyValuePairs<String, String>) {
       for (name, value) in more { headers.add(name: name, value: value) }
+    }
+  }
+#endif
+
+#if API
+  /// A request or a response on its way to another process.
+  package struct ForwardedHTTP: Codable, Sendable {
+    private var line: [String]
+    private let headers: [[String]]
+    private let body: Data
+    /// Whether the process that received the request has accepted the console's login link in it.
+    package var hasRedeemedLink = false
+
+    package init(_ request: HTTPRequest) {
+      line = [request.head.method.rawValue, request.head.uri, request.client]
+      headers = request.head.headers.map { [$0.name, $0.value] }
+      body = Data(request.body)
+    }
+    package init(_ response: HTTPResponse) {
+      line = ["\(response.status)"]
+      headers = response.headers.map { [$0.name, $0.value] }
+      body = Data(response.body)
+    }
+
+    private var httpHeaders: HTTPHeaders { HTTPHeaders(headers.map { ($0.first ?? "", $0.last ?? "") }) }
+    package var request: HTTPRequest? {
+      guard line.count == 3 else { return nil }
+      let head = HTTPRequestHead(
+        version: .http1_1, method: HTTPMethod(rawValue: line[0]), uri: line[1], headers: httpHeaders)
+      return HTTPRequest(head: head, body: Array(body), client: line[2])
+    }
+    package var response: HTTPResponse {
+      HTTPResponse(status: line.first.flatMap { Int($0) } ?? 500, headers: httpHeaders, body: Array(body))
     }
   }
 #endif

@@ -1,0 +1,77 @@
+import BorealisClusterDirectory
+import BorealisSystem
+import Foundation
+
+/// A control socket whose requests are answered by a process on another machine.
+///
+/// Each request travels alone, so the socket has no SQL sessions and no streams of events.
+package final class ControlTunnel: Sendable {
+  private let listener: Int32
+  private let path: String
+  private let isClosed = Guarded(false)
+
+  /// Listens in a directory; `forward` returns the lines of the reply to the line of a request, and blocks.
+  package init(in directory: String, forward: @escaping @Sendable (String) throws -> [String]) throws(ControlError) {
+    path = ClusterDirectory.socketPath(in: directory)
+    unlink(path)
+    let (made, failure) = ControlServer.makeListener(at: path)
+    listener = made
+    if let failure {
+      close(made)
+      throw ControlError("cannot listen on \(path): \(Files.reason(failure))")
+    }
+    _ = WorkerThread("control tunnel") { [self] in
+      while !isClosed.withLock({ $0 }) {
+        let descriptor = acceptNext(made)
+        guard descriptor >= 0 else {
+          usleep(10_000)
+          continue
+        }
+        // A client that has left needs no reply.
+        _ = WorkerThread("control tunnel") { try? Self.serve(LineSocket(descriptor: descriptor), forward) }
+      }
+      close(made)
+    }
+  }
+
+  /// Removes the socket; requests in progress continue.
+  package func stop() {
+    unlink(path)
+    isClosed.withLock { isClosed in
+      if !isClosed { shutDownSocket(listener) }
+      isClosed = true
+    }
+  }
+
+  private static func serve(_ socket: LineSocket, _ forward: (String) throws -> [String]) throws {
+    while let line = try socket.readLine() {
+      guard try JSONDecoder().decode(ControlRequest.self, from: Data(line)).command != "hello" else {
+        try socket.write(ControlReply.done(""))
+        continue
+      }
+      let replies: [String]
+      do { replies = try forward(String(decoding: line, as: UTF8.self)) } catch {
+        return try socket.write(
+          ControlReply.error(
+            text: "\(error)", code: ControlServer.changing, isOutcomeUnknown: true, isInTransaction: false))
+      }
+      for reply in replies { try socket.write(line: Array(reply.utf8)) }
+    }
+  }
+
+  /// Sends the line of a request to the cluster in a directory, and returns the lines of its reply; blocks.
+  package static func deliver(_ line: String, to directory: String) throws(ControlError) -> [String] {
+    let socket = try LineSocket(path: ClusterDirectory.socketPath(in: directory))
+    try socket.write(line: Array(line.utf8))
+    var replies: [String] = []
+    while let reply = try socket.readLine(), replies.count < 100_000 {
+      replies.append(String(decoding: reply, as: UTF8.self))
+      // The reply may be one of a later release, which the caller can read.
+      switch try? JSONDecoder().decode(ControlReply.self, from: Data(reply)) {
+      case .done, .error: return replies
+      default: continue
+      }
+    }
+    throw ControlError("the cluster stopped before it replied", .changing)
+  }
+}

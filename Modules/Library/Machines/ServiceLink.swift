@@ -1,0 +1,63 @@
+import Borealis
+import BorealisSystem
+import BorealisTCP
+
+/// The connections between the machines of a service, its leader and its commands, with mutual TLS.
+///
+/// The greeting names the service, so these messages never reach a process of a cluster.
+package final class ServiceLink: Sendable {
+  /// Why a call has no reply.
+  package enum Failure: Error {
+    /// The other process has not received the request.
+    case notSent
+    /// The request may have been carried out.
+    case outcomeUnknown
+  }
+  /// Calls use the topic that has the bulk connection, so that a large catalog delays no report.
+  private static let calls = RPCMessage.Topic.replication
+
+  private let endpoint: RPCEndpoint
+
+  /// Creates a link that listens on `listening`, or only dials if that is nil; blocks.
+  package init(service: String, bundle: String, listening: String?) throws(MachinesError) {
+    endpoint = try RPCEndpoint(cluster: "service \(service)", .mutualTLS(bundle: bundle), listening: listening)
+  }
+
+  package func close() { endpoint.close() }
+  /// Keeps a connection to an address from now on.
+  package func dial(_ address: String) {
+    // The addresses were checked when their machines were invited.
+    if let parsed = try? TCPAddress(address) { endpoint.transport.dial(parsed) }
+  }
+  package func peer(at address: String) -> PeerID? {
+    (try? TCPAddress(address)).flatMap { endpoint.others(at: $0).first }
+  }
+  package func isConnected(_ peer: PeerID) -> Bool { endpoint.transport.isListening(peer) }
+
+  /// Sends a report to all connected processes; it may be lost.
+  package func announce(_ report: some Encodable) { endpoint.tell(.machineState, report) }
+  /// Calls `listener` with each report, on the thread of a connection.
+  package func onReport<Report: Decodable & Sendable>(_ listener: @escaping @Sendable (PeerID, Report) -> Void) {
+    endpoint.listen(to: .machineState, listener)
+  }
+
+  package func serve<Request: Decodable & Sendable, Reply: Encodable & Sendable>(
+    _ server: @escaping @Sendable (PeerID, Request) async -> Reply
+  ) {
+    endpoint.serve(Self.calls) { caller, body in
+      guard let request = Request(json: body) else { return [] }
+      return await server(caller, request).json
+    }
+  }
+  /// Calls another process, and waits for as long as that responds and `isWanted` returns true.
+  package func call<Reply: Decodable>(
+    _ peer: PeerID, _ request: some Encodable, while isWanted: @escaping @Sendable () -> Bool = { true }
+  ) async throws(Failure) -> Reply {
+    let bytes: [UInt8]
+    do { bytes = try await endpoint.call(peer, Self.calls, bytes: request.json, while: isWanted) } catch {
+      throw error == .notSent ? .notSent : .outcomeUnknown
+    }
+    guard let reply = Reply(json: bytes) else { throw bytes.isEmpty ? .notSent : .outcomeUnknown }
+    return reply
+  }
+}

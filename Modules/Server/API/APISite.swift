@@ -1,0 +1,85 @@
+#if API
+  import BorealisAWSProtocol
+  import BorealisConsole
+  import BorealisLifecycle
+  import BorealisService
+  import BorealisSystem
+  import Foundation
+
+  /// Answers the requests for the AWS APIs, the console and the Prometheus metrics of a lifecycle service.
+  package struct APISite: Sendable {
+    private let dispatcher: AWSDispatcher
+    private let console: ConsoleSite
+    private let metrics: MetricsEndpoint
+    private let tasks: [Task<Void, Never>]
+    private let audit: AuditTrail
+
+    /// Writes the file `credentials` unless it exists; `report` receives a line about each internal error.
+    package init(_ service: LifecycleService, isSecure: Bool, report: @escaping @Sendable (String) -> Void) async throws
+    {
+      let credentials = try await onThread(throwing: { try Credentials(in: service.directory) })
+      var audited = AWSDispatcher(
+        operations: APIContext(service: service).allOperations,
+        secret: { key in await onThread { credentials.secret(for: key) } },
+        translate: { ($0 as? LifecycleError).map { AWSError($0) } }, report: report)
+      audited.auditor = APIAudit(service.audit)
+      dispatcher = audited
+      console = ConsoleSite(service, dispatcher: audited, isSecure: isSecure)
+      metrics = try await onThread(throwing: { try MetricsEndpoint(service) })
+      audit = service.audit
+      tasks = [
+        Task { await EnhancedMonitoring(service: service).run() }, Task { await service.audit.keepShipping() },
+        Task { await APIContext(service: service).maintainMasterSecrets() },
+        Task { await APIContext(service: service).maintainDuringWindows() },
+      ]
+    }
+
+    func respond(to request: HTTPRequest, hasRedeemedLink: Bool = false) async -> HTTPResponse {
+      if request.path.hasPrefix(ConsoleSite.root) {
+        return await console.respond(to: request, hasRedeemedLink: hasRedeemedLink)
+      }
+      return request.path == MetricsEndpoint.path
+        ? await metrics.respond(to: request) : await dispatcher.respond(to: request)
+    }
+    /// Answers a request that a machine of the service has received; the result is empty if it cannot be read.
+    package func respond(toForwarded data: Data) async -> Data {
+      guard let message = try? JSONDecoder().decode(ForwardedHTTP.self, from: data), let request = message.request
+      else {
+        return Data()
+      }
+      let response = await respond(to: request, hasRedeemedLink: message.hasRedeemedLink)
+      return (try? JSONEncoder().encode(ForwardedHTTP(response))) ?? Data()
+    }
+
+    package func close() async {
+      for task in tasks { task.cancel() }
+      // The next run ships the rest.
+      _ = await withTimeLimit(milliseconds: 3000) { [audit] in try? await audit.ship() }
+    }
+  }
+
+  extension APIContext {
+    fileprivate var allOperations: [AWSOperation] {
+      [
+        stsOperations, clusterOperations, instanceOperations, snapshotOperations, parameterGroupOperations,
+        subnetGroupOperations, tagOperations, engineOperations, globalOperations, endpointOperations, eventOperations,
+        autoScalingOperations, secretOperations, dataOperations(), cloudWatchOperations, insightsOperations,
+        logOperations, securityGroupOperations, rotationOperations, proxyOperations, proxyTargetOperations,
+        logGroupOperations, ec2Operations, roleOperations, keyOperations, blueGreenOperations,
+        certificateOperations,
+      ].flatMap { $0 }
+    }
+
+    /// Every key belongs to the root user of the only account.
+    private var stsOperations: [AWSOperation] {
+      [
+        AWSOperation(.sts, "GetCallerIdentity", members: []) { _ in
+          [
+            "Account": .string(Self.account), "UserId": .string(Self.account),
+            "Arn": "arn:aws:iam::\(Self.account):root",
+          ]
+        }
+      ]
+    }
+  }
+#endif

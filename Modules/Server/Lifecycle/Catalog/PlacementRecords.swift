@@ -1,0 +1,128 @@
+/// A machine of a service that has several.
+package struct MachineRecord: Codable, Equatable, Sendable {
+  package enum State: String, Codable, Sendable {
+    case active
+    /// The machine keeps its storage nodes, but gets no instances.
+    case draining
+    /// Its instances and its copies move to the other machines of its zone.
+    case removing
+    case removed
+  }
+
+  package let name: String
+  package let address: String
+  /// The zone: `a`, `b` or `c`.
+  package let zone: String
+  package internal(set) var state = State.active
+  /// A random name of the machine's directory, which changes when the disk is replaced.
+  var disk: String
+  /// The memory for instances in bytes.
+  var memory: UInt64
+  /// Whether the machine runs the etcd member of its zone.
+  package internal(set) var hasEtcd = false
+  /// The volumes that the machine is to delete.
+  var garbage: [String] = []
+}
+
+/// Where a cluster runs in a service of several machines.
+struct ClusterPlacement: Codable, Equatable, Sendable {
+  /// A process that runs one instance; its directory holds nothing that must be kept.
+  struct Host: Codable, Equatable, Sendable {
+    /// A name that is never reused.
+    let name: String
+    let machine: String
+    /// The resource ID of the instance, or `storageInstance`.
+    let instance: String
+  }
+  enum Activity: String, Codable, Sendable { case stopped, running, stopping }
+  /// A run of a cluster that is not in use, in which its copies are repaired and its backup expires.
+  struct Maintenance: Codable, Equatable, Sendable {
+    let began: UInt64
+    /// Whether the storage nodes verify all data at full speed.
+    let isScrub: Bool
+  }
+  /// The name of the server that runs while a cluster has no instance.
+  static let storageInstance = "storage"
+
+  /// The name of the volume, which a recovery replaces.
+  let volume: String
+  /// The port of the volume's storage nodes on all machines.
+  let port: UInt16
+  let replication: String
+  /// The machines that store the volume, one for each zone.
+  var machines: [String]
+  /// Those of `machines` that are getting their copies, and the former machines that are giving theirs up.
+  var rebuilding: [String] = []
+  var leaving: [String] = []
+  /// Whether the volume is still to be created, so that empty machines may get one.
+  var isNew = true
+  /// Whether all machines have lost the volume.
+  var isLost = false
+
+  var hosts: [Host] = []
+  /// The instance that was the writer last.
+  var writer: String?
+  var activity = Activity.stopped
+  var isPaused = false
+  var maintenance: Maintenance?
+  /// Whether a copy may be missing or outdated.
+  var isDegraded = false
+  /// The time of the last complete scrub, and that before which no maintenance begins after a failed one.
+  var scrubbed: UInt64
+  var notBefore: UInt64?
+
+  /// The identifier of the backup's history.
+  var history: String?
+  /// The last LSN of a stopped volume, or nil if its backup may lack commits; 0 before it has run.
+  var end: UInt64? = 0
+  /// The restorable times when the cluster stopped.
+  var restorable: ClosedRange<UInt64>?
+}
+
+extension Catalog {
+  /// The machines, including those that were removed; empty if the service has only one.
+  package var machines: [MachineRecord] {
+    get { storedMachines ?? [] }
+    set { storedMachines = newValue }
+  }
+  func machine(_ name: String) -> MachineRecord? { storedMachines?.first { $0.name == name } }
+
+  mutating func update(machine name: String, _ change: (inout MachineRecord) -> Void) {
+    if let index = machines.firstIndex(where: { $0.name == name }) { change(&machines[index]) }
+  }
+  /// Has the machines delete a volume.
+  mutating func discard(_ placement: ClusterPlacement?) {
+    guard let placement else { return }
+    for name in placement.machines + placement.leaving { discard(placement.volume, on: name) }
+  }
+  mutating func discard(_ volume: String, on machine: String) {
+    update(machine: machine) { if $0.state != .removed { $0.garbage.append(volume) } }
+  }
+
+  /// Returns whether a cluster may be without a process until a client connects.
+  func canPause(_ cluster: ClusterRecord) -> Bool {
+    cluster.serverless?.minimum == 0 && cluster.phase == .created && cluster.commands.isEmpty
+      && cluster.pendingPassword == nil && cluster.isRecovering != true && !cluster.instances.isEmpty
+      && cluster.instances.allSatisfy { $0.hasBeenAvailable && $0.instanceClass == InstanceRecord.serverlessClass }
+      && !proxies.contains { $0.cluster == cluster.id }
+  }
+  func isPaused(_ cluster: ClusterRecord) -> Bool { cluster.placement?.isPaused == true && canPause(cluster) }
+
+  /// The resource IDs of the clusters in a service of several machines for which nothing is to be done.
+  var dormantClusters: Set<String> {
+    guard storedMachines != nil else { return [] }
+    let sources = clusters.compactMap { $0.pendingOrigin?.cluster }
+    let needed = Set(snapshots.filter { $0.status == .creating }.map(\.backup.cluster) + sources)
+    let dormant = clusters.lazy.filter { cluster in
+      guard let placement = cluster.placement, placement.activity == .stopped, placement.end != nil else {
+        return false
+      }
+      return cluster.phase != .new && cluster.deletion == nil && cluster.commands.isEmpty
+        && cluster.isRecovering != true
+        && !placement.isLost && placement.maintenance == nil && !needed.contains(cluster.id)
+        && !cluster.instances.contains(where: \.isDeleting) && !cluster.endpoints.contains(where: \.isDeleting)
+        && (cluster.instances.isEmpty || cluster.isStopped || isPaused(cluster))
+    }
+    return Set(dormant.map(\.id))
+  }
+}

@@ -1,0 +1,129 @@
+#if Router && Etcd
+  import Borealis
+  import BorealisClusterDirectory
+  import BorealisEtcd
+  import BorealisSystem
+
+  /// Runs the etcd member of a machine, and replaces its zone's former member if this one has no data.
+  final class EtcdMember: Sendable {
+    private struct State: Sendable {
+      /// The machines in the orders, or nil before the first ones.
+      var machines: [MachineRecord]?
+      var process: ChildProcess?
+      var lastLine = ""
+      var problem: String?
+      var isStopped = false
+    }
+
+    private let data: String
+    private let program: String
+    private let variables: [String]
+    private let reports: MachineReports
+    private let log: MachineAgent.Log
+    private let state = Guarded(State())
+    private var own: MachineIdentity.Member { reports.identity.own }
+
+    init(in directory: String, variables: [String], _ reports: MachineReports, log: @escaping MachineAgent.Log) throws {
+      data = directory + "/etcd"
+      program = try installedProgram("etcd")
+      self.variables = variables
+      self.reports = reports
+      self.log = log
+      _ = WorkerThread("etcd member") { [self] in run() }
+    }
+
+    var isRunning: Bool { state.withLock { $0.process.map { $0.ending == nil } ?? false } }
+    var problem: String? { state.withLock { $0.problem } }
+
+    func apply(_ orders: MachineOrders) { state.withLock { $0.machines = orders.machines } }
+    func stop() {
+      state.withLock { $0.isStopped = true }
+      end()
+    }
+    private func end() {
+      guard let process = state.withLock({ $0.process.take() }) else { return }
+      _ = process.signal(SIGTERM)
+      if process.waitForEnd(milliseconds: 5000) == nil { _ = process.signal(SIGKILL) }
+    }
+
+    private func run() {
+      var failures = 0
+      var startedAt = ContinuousClock.now
+      while case let known = state.withLock({ $0 }), !known.isStopped {
+        defer { ThreadSignal().wait(milliseconds: 500) }
+        let holder = known.machines?.first { $0.zone == own.zone && $0.hasEtcd }
+        guard holder.map({ $0.name == own.name }) ?? (own.isFounder || Files.exists(data)) else {
+          end()
+          Files.removeAll(data)
+          state.withLock { $0.problem = nil }
+          continue
+        }
+        guard !isRunning else {
+          if .now - startedAt > .seconds(10) { failures = 0 }
+          if failures == 0 { state.withLock { $0.problem = nil } }
+          continue
+        }
+        if known.process != nil { failures += 1 }
+        do {
+          // etcd refuses to run with damaged data, or after its member has been replaced.
+          try start(discardingData: failures >= 3, known.machines)
+          startedAt = .now
+          if failures >= 3 { note("the etcd member keeps exiting: \(known.lastLine.suffix(300))") }
+        } catch { note("the etcd member cannot start: \(error)") }
+      }
+    }
+    private func note(_ problem: String) {
+      let isNews = state.withLock { state in
+        defer { state.problem = state.problem ?? problem }
+        return state.problem == nil
+      }
+      if isNews { log(problem) }
+    }
+
+    private func start(discardingData: Bool, _ machines: [MachineRecord]?) throws {
+      var settings = ["ETCD_DATA_DIR=\(data)"]
+      if discardingData || !Files.exists(data + "/member") {
+        let ownEndpoint = address(own.address, MachineIdentity.Port.etcd)
+        let inZone = (machines ?? []).filter { $0.zone == own.zone }.map(\.address)
+        let endpoints = reports.etcdEndpoints.filter { endpoint in
+          endpoint != ownEndpoint && !inZone.contains { address($0, MachineIdentity.Port.etcd) == endpoint }
+        }
+        let others = try EtcdMembership(endpoints: endpoints, bundle: reports.bundle)
+        // If the others have no quorum, this is the first start of the founders.
+        if let members = try? others.members() {
+          Files.removeAll(data)
+          settings += try join(others, members, replacing: inZone)
+        } else if !own.isFounder {
+          throw ControlError("the other two members do not respond")
+        }
+      }
+      let names = settings.map { $0.prefix { $0 != "=" } + "=" }
+      let kept = variables.filter { variable in !names.contains { variable.hasPrefix($0) } }
+      let process = try ChildProcess(
+        Program(path: program, arguments: [], environment: kept + settings), failing: SystemError.self,
+        onLine: { [state] line in state.withLock { $0.lastLine = line } })
+      state.withLock { $0.process = process }
+    }
+    /// Takes the place of the members on some machines, and returns the variables for the first start.
+    private func join(_ others: EtcdMembership, _ members: [EtcdMembership.Member], replacing machines: [String]) throws
+      -> [String]
+    {
+      func url(_ host: String) -> String { "https://" + address(host, MachineIdentity.Port.etcdPeers) }
+      let (ownURL, replaced) = (url(own.address), (machines + [own.address]).map { [url($0)] })
+      var remaining = members
+      for member in members
+      where replaced.contains(member.peerURLs ?? []) && !(member.peerURLs == [ownURL] && member.name == nil) {
+        try others.remove(member)
+        remaining.removeAll { $0.peerURLs == member.peerURLs }
+      }
+      if !remaining.contains(where: { $0.peerURLs == [ownURL] }) {
+        guard remaining.count < 3 else { throw ControlError("another machine has the member of this zone") }
+        try others.add(peerURL: ownURL)
+      }
+      let cluster = try others.members().flatMap { member in
+        (member.peerURLs ?? []).map { "\($0 == ownURL ? own.name : member.name ?? "unstarted")=\($0)" }
+      }
+      return ["ETCD_INITIAL_CLUSTER=\(cluster.joined(separator: ","))", "ETCD_INITIAL_CLUSTER_STATE=existing"]
+    }
+  }
+#endif

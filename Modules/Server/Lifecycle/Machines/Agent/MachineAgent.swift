@@ -1,0 +1,248 @@
+#if Router && Etcd
+  import Borealis
+  import BorealisClusterDirectory
+  import BorealisMachines
+  import BorealisSystem
+  import Foundation
+
+  /// One machine of a service: its storage nodes, hosts, gateway and etcd member, which follow the leader's orders.
+  ///
+  /// The leader is a process of its own, which a machine starts when the lease has expired. Everything here keeps
+  /// running without one.
+  package final class MachineAgent: Sendable {
+    package typealias Log = @Sendable (String) -> Void
+    private struct State: Sendable {
+      var term: UInt64 = 0
+      var leader: PeerID?
+      /// The orders that have arrived, and the name of those that are in effect.
+      var pending: (id: String, orders: MachineOrders)?
+      var applied: String?
+      var orders: MachineOrders?
+      var problems: [String] = []
+      var isStopping = false
+      var hasStopped = false
+      var leaderProcess: ChildProcess?
+    }
+
+    package let directory: String
+    let options: LifecycleService.Options
+    let reports: MachineReports
+    let log: Log
+    /// Has the next report go out at once.
+    let changed = ThreadSignal()
+    private let disk: String
+    private let lock: Int32
+    private let state = Guarded(State())
+    private let ordered = ThreadSignal()
+    private let files: MachineFiles
+    private let volumes: MachineVolumes
+    private let hosts: MachineHosts
+    private let gateway: MachineGateway
+    private let etcd: EtcdMember
+
+    /// Starts the machine; blocks.
+    ///
+    /// - Parameters:
+    ///   - given: The machine's directory.
+    ///   - options: The options of the service, with `machine` set.
+    ///   - etcdVariables: The environment of the etcd member.
+    ///   - leaderArguments: The arguments with which `options.program` becomes the leader.
+    ///   - log: Receives warnings.
+    package init(
+      directory given: String, options: LifecycleService.Options, etcdVariables: [String], leaderArguments: [String],
+      log: @escaping Log
+    ) throws {
+      let (path, folder) = (URL(fileURLWithPath: given).standardizedFileURL.path, options.machine ?? "")
+      try ServiceDirectory.check(path, options)
+      try ClusterDirectory.prepare(path)
+      lock = try ServiceDirectory.lock(path, file: "machine.lock", seconds: 2)
+      disk = try MachineDisk.claim(path, for: MachineIdentity(in: folder), folder: folder)
+      reports = try MachineReports(folder: folder, isListening: true)
+      directory = path
+      self.options = options
+      self.log = log
+      files = try MachineFiles(in: path, hostsFile: options.hostsFile)
+      volumes = try MachineVolumes(in: path, reports, changed: changed, log: log)
+      hosts = try MachineHosts(in: path, program: options.program, reports, changed: changed)
+      gateway = MachineGateway(reports, changed: changed)
+      etcd = try EtcdMember(in: path, variables: etcdVariables, reports, log: log)
+      let lease = try LeaderLease(reports)
+      reports.link.serve { [self] (peer, request: MachineRequest) in await answer(request, of: peer) }
+      _ = WorkerThread("machine reports") { [self] in sendReports() }
+      _ = WorkerThread("machine orders") { [self] in applyOrders() }
+      _ = WorkerThread("leader watch") { [self] in watch(lease, arguments: leaderArguments) }
+    }
+
+    private var hasStopped: Bool { state.withLock { $0.hasStopped } }
+    private var own: MachineIdentity.Member { reports.identity.own }
+
+    /// Has the leader move the instances to other machines, and then stops everything; blocks.
+    package func stop() {
+      state.withLock { $0.isStopping = true }
+      changed.raise()
+      func others() -> [MachineReport] { reports.recent().map(\.report).filter { $0.machine != own } }
+      _ = waitUntil(seconds: 60) {
+        !hosts.isAnyOrderedToRun || Set(others().filter { !$0.isStopping }.map(\.machine.zone)).count < 2
+      }
+      hosts.stop()
+      // The hosts of machines that stop too need a quorum for their last checkpoints.
+      _ = waitUntil(seconds: 60) { !others().contains { $0.isStopping && $0.hosts.contains(where: \.isRunning) } }
+      let leader = state.withLock { state in
+        state.hasStopped = true
+        return state.leaderProcess
+      }
+      _ = leader?.signal(SIGTERM)
+      gateway.stop()
+      volumes.stop()
+      _ = leader?.waitForEnd(milliseconds: 10_000)
+      etcd.stop()
+      reports.link.close()
+      Files.closeLocked(lock)
+    }
+
+    // MARK: Reports and orders
+
+    private func sendReports() {
+      while !hasStopped {
+        var report = MachineReport(machine: own, disk: disk)
+        report.memory = options.memory.value
+        (report.freeBytes, report.totalBytes) = files.space
+        state.withLock { state in
+          report.isStopping = state.isStopping
+          report.term = state.term
+          report.orders = state.applied
+          report.problems = state.problems
+        }
+        report.runsEtcd = etcd.isRunning
+        report.peers = Set(reports.recent().map(\.report.machine.address) + [own.address]).sorted()
+        report.replica = files.newestReplica
+        report.credentials = files.editedCredentials
+        report.hosts = hosts.reports
+        (report.volumes, report.collected) = volumes.report
+        report.used = gateway.usedNetworks
+        report.problems += hosts.problems + volumes.problems + [etcd.problem].compactMap(\.self)
+        reports.hear(report, from: PeerID(rawValue: 0))
+        reports.link.announce(report)
+        gateway.disconnectFromLostMachines()
+        changed.wait(milliseconds: 500)
+      }
+    }
+
+    private func applyOrders() {
+      while !hasStopped {
+        ordered.wait(milliseconds: 1000)
+        let (new, old) = state.withLock { ($0.pending.take(), $0.orders) }
+        guard let orders = new?.orders ?? old else { continue }
+        var problems = files.apply(orders, id: new?.id)
+        let record = orders.machines.first { $0.name == own.name }
+        if new != nil {
+          reports.dial(orders.machines.filter { $0.state != .removed }.map(\.address))
+          volumes.apply(orders, garbage: record?.garbage ?? [])
+          hosts.apply(orders)
+          etcd.apply(orders)
+        }
+        problems += gateway.apply(new == nil ? nil : orders)
+        state.withLock { [problems] state in
+          state.orders = orders
+          state.applied = new?.id ?? state.applied
+          state.problems = problems
+        }
+        if new != nil { changed.raise() }
+      }
+    }
+
+    private func answer(_ request: MachineRequest, of peer: PeerID) async -> MachineReply {
+      switch request {
+      case .http, .status, .setState: return await forward(request)
+      case .orders(let term, _, _), .store(let term, _, _):
+        let isCurrent = state.withLock { state in
+          guard term >= state.term else { return false }
+          state.term = term
+          state.leader = peer
+          if case .orders(_, let id, let orders) = request { state.pending = (id, orders) }
+          return true
+        }
+        guard isCurrent else { return .refused("another machine has become the leader") }
+        ordered.raise()
+      default: break
+      }
+      return await onThread { [self] in
+        do { return try perform(request) } catch { return .refused("machine \(own.name): \(error)") }
+      }
+    }
+    private func perform(_ request: MachineRequest) throws -> MachineReply {
+      switch request {
+      case .store(_, let replica, let current): try files.store(replica, keeping: current)
+      case .fetch(let version): return .replica(try files.replica(version))
+      case .events(let lines): EventLog.append(lines, in: directory)
+      case .control(let host, let line): return .lines(try hosts.deliver(line, to: host))
+      case .describe(let host): return try hosts.describe(host)
+      case .files(let host, let known): return try hosts.files(of: host, besides: known)
+      case .orders, .http, .status, .setState: break
+      }
+      return .done
+    }
+
+    // MARK: The leader
+
+    /// Sends an HTTP request to the leader, and returns its response.
+    package func forward(http request: Data) async throws(LifecycleError) -> Data {
+      switch await forward(.http(request)) {
+      case .http(let response): return response
+      case .refused(let reason): throw LifecycleError(.unavailable, nil, reason)
+      default: throw LifecycleError(.unavailable, nil, "The leader has sent an unexpected reply.")
+      }
+    }
+    /// Waits for a leader if there is none, and never repeats a request that it may have begun.
+    private func forward(_ request: MachineRequest) async -> MachineReply {
+      let deadline = ContinuousClock.now + .seconds(20)
+      repeat {
+        guard let leader = state.withLock({ $0.leader }), reports.link.isConnected(leader) else { continue }
+        // A request to a machine without power would be lost, so a leader has to reply to a question first.
+        let isCurrent: @Sendable () -> Bool = { [self] in state.withLock { $0.leader } == leader }
+        let probe: MachineReply? = try? await reports.link.call(leader, MachineRequest.events([]), while: isCurrent)
+        guard probe != nil else { continue }
+        do throws(ServiceLink.Failure) {
+          let reply: MachineReply = try await reports.link.call(leader, request)
+          guard case .notReady = reply else { return reply }
+        } catch {
+          if error == .outcomeUnknown {
+            return .refused("The leader has failed. Check whether the request has taken effect.")
+          }
+        }
+      } while await Self.sleep(milliseconds: 50, until: deadline)
+      return .refused(
+        "The service has no leader, so nothing was changed. It needs the machines of two zones with their etcd members."
+      )
+    }
+    private static func sleep(milliseconds: Int, until deadline: ContinuousClock.Instant) async -> Bool {
+      (try? await Task.sleep(for: .milliseconds(milliseconds))) != nil && .now < deadline
+    }
+
+    /// Starts a leader when the lease has not changed for its duration.
+    private func watch(_ lease: LeaderLease, arguments: [String]) {
+      var seen: (text: String?, since: ContinuousClock.Instant) = (nil, .now)
+      while !state.withLock({ $0.isStopping }) {
+        ThreadSignal().wait(milliseconds: 500)
+        // The etcd member reports its own problems.
+        let text = try? lease.read()
+        if text != seen.text { seen = (text, .now) }
+        // The machines take turns, so that usually only one of them starts a process.
+        let rank =
+          reports.recent(.seconds(2)).filter { !$0.report.isStopping }.firstIndex { $0.report.machine == own } ?? 0
+        let delay = (text?.isEmpty == true ? .zero : LeaderLease.duration) + .seconds(rank) * 1.5
+        guard let text, .now - seen.since >= delay else { continue }
+        var program = Program.inheriting(
+          options.program, arguments, adding: ["\(LeaderLease.expectationVariable)=\(text)"])
+        program.files = (nil, STDOUT_FILENO, STDERR_FILENO)
+        program.directory = FileManager.default.currentDirectoryPath
+        state.withLock { state in
+          _ = state.leaderProcess?.signal(SIGKILL)
+          do { state.leaderProcess = try ChildProcess(program, failing: SystemError.self) } catch { log("\(error)") }
+        }
+        // The process needs time to take the lease.
+        seen.since = .now + .seconds(10)
+      }
+    }
+  }
+#endif

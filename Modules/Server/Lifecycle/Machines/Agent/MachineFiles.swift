@@ -1,0 +1,77 @@
+#if Router && Etcd
+  import BorealisClusterDirectory
+  import BorealisSystem
+
+  /// The copies of the catalog on a machine, and the files that users need there; all calls block.
+  final class MachineFiles: Sendable {
+    private let directory: String
+    private let hostsFile: HostsFile?
+    /// The access keys as the leader last had them, and an operator's edit that it does not have yet.
+    private let credentials = Guarded<(installed: String?, edited: String?)>((nil, nil))
+    private var replicas: String { directory + "/replicas" }
+
+    init(in directory: String, hostsFile: String?) throws {
+      self.directory = directory
+      self.hostsFile = hostsFile.map(HostsFile.init)
+      try Files.makeDirectory(replicas, mode: 0o700)
+    }
+
+    var editedCredentials: String? { credentials.withLock { $0.edited } }
+    /// The free and the total space in whole mebibytes, so that reports change seldom.
+    var space: (free: UInt64?, total: UInt64?) {
+      var status = statvfs()
+      guard statvfs(directory, &status) == 0 else { return (nil, nil) }
+      let bytes = [status.f_bavail, status.f_blocks].map { (UInt64($0) * UInt64(status.f_frsize)) & ~0xF_FFFF }
+      return (bytes[0], bytes[1])
+    }
+
+    // MARK: The catalog
+
+    private var versions: [String] { Files.names(in: replicas).filter { !$0.contains(".") }.sorted() }
+    var newestReplica: String? { versions.last }
+
+    /// Stores a copy durably, and deletes those that are older than the current one.
+    func store(_ replica: ServiceReplica, keeping current: String?) throws {
+      guard replica.version.allSatisfy({ $0.isHexDigit || $0 == "-" }) else {
+        throw ControlError("the version is invalid")
+      }
+      try Files.write(StoredJSON.encode(replica), to: "\(replicas)/\(replica.version)", mode: 0o600)
+      // A copy with the number of the current one or of the new one belongs to a request that has failed.
+      for other in versions where other != current && other != replica.version {
+        if other.prefix(16) <= replica.version.prefix(16) { unlink("\(replicas)/\(other)") }
+      }
+    }
+    func replica(_ version: String) throws -> ServiceReplica {
+      guard versions.contains(version), let text = Files.text(of: "\(replicas)/\(version)", bytesMax: 1 << 30) else {
+        throw ControlError("it has no copy of the catalog with the version \(version)")
+      }
+      return try StoredJSON.decode(text, at: "\(replicas)/\(version)")
+    }
+
+    // MARK: The files for users
+
+    /// Writes the files and the names of the endpoints, and returns the problems; `id` is nil for the same orders.
+    func apply(_ orders: MachineOrders, id: String?) -> [String] {
+      var problems: [String] = []
+      for (name, text) in orders.files.sorted(by: <) {
+        let found = Files.text(of: "\(directory)/\(name)")
+        if name == "credentials", noteCredentials(found, ordered: text) { continue }
+        guard found != text else { continue }
+        do { try Files.write(text, to: "\(directory)/\(name)", mode: name == "ca.crt" ? 0o644 : 0o600) } catch {
+          problems.append("\(error)")
+        }
+      }
+      guard let hostsFile, let label = orders.nameLabel else { return problems }
+      let entries = id == nil ? nil : orders.names.map { (address: $0.first ?? "", name: $0.last ?? "") }
+      return problems + [hostsFile.update(label: label, entries: entries)].compactMap(\.self)
+    }
+    /// Returns whether the file has an edit that the leader lacks.
+    private func noteCredentials(_ found: String?, ordered: String) -> Bool {
+      credentials.withLock { known in
+        let isEdited = known.installed != nil && found != nil && found != known.installed && found != ordered
+        known = isEdited ? (known.installed, found) : (ordered, nil)
+        return isEdited
+      }
+    }
+  }
+#endif

@@ -1,0 +1,143 @@
+#if Router && Etcd
+  import Borealis
+  import BorealisClusterDirectory
+  import BorealisRouter
+  import BorealisService
+  import BorealisSystem
+
+  /// Listens on the addresses of all endpoints, and brings each client to a host on any machine.
+  ///
+  /// It finds the hosts in the machines' own reports, so a failover needs no leader.
+  final class MachineGateway: Sendable {
+    private struct Table: Sendable {
+      var routes: [EngineAddress: MachineOrders.Route] = [:]
+      /// The IP address of each machine by its name or address, and the addresses that are always admitted.
+      var resolved: [String: String] = [:]
+      var own: [NetworkRange] = []
+      /// When each cluster last had a client, by its network.
+      var lastUse: [String: ContinuousClock.Instant] = [:]
+      var problems: [String] = []
+    }
+    /// The silence after which a machine gets no new clients, and that after which its clients are disconnected.
+    private static let routingSilence = Duration.milliseconds(1500)
+    private static let lostSilence = Duration.seconds(4)
+    private static let patience = Duration.seconds(30)
+
+    private let reports: MachineReports
+    private let table = Guarded(Table())
+    private let gateway: Gateway
+
+    init(_ reports: MachineReports, changed: ThreadSignal) {
+      self.reports = reports
+      gateway = Gateway { [table] client in
+        Self.decide(client, table, reports, changed)
+      } onLeave: { [table] client in
+        table.withLock { table in
+          if client.server != nil, let network = table.routes[client.listener]?.network {
+            table.lastUse[network] = .now
+          }
+        }
+      }
+    }
+
+    /// Applies new orders, or for nil repeats what has failed, and returns the problems; blocks.
+    func apply(_ orders: MachineOrders?) -> [String] {
+      let found = reports.recent().map(\.report.machine.address).map { ($0, NetworkRange.addresses(of: $0)) }
+      let own = NetworkRange.loopback + NetworkRange.ofThisMachine + found.flatMap(\.1)
+      let routes = orders.map {
+        Dictionary($0.routes.map { (EngineAddress(host: $0.address, port: $0.port), $0) }) { $1 }
+      }
+      let known = table.withLock { table in
+        for (name, ranges) in found {
+          table.resolved[name] =
+            ranges.first.map { String($0.description.prefix { $0 != "/" }) } ?? table.resolved[name]
+        }
+        table.own = own
+        table.routes = routes ?? table.routes
+        return table
+      }
+      guard routes != nil || !known.problems.isEmpty else { return [] }
+      let problems = gateway.listen(on: Set(known.routes.keys)).prefix(3).map {
+        "the gateway \($0); the network of --addresses must be local to this machine, and its ports free"
+      }
+      table.withLock { $0.problems = problems }
+      return problems
+    }
+    func stop() {
+      _ = gateway.listen(on: [])
+      gateway.disconnect { _ in true }
+    }
+
+    /// The clusters that have a client, or have had one since the last reports.
+    var usedNetworks: [String] {
+      let listeners = gateway.clients.filter { $0.server != nil }.map(\.listener)
+      return table.withLock { table in
+        table.lastUse = table.lastUse.filter { .now - $0.value < .milliseconds(1200) }
+        return Set(listeners.compactMap { table.routes[$0]?.network } + table.lastUse.keys).sorted()
+      }
+    }
+    /// Closes the connections to machines that have stopped reporting, because no reset would ever arrive from them.
+    func disconnectFromLostMachines() {
+      let heard = reports.all.values
+      // After a suspension of this process, its own report is old too.
+      guard heard.contains(where: { $0.silence < Self.routingSilence && .now - $0.since > Self.lostSilence }) else {
+        return
+      }
+      let lost = heard.filter { $0.silence > Self.lostSilence }.map(\.report.machine.address)
+      guard !lost.isEmpty else { return }
+      let addresses = table.withLock { table in lost.compactMap { table.resolved[$0] } }
+      gateway.disconnect { $0.server.map { addresses.contains($0.host) } == true }
+    }
+
+    private static func decide(
+      _ client: Gateway.Client, _ table: Guarded<Table>, _ reports: MachineReports, _ changed: ThreadSignal
+    )
+      -> Gateway.Decision
+    {
+      let (found, own, resolved) = table.withLock { ($0.routes[client.listener], $0.own, $0.resolved) }
+      guard let route = found else { return .refuse { nil } }
+      func refusal(_ reason: String, isDenied: Bool) -> Gateway.Decision {
+        .refuse {
+          try? EngineKind.named(route.engine).refusalDialogue(
+            reason: reason, isDenied: isDenied, bundle: reports.bundle)
+        }
+      }
+      // A client on this machine may connect from the endpoint's own address.
+      if let allow = route.allow, client.address != route.address {
+        let source = NetworkRange(client.address)
+        guard let source, (own + allow.compactMap(NetworkRange.init)).contains(where: { $0.contains(source) }) else {
+          return refusal("the address \(client.address) is not in the cluster's allow-list", isDenied: true)
+        }
+      }
+      let isNews = table.withLock { $0.lastUse.updateValue(.now, forKey: route.network) == nil }
+      if isNews { changed.raise() }
+      let machines = reports.recent(routingSilence).map(\.report)
+      if !route.isPaused, let (machine, port) = route.choose(among: machines), let host = resolved[machine] {
+        return .connect(EngineAddress(host: host, port: port))
+      }
+      guard .now - client.arrival > patience else { return .wait }
+      return refusal("the endpoint has no available instance", isDenied: false)
+    }
+  }
+
+  extension MachineOrders.Route {
+    /// Returns the address of a machine and a port that serve the route.
+    func choose(among machines: [MachineReport]) -> (machine: String, port: UInt16)? {
+      var all: [(machine: String, port: UInt16, rank: Int)] = []
+      for report in machines {
+        for host in report.hosts where host.network == network {
+          guard let open = host.ports else { continue }
+          for target in targets where !excludesWriter || open.writer != target {
+            guard let port = open.ports[target] else { continue }
+            // Each host leads to all instances, and the shortest path is through the one that has the right instance.
+            let isWriter = open.writer != nil
+            let isBest = targets.count > 1 || open.hasInstance && isWriter != prefersReaders
+            all.append((report.machine.address, port, isBest ? 0 : open.hasInstance ? 1 : 2))
+          }
+        }
+      }
+      let best = all.map(\.rank).min()
+      return all.filter { $0.rank == best }.randomElement().map { ($0.machine, $0.port) }
+    }
+  }
+#endif

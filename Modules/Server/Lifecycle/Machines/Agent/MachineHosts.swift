@@ -1,0 +1,239 @@
+#if Router && Etcd
+  import Borealis
+  import BorealisClusterDirectory
+  import BorealisControl
+  import BorealisSystem
+  import Foundation
+
+  /// The hosts of a machine, with a thread for each one that runs or has work left.
+  final class MachineHosts: Sendable {
+    private struct State: Sendable {
+      var orders: [String: MachineOrders.Host] = [:]
+      var authority: [String: String] = [:]
+      var threads: [String: ThreadSignal] = [:]
+      var reports: [String: MachineReport.Host] = [:]
+      /// When each start in progress began.
+      var starts: [String: ContinuousClock.Instant] = [:]
+      var isStopped = false
+    }
+    /// The size of the files in one reply.
+    private static let replyBytesMax = 8 << 20
+
+    private let folder: String
+    private let program: String
+    private let machines: MachineReports
+    private let changed: ThreadSignal
+    private let state = Guarded(State())
+
+    /// Finds the hosts that an earlier process has left running, which serve clients until orders arrive.
+    init(in directory: String, program: String, _ machines: MachineReports, changed: ThreadSignal) throws {
+      folder = directory + "/hosts"
+      self.program = program
+      self.machines = machines
+      self.changed = changed
+      try Files.makeDirectory(folder, mode: 0o711)
+      for name in Files.names(in: folder) where process(name).exists {
+        // A host without this file is stopped by the first orders.
+        guard let network = try? ManagedNetwork.load(from: process(name).directory) else { continue }
+        var report = MachineReport.Host(name: name, network: network.prefix, isRunning: true)
+        report.ports = ports(of: name)
+        state.withLock { $0.reports[name] = report }
+      }
+    }
+
+    var reports: [MachineReport.Host] { state.withLock { $0.reports.values.sorted { $0.name < $1.name } } }
+    var problems: [String] {
+      reports.compactMap { host in host.failure.map { "host \(host.name) cannot start: \($0)" } }
+    }
+    var isAnyOrderedToRun: Bool { state.withLock { $0.orders.values.contains { $0.file != nil } } }
+    private func process(_ name: String) -> ClusterProcess { ClusterProcess(directory: "\(folder)/\(name)") }
+
+    func apply(_ orders: MachineOrders) {
+      let existing = Files.names(in: folder)
+      state.withLock { state in
+        guard !state.isStopped else { return }
+        state.orders = Dictionary(orders.hosts.map { ($0.name, $0) }) { first, _ in first }
+        state.authority = orders.authority
+        let busy = orders.hosts.filter { $0.file != nil || $0.reportsEnd }.map(\.name)
+        begin(busy + existing.filter { state.orders[$0] == nil } + state.reports.keys, &state)
+      }
+    }
+    private func begin(_ names: [String], _ state: inout State) {
+      for signal in state.threads.values { signal.raise() }
+      for name in names where state.threads[name] == nil {
+        let signal = ThreadSignal()
+        state.threads[name] = signal
+        _ = WorkerThread("host") { [self] in run(name, signal) }
+      }
+    }
+    /// Stops all hosts gracefully, and keeps their directories; blocks.
+    func stop() {
+      state.withLock { state in
+        state.isStopped = true
+        begin(Array(state.reports.keys), &state)
+      }
+      _ = waitUntil(seconds: 600) { state.withLock { $0.threads.isEmpty } }
+    }
+
+    // MARK: One host
+
+    private func run(_ name: String, _ signal: ThreadSignal) {
+      var failures = 0
+      var applied: MachineOrders.Host?
+      while true {
+        let (order, isStopped) = state.withLock { ($0.orders[name], $0.isStopped) }
+        var report =
+          state.withLock { $0.reports[name] } ?? MachineReport.Host(name: name, network: order?.network ?? "")
+        var pause: UInt64 = 100
+        if let order, order.file != nil, !isStopped {
+          do {
+            if !process(name).exists {
+              publish(MachineReport.Host(name: name, network: order.network, isRunning: true, failure: report.failure))
+              try start(order)
+            } else if applied != order {
+              try updateRunning(order)
+            }
+            applied = order
+            failures = 0
+            report.failure = nil
+          } catch {
+            failures += 1
+            pause = 250 << UInt64(min(failures, 6))
+            if failures >= 3 { report.failure = report.failure ?? "\(error)" }
+          }
+          publish(
+            MachineReport.Host(
+              name: name, network: order.network, isRunning: true, ports: ports(of: name), failure: report.failure))
+        } else if finish(&report, order, isStopped: isStopped) {
+          return
+        }
+        signal.wait(milliseconds: pause)
+      }
+    }
+    private func publish(_ report: MachineReport.Host) {
+      if state.withLock({ $0.reports.updateValue(report, forKey: report.name) }) != report { changed.raise() }
+    }
+    private func ports(of name: String) -> HostPorts? {
+      let path = HostPorts.path(in: process(name).directory)
+      guard process(name).exists, let text = Files.text(of: path) else { return nil }
+      // The host replaces the file atomically.
+      return try? JSONDecoder().decode(HostPorts.self, from: Data(text.utf8))
+    }
+
+    private func start(_ order: MachineOrders.Host) throws {
+      guard var file = order.file, let network = order.addresses else { return }
+      let (process, directory) = (process(order.name), process(order.name).directory)
+      try ClusterDirectory.prepare(directory)
+      try process.whileAbsent {
+        // A damaged file is replaced.
+        file.isBegun = (try? ClusterFile.load(from: directory)).map(\.isBegun) ?? true
+        file.bundle = machines.bundle
+        for path in [HostPorts.path(in: directory), BackupState.path(in: directory)] { unlink(path) }
+        try ServiceDirectory.install(for: file, in: directory, keepsPassword: order.keepsPassword) { name in
+          state.withLock { $0.authority[name] }
+        }
+        try network.save(in: directory)
+        try file.save(in: directory)
+      }
+      // Many starts at once would delay the heartbeats of the running hosts.
+      _ = waitUntil(seconds: 600) {
+        state.withLock { state in
+          let mayStart = state.starts.values.count { .now - $0 < .seconds(3) } < max(2, SystemInfo.processors)
+          if mayStart { state.starts[order.name] = .now }
+          return mayStart
+        }
+      }
+      defer { state.withLock { $0.starts[order.name] = nil } }
+      try process.start(program: program) { state.withLock { $0.orders[order.name]?.file != nil && !$0.isStopped } }
+    }
+    /// Changes the files that a running host reads again; the leader changes everything else through its socket.
+    private func updateRunning(_ order: MachineOrders.Host) throws {
+      let directory = process(order.name).directory
+      let old = try ManagedNetwork.load(from: directory)
+      var network = order.addresses
+      network?.port = old?.port ?? order.addresses?.port ?? 0
+      if network != old { try network?.save(in: directory) }
+      guard var file = try ClusterFile.load(from: directory), file.readerScaling != order.file?.readerScaling else {
+        return
+      }
+      file.readerScaling = order.file?.readerScaling
+      try file.save(in: directory)
+    }
+
+    /// Stops a host, removes it unless it has an order, and returns whether its thread has ended.
+    private func finish(_ report: inout MachineReport.Host, _ order: MachineOrders.Host?, isStopped: Bool) -> Bool {
+      let (name, process) = (report.name, process(report.name))
+      if process.exists {
+        // When the whole cluster stops, the writer must not hand its role to a reader that stops too.
+        if report.ports?.writer != nil, order?.reportsEnd == true { waitForOtherHosts(of: report) }
+        // The next round finds a process that has not ended.
+        if !process.stop(seconds: 120) { try? process.kill() }
+        return false
+      }
+      report = MachineReport.Host(name: name, network: report.network)
+      if case .left = ClusterLease.state(of: process.directory) { report.wasKilled = true }
+      report.backup = BackupState.load(from: process.directory)
+      if order?.reportsEnd == true { publish(report) }
+      // The next orders try again.
+      if order == nil, !isStopped { try? process.remove(process.directory) }
+      defer { changed.raise() }
+      return state.withLock { state in
+        guard state.orders[name] == order || state.isStopped else { return false }
+        if order?.reportsEnd != true { state.reports[name] = nil }
+        state.threads[name] = nil
+        return true
+      }
+    }
+    private func waitForOtherHosts(of writer: MachineReport.Host) {
+      _ = waitUntil(seconds: 30) {
+        !machines.recent().flatMap(\.report.hosts).contains {
+          $0.network == writer.network && $0.name != writer.name && $0.isRunning
+        }
+      }
+    }
+
+    // MARK: Requests of the leader
+
+    private func directory(of name: String) throws(ControlError) -> String {
+      guard state.withLock({ $0.orders[name] != nil || $0.reports[name] != nil }) else {
+        throw ControlError("it has no host \(name)")
+      }
+      return process(name).directory
+    }
+    func deliver(_ line: String, to name: String) throws -> [String] {
+      try ControlTunnel.deliver(line, to: directory(of: name))
+    }
+    func describe(_ name: String) throws -> MachineReply {
+      .description(try ClusterFile.load(from: directory(of: name)), try ManagedNetwork.load(from: directory(of: name)))
+    }
+
+    /// Returns the metrics, the logs and the secrets that open them, unless their stamps are among `known`.
+    func files(of name: String, besides known: [String: String]) throws -> MachineReply {
+      let directory = try directory(of: name)
+      guard let file = try ClusterFile.load(from: directory) else { return .files([:], isComplete: true) }
+      func list(_ folder: String) -> [String] { Files.names(in: "\(directory)/\(folder)").map { "\(folder)/\($0)" } }
+      let servers = "\(file.engine)/\(file.identifier)"
+      let logs = list(servers).flatMap { [$0 + "/log", $0 + "/log.1", $0 + "/slow-log/slow.log"] }
+      let secrets = ["data-key", "superuser-password", "ca.crt"].map { "\(servers)/secrets/\($0)" }
+      var (found, bytes) = ([String: MachineReply.File](), 0)
+      for path in secrets + ["usage.json"] + logs + list("metrics") + list("activity") {
+        guard let (stamp, contents) = Self.read("\(directory)/\(path)", unless: known[path]) else { continue }
+        found[path] = MachineReply.File(stamp: stamp, contents: contents)
+        bytes += contents.count
+        guard bytes < Self.replyBytesMax else { return .files(found, isComplete: false) }
+      }
+      return .files(found, isComplete: true)
+    }
+    /// Reads a regular file; a server owns the folder of its slow query log, so a link is not followed.
+    private static func read(_ path: String, unless known: String?) -> (stamp: String, contents: Data)? {
+      let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
+      guard descriptor >= 0 else { return nil }
+      let handle = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
+      var status = stat()
+      guard fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return nil }
+      let stamp = "\(status.st_ino) \(status.st_size) \(Files.version(of: path).hashValue)"
+      // A file that cannot be read now is sent with the next request.
+      return stamp == known ? nil : (try? handle.read(upToCount: 32 << 20)).map { (stamp, $0) }
+    }
+  }
+#endif

@@ -1,0 +1,183 @@
+#if Router && Etcd
+  import Borealis
+  import BorealisClusterDirectory
+  import BorealisMachines
+  import BorealisSystem
+  import CBorealisSystem
+
+  /// The storage nodes of a machine, with a thread for each volume that is open or is being deleted.
+  final class MachineVolumes: Sendable {
+    private struct State: Sendable {
+      var orders: [String: MachineOrders.Volume] = [:]
+      var garbage: [String] = []
+      var etcd: [String] = []
+      var threads: [String: ThreadSignal] = [:]
+      var states: [String: MachineReport.Volume] = [:]
+      var isStopped = false
+    }
+    /// The time within which the nodes verify all data during a scrub, in nanoseconds.
+    private static let scrubPeriod: UInt64 = 30_000_000_000
+
+    private let folder: String
+    private let reports: MachineReports
+    private let changed: ThreadSignal
+    private let log: MachineAgent.Log
+    private let state = Guarded(State())
+    private var own: MachineIdentity.Member { reports.identity.own }
+
+    init(in directory: String, _ reports: MachineReports, changed: ThreadSignal, log: @escaping MachineAgent.Log) throws
+    {
+      folder = directory + "/volumes"
+      self.reports = reports
+      self.changed = changed
+      self.log = log
+      try Files.makeDirectory(folder, mode: 0o700)
+    }
+
+    var report: (states: [String: MachineReport.Volume], collected: [String]) {
+      let known = state.withLock { $0 }
+      return (known.states, known.garbage.filter { known.threads[$0] == nil && !Files.exists("\(folder)/\($0)") })
+    }
+    var problems: [String] {
+      state.withLock { $0.states }.compactMap { name, state in
+        if case .failed(let reason) = state { "the storage nodes of \(name) do not run: \(reason)" } else { nil }
+      }.sorted()
+    }
+
+    func apply(_ orders: MachineOrders, garbage: [String]) {
+      state.withLock { state in
+        guard !state.isStopped else { return }
+        state.orders = Dictionary(orders.volumes.map { ($0.name, $0) }) { first, _ in first }
+        state.garbage = garbage
+        state.etcd = orders.etcdAddresses.map { address($0, MachineIdentity.Port.etcd) }
+        for signal in state.threads.values { signal.raise() }
+        for name in orders.volumes.map(\.name) + garbage where state.threads[name] == nil {
+          let signal = ThreadSignal()
+          state.threads[name] = signal
+          _ = WorkerThread("volume") { [self] in run(name, signal) }
+        }
+      }
+    }
+    /// Closes all volumes; blocks.
+    func stop() {
+      state.withLock { state in
+        state.isStopped = true
+        state.orders = [:]
+        for signal in state.threads.values { signal.raise() }
+      }
+      _ = waitUntil(seconds: 30) { state.withLock { $0.threads.isEmpty } }
+    }
+
+    private func run(_ name: String, _ signal: ThreadSignal) {
+      let path = "\(folder)/\(name)"
+      var open: (server: NodeServer, isScrub: Bool)?
+      var lastUse = ContinuousClock.now
+      while true {
+        let (order, isGarbage, isStopped) = state.withLock {
+          ($0.orders[name], $0.garbage.contains(name), $0.isStopped)
+        }
+        if order != nil || open?.server.hasClients == true { lastUse = .now }
+        // The nodes exchange the last records with each other before they close.
+        let isUnused = order == nil && (isGarbage || isStopped || .now - lastUse > .seconds(2))
+        if let running = open, isUnused || order.map({ $0.isScrub != running.isScrub }) == true {
+          running.server.stop()
+          open = nil
+          if isUnused, !isStopped, !isGarbage { Self.releaseLogSpace(in: path) }
+        }
+        if let order {
+          let result = step(order, in: path, &open)
+          if state.withLock({ $0.states.updateValue(result, forKey: name) }) != result { changed.raise() }
+        } else {
+          if isGarbage { Files.removeAll(path) }
+          let hasEnded = state.withLock { [isClosed = open == nil] state in
+            state.states[name] = nil
+            if isClosed, state.orders[name] == nil { state.threads[name] = nil }
+            return state.threads[name] == nil
+          }
+          if hasEnded { return }
+        }
+        signal.wait(milliseconds: 1000)
+      }
+    }
+
+    private func step(
+      _ order: MachineOrders.Volume, in path: String, _ open: inout (server: NodeServer, isScrub: Bool)?
+    )
+      -> MachineReport.Volume
+    {
+      let listening = address(own.address, order.port)
+      do {
+        if open == nil {
+          if !order.isNew, !Files.exists(path + "/node.json") {
+            guard let others = order.rebuildFrom else { return .missing }
+            Files.removeAll(path)
+            try join(editor(of: order, others), at: listening, in: path)
+          }
+          var options = NodeServer.Options(
+            path, listening: listening, zone: own.zone, security: .mutualTLS(bundle: reports.bundle))
+          options.keyProvider = Self.keyProvider
+          options.reportInterval = 400
+          options.scrubPeriod = order.isScrub ? Self.scrubPeriod : nil
+          options.onEvent = { [log] level, text in if level != .info { log("volume \(order.name): \(text)") } }
+          open = (try NodeServer(options), order.isScrub)
+        }
+      } catch { return .failed("\(error)") }
+      guard let others = order.rebuildFrom else { return .open }
+      // The other machines may be restarting, so the next round tries again.
+      return (try? takeOver(editor(of: order, others), at: listening)) == true ? .complete : .open
+    }
+
+    // MARK: Copies from other machines
+
+    // A key that this program lacks is reported by the nodes.
+    private static let keyProvider: @Sendable (String) -> (any KeyProvider)? = { try? KeyName.provider($0) }
+
+    private func editor(of order: MachineOrders.Volume, _ others: [String]) throws -> FleetEditor {
+      try FleetEditor(
+        cluster: order.name, nodes: others + [address(own.address, order.port)],
+        security: .mutualTLS(bundle: reports.bundle),
+        keyProvider: Self.keyProvider)
+    }
+    /// Creates storage nodes in place of those of a lost disk, or as an additional machine.
+    private func join(_ editor: FleetEditor, at listening: String, in path: String) throws {
+      if editor.machines.contains(where: { $0.address == listening && !$0.isRemoved }) {
+        return try editor.replace(listening, in: path)
+      }
+      try editor.add(nil, at: listening, zone: own.zone, in: path)
+    }
+    /// Drains the other machines of this zone, and returns whether all of them have been removed.
+    private func takeOver(_ editor: FleetEditor, at listening: String) throws -> Bool {
+      let members = editor.machines.filter { $0.zone == own.zone && !$0.isRemoved }
+      guard members.contains(where: { $0.address == listening && $0.disk != nil }) else { return false }
+      let others = members.filter { $0.address != listening }
+      for other in others where !other.isDraining { try editor.setDraining(true, other) }
+      let etcd = state.withLock { $0.etcd }
+      if !others.isEmpty, editor.etcdEndpoints != etcd { try editor.setEtcdEndpoints(etcd) }
+      for other in others {
+        guard try editor.remainingGroups(on: other) == 0 else { return false }
+        try editor.remove(other)
+      }
+      return true
+    }
+
+    /// Gives the space that closed nodes have reserved for their logs back to the file system.
+    private static func releaseLogSpace(in path: String) {
+      for node in Files.names(in: path) where node.hasPrefix("node-") { releaseZeros(in: "\(path)/\(node)/log") }
+    }
+    /// Frees the blocks of a file that hold only zeros, which changes no byte; after a failure, it keeps its space.
+    private static func releaseZeros(in path: String) {
+      let descriptor = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW)
+      guard descriptor >= 0 else { return }
+      defer { close(descriptor) }
+      let zeros = [UInt8](repeating: 0, count: 64 << 10)
+      var block = zeros
+      var offset = 0
+      while pread(descriptor, &block, zeros.count, off_t(offset)) == zeros.count {
+        if memcmp(block, zeros, zeros.count) == 0 {
+          _ = borealis_punch_hole(descriptor, Int64(offset), Int64(zeros.count))
+        }
+        offset += zeros.count
+      }
+    }
+  }
+#endif

@@ -1,0 +1,95 @@
+import Borealis
+import BorealisClusterDirectory
+
+// The orders follow from the catalog alone, so a new leader gives the same ones.
+extension Catalog {
+  /// Returns the orders of all machines by name, without the files.
+  func orders() -> [String: MachineOrders] {
+    var common = MachineOrders(machines: machines, routes: clusters.flatMap(routes), nameLabel: nameLabel)
+    common.names = endpointNames.map { [$0.address, $0.name] }
+    var all = Dictionary(machines.map { ($0.name, common) }) { first, _ in first }
+    for cluster in clusters {
+      guard let placement = cluster.placement else { continue }
+      for host in placement.hosts { all[host.machine]?.hosts.append(order(for: host, of: cluster, placement)) }
+      guard placement.isNew || placement.activity != .stopped else { continue }
+      let holders = placement.machines + placement.leaving
+      for name in holders {
+        let others = placement.rebuilding.contains(name) ? holders.filter { $0 != name } : nil
+        all[name]?.volumes.append(
+          MachineOrders.Volume(
+            name: placement.volume, port: placement.port, isNew: placement.isNew,
+            rebuildFrom: others.map { nodeAddresses($0, placement) }, isScrub: placement.maintenance?.isScrub == true))
+      }
+    }
+    return all
+  }
+
+  private func nodeAddresses(_ names: [String], _ placement: ClusterPlacement) -> [String] {
+    names.compactMap(machine).map { address($0.address, placement.port) }
+  }
+  /// Returns the addresses through which a process finds a volume, which name a new machine only once it has joined.
+  func nodeAddresses(of placement: ClusterPlacement) -> [String] {
+    let members = placement.machines.map { name in
+      placement.leaving.first { machine($0)?.zone == machine(name)?.zone } ?? name
+    }
+    return nodeAddresses(members, placement)
+  }
+
+  private func order(for host: ClusterPlacement.Host, of cluster: ClusterRecord, _ placement: ClusterPlacement)
+    -> MachineOrders.Host
+  {
+    var order = MachineOrders.Host(
+      name: host.name, network: cluster.network, reportsEnd: placement.activity == .stopping)
+    guard placement.activity == .running else { return order }
+    let target = ClusterTarget(cluster, in: self)
+    var file = target.newFile(replication: placement.replication)
+    var instance = file.instances.first { $0.identifier == host.instance } ?? file.instances[0]
+    instance.identifier = host.instance
+    instance.role = .writer
+    file.instances = [instance]
+    // One host runs the reader scaler, so that its limits apply to the whole cluster.
+    if host.instance != target.instances.first?.id { file.readerScaling = nil }
+    file.nodes = nodeAddresses(of: placement)
+    file.host = ClusterFile.Host(
+      name: host.name, listen: address(machine(host.machine)?.address ?? "", 0),
+      etcd: machines.filter(\.hasEtcd).map { address($0.address, MachineIdentity.Port.etcd) })
+    order.file = file
+    order.addresses = target.network
+    order.keepsPassword =
+      file.superuser == cluster.masterUsername && (cluster.origin != nil || cluster.phase == .created)
+    return order
+  }
+
+  private func routes(of cluster: ClusterRecord) -> [MachineOrders.Route] {
+    let instances = cluster.instances.filter { !$0.isDeleting }
+    guard !instances.isEmpty, !cluster.isStopped || cluster.placement?.activity == .running && cluster.stopTime != nil,
+      cluster.phase == .created, cluster.deletion == nil, cluster.failure == nil
+    else { return [] }
+    let (allow, isPaused) = (allowedNetworks(of: cluster), isPaused(cluster))
+    func route(
+      _ address: String, to targets: [Int], port: UInt16? = nil, isReader: Bool = false, excludesWriter: Bool = false
+    )
+      -> MachineOrders.Route
+    {
+      MachineOrders.Route(
+        address: address, port: port ?? cluster.port, network: cluster.network, targets: targets,
+        prefersReaders: isReader, excludesWriter: excludesWriter, engine: cluster.engine, allow: allow,
+        isPaused: isPaused)
+    }
+    let hosts = cluster.instanceIdentifiers.map(\.host)
+    var all = [route(cluster.writerAddress, to: [1]), route(cluster.readerAddress, to: [2], isReader: true)]
+    all += hosts.map { route(cluster.address(ofHost: $0), to: [$0]) }
+    all += cluster.endpoints.filter { !$0.isDeleting }.map { endpoint in
+      let listed = cluster.instances.filter { (endpoint.staticMembers ?? endpoint.excludedMembers).contains($0.id) }
+      let members = hosts.filter { listed.map(\.host).contains($0) == (endpoint.staticMembers != nil) }
+      return route(cluster.address(of: endpoint), to: members, excludesWriter: endpoint.kind == .reader)
+    }
+    for proxy in proxies where proxy.cluster == cluster.id {
+      let numbers = ManagedNetwork.proxyHosts
+      all.append(route(proxy.address, to: [numbers.writer], port: ProxyRecord.port))
+      guard proxy.readerEndpoint != nil else { continue }
+      all.append(route(proxy.readerAddress, to: [numbers.reader], port: ProxyRecord.port, isReader: true))
+    }
+    return all
+  }
+}

@@ -1,0 +1,181 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisSystem
+
+/// The directories in which the leader sees the clusters of other machines as if they ran here; all calls block.
+///
+/// Each has a `cluster.json`, the state of the backup, a control socket that leads to a host, and copies of the logs
+/// and metrics. The steps, the backups and the console therefore need no other code for a service of several machines.
+final class ClusterViews: Sendable {
+  private struct View: Sendable {
+    var file: ClusterFile?
+    var backup: [String?] = []
+    var tunnel: ControlTunnel?
+    /// The host whose files are in the directory itself, and the stamps of each host's files.
+    var mirrored: String?
+    var stamps: [String: [String: String]] = [:]
+    var mirroredAt: ContinuousClock.Instant?
+    /// Since when the cluster has been meant to run without responding.
+    var silentSince: ContinuousClock.Instant?
+  }
+
+  private let fleet: Fleet
+  private let store: CatalogStore
+  private let views = Guarded<[String: Guarded<View>]>([:])
+
+  init(_ fleet: Fleet, _ store: CatalogStore) {
+    self.fleet = fleet
+    self.store = store
+  }
+
+  private func directory(of id: String) -> String { "\(fleet.directory)/clusters/\(id)" }
+  private func withView<Value>(of id: String, _ body: (inout View) throws -> Value) rethrows -> Value {
+    let view = views.withLock { views in
+      let view = views[id] ?? Guarded(View())
+      views[id] = view
+      return view
+    }
+    return try view.withLock { try body(&$0) }
+  }
+  func remove(_ id: String) {
+    views.withLock { $0.removeValue(forKey: id) }?.withLock { $0.tunnel?.stop() }
+    Files.removeAll(directory(of: id))
+  }
+
+  private func report(of host: ClusterPlacement.Host) -> MachineReport.Host? {
+    guard let heard = fleet.reports.all[host.machine], heard.silence < .seconds(3) else { return nil }
+    return heard.report.hosts.first { $0.name == host.name }
+  }
+  /// Returns the host that runs the writer, or else any that responds.
+  private func leadHost(of id: String) -> ClusterPlacement.Host? {
+    let hosts = store.current.cluster(id: id)?.placement?.hosts ?? []
+    return hosts.first { report(of: $0)?.ports?.writer != nil } ?? hosts.first { report(of: $0)?.ports != nil }
+  }
+
+  /// Brings the directory of a cluster up to date, apart from the logs and metrics.
+  func update(_ id: String) throws {
+    let catalog = store.current
+    guard let record = catalog.cluster(id: id), let placement = record.placement, !placement.isLost else { return }
+    let directory = directory(of: id)
+    var file = ClusterTarget(record, in: catalog).newFile(replication: placement.replication)
+    file.isBegun = nil
+    try withView(of: id) { view in
+      if view.file != file { try file.save(in: directory) }
+      view.file = file
+      let backup = [placement.volume, placement.history, placement.end.map(String.init)]
+      if exchange(&view.backup, with: backup) != backup {
+        unlink(BackupState.path(in: directory))
+        BackupState.record(history: placement.history, end: placement.end.map { LSN($0) }, in: directory)
+      }
+      guard placement.activity == .running else { return view.tunnel.take()?.stop() ?? () }
+      view.tunnel =
+        try view.tunnel ?? ControlTunnel(in: directory) { [weak self] in try self?.forward($0, to: id) ?? [] }
+    }
+  }
+  private func forward(_ line: String, to id: String) throws -> [String] {
+    guard let host = leadHost(of: id) else { throw ControlError("no instance of the cluster is running yet") }
+    guard case .lines(let lines) = try fleet.reports.ask(host.machine, .control(host: host.name, line: line)) else {
+      throw ControlError("machine \(host.machine) has sent an unexpected reply")
+    }
+    return lines
+  }
+
+  func observe(_ id: String) -> ClusterObservation {
+    guard let record = store.current.cluster(id: id) else { return ClusterObservation(process: .changing) }
+    var seen = ClusterObservation(withoutProcess: record)
+    // Without its directory the cluster does not respond, which is reported.
+    try? update(id)
+    if let host = leadHost(of: id), record.placement?.activity == .running,
+      case .description(let file, let network)? = try? fleet.reports.ask(host.machine, .describe(host: host.name))
+    {
+      seen.process = ClusterProcess(directory: directory(of: id), isRemote: true).observe()
+      seen.file = file
+      seen.network = network
+    }
+    if var status = seen.status {
+      // While an instance moves, two hosts have it, and the writer comes first.
+      var names: Set<String> = []
+      status.instances.removeAll { !names.insert($0.identifier).inserted }
+      seen.process = .running(status)
+    }
+    let failing = (record.placement?.hosts ?? []).filter { report(of: $0)?.failure != nil }
+    seen.failedInstances = Set(failing.map(\.instance))
+    withView(of: id) { view in
+      let isAwaited = seen.status == nil && record.placement?.activity == .running
+      view.silentSince = isAwaited ? view.silentSince ?? .now : nil
+      if view.silentSince.map({ .now - $0 > .seconds(60) }) == true { seen.process = .unresponsive }
+    }
+    return seen
+  }
+  /// Returns why the hosts of a cluster cannot start, if they report that.
+  func failure(of id: String) -> String? {
+    store.current.cluster(id: id)?.placement?.hosts.lazy.compactMap { self.report(of: $0)?.failure }.first
+  }
+
+  // MARK: Logs and metrics
+
+  /// Returns the directory that has the copy of an instance's logs.
+  func directory(of instance: String, in record: ClusterRecord) -> String {
+    let host = record.placement?.hosts.first { $0.instance == instance }?.name
+    let isMirrored = withView(of: record.id) { $0.mirrored == host }
+    return directory(of: record.id) + (isMirrored ? "" : "/hosts/\(host ?? "")")
+  }
+
+  /// Copies the logs and metrics that have changed, unless that was done within `age`.
+  func mirror(_ id: String, unlessWithin age: Duration) {
+    // Readers of the directory report what is missing.
+    try? update(id)
+    guard let record = store.current.cluster(id: id), let placement = record.placement else { return }
+    let lead = leadHost(of: id) ?? placement.hosts.first { $0.instance == placement.writer }
+    let (directory, before) = (directory(of: id), withView(of: id) { $0 })
+    guard before.mirroredAt.map({ .now - $0 >= age }) ?? true else { return }
+    var stamps = before.stamps
+    if before.mirrored != lead?.name {
+      // Each host encrypts its logs with a key of its own.
+      for path in [record.engine, "hosts"] { Files.removeAll("\(directory)/\(path)") }
+      stamps = [:]
+    }
+    for host in placement.hosts where fleet.reports.all[host.machine]?.silence ?? .seconds(60) < .seconds(3) {
+      while case .files(let files, let isComplete)? = try? fleet.reports.ask(
+        host.machine, .files(host: host.name, known: stamps[host.name] ?? [:]))
+      {
+        for (name, file) in files where !name.contains("..") {
+          let isShared = name.hasPrefix("activity/") || name.hasPrefix("metrics/") && !name.hasSuffix(".cluster")
+          let path = directory + (isShared || host == lead ? "/" : "/hosts/\(host.name)/") + name
+          Self.overwrite(path, with: Array(file.contents))
+          stamps[host.name, default: [:]][name] = file.stamp
+        }
+        if isComplete { break }
+      }
+    }
+    withView(of: id) { view in
+      view.mirrored = lead?.name
+      view.stamps = stamps
+      view.mirroredAt = .now
+    }
+  }
+  /// Keeps the inode of the file, which is a part of the position in a log.
+  private static func overwrite(_ path: String, with bytes: [UInt8]) {
+    // If this fails, so does the next call, and the readers see the former copy.
+    try? Files.makeDirectory(Files.parent(of: path), mode: 0o700)
+    let descriptor = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
+    guard descriptor >= 0 else { return }
+    defer { close(descriptor) }
+    if pwrite(descriptor, bytes, bytes.count, 0) == bytes.count { _ = ftruncate(descriptor, off_t(bytes.count)) }
+  }
+}
+
+extension ClusterObservation {
+  /// What the catalog alone says about a cluster in a service of several machines.
+  init(withoutProcess record: ClusterRecord) {
+    guard let placement = record.placement else {
+      self.init(process: .absent(wasKilled: false))
+      return
+    }
+    let wasKilled = placement.end == nil && record.cannotStart != true
+    self.init(process: placement.activity == .stopped ? .absent(wasKilled: wasKilled) : .changing)
+    isLost = placement.isLost
+    storedWindow = placement.restorable
+  }
+}

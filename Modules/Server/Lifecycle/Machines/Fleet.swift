@@ -1,0 +1,151 @@
+import BorealisMachines
+import Borealis
+import BorealisClusterDirectory
+import BorealisSystem
+import Foundation
+
+/// The leader's side of a service of several machines: its lease, and the copies of its catalog; all calls block.
+final class Fleet: Sendable {
+  struct State: Sendable {
+    /// The copy that the lease names.
+    var replica: ServiceReplica?
+    var hasEnded = false
+    /// The orders of each machine, with a name that changes with them, and the inputs from which they follow.
+    var orders: [String: (id: String, orders: MachineOrders)] = [:]
+    var orderedVersion: String?
+    /// The signal of each machine's thread, and the events that it has yet to send.
+    var senders: [String: (signal: ThreadSignal, events: [String])] = [:]
+    /// When each running cluster last had a client, by its network.
+    var lastUse: [String: ContinuousClock.Instant] = [:]
+    /// The problems that were posted as events, and have not ended since.
+    var problems: Set<String> = []
+  }
+
+  let reports: MachineReports
+  let directory: String
+  let term: UInt64
+  let began = ContinuousClock.now
+  let state = Guarded(State())
+  let changed = ThreadSignal()
+  /// Answers an HTTP request that a machine has received.
+  let onHTTP = Callback<@Sendable (Data) async -> Data>()
+  /// Is called once when another process has become the leader, or etcd cannot be reached.
+  let onLoss = Callback<@Sendable () -> Void>()
+  private let lease: LeaderLease
+  private let namedVersion: String?
+  private let publishing = Guarded(())
+
+  /// Becomes the leader of the service to which the folder of `borealis join` belongs.
+  init(directory: String, folder: String) throws {
+    guard try MachineDisk.load(from: directory) != nil else {
+      throw ControlError("\(directory) is not the directory of a machine; start `borealis serve` with it first")
+    }
+    self.directory = directory
+    reports = try MachineReports(folder: folder, isListening: false)
+    do {
+      let hasZones = waitUntil(seconds: 10) { [reports] in Set(reports.recent().map(\.report.machine.zone)).count >= 2 }
+      guard hasZones else { throw ControlError("the machines of fewer than two zones respond; start the others") }
+      lease = try LeaderLease(reports)
+      let record = try lease.acquire(ifStill: ProcessInfo.processInfo.environment[LeaderLease.expectationVariable])
+      term = record.term
+      namedVersion = record.version
+    } catch {
+      reports.link.close()
+      throw error
+    }
+    _ = WorkerThread("leader lease") { [self] in
+      while !hasEnded, lease.renew() { ThreadSignal().wait(milliseconds: 700) }
+      lose()
+    }
+  }
+
+  var hasEnded: Bool { state.withLock { $0.hasEnded } }
+  var ownName: String { reports.identity.own.name }
+
+  /// Stops leading; another machine takes over when the lease has expired.
+  @discardableResult
+  func end() -> Bool {
+    let hadEnded = state.withLock { exchange(&$0.hasEnded, with: true) }
+    reports.link.close()
+    changed.raise()
+    return !hadEnded
+  }
+  private func lose() { if end() { onLoss.current?() } }
+
+  // MARK: The catalog
+
+  /// Makes the files of the directory those of the current copy.
+  func installReplica() throws {
+    Files.removeAll(directory + "/clusters")
+    guard let replica = fetchReplica() else { return }
+    for name in ["/secrets", "/authority"] { try Files.makeDirectory(directory + name, mode: 0o700) }
+    for name in ServiceReplica.fileNames
+    where Files.text(of: "\(directory)/\(name)", bytesMax: 1 << 30) != replica.files[name] {
+      guard let text = replica.files[name] else {
+        unlink("\(directory)/\(name)")
+        continue
+      }
+      try Files.write(text, to: "\(directory)/\(name)", mode: name == "ca.crt" ? 0o644 : 0o600)
+    }
+    state.withLock { $0.replica = replica }
+  }
+  private func fetchReplica() -> ServiceReplica? {
+    func fetch(_ version: String?) -> ServiceReplica? {
+      guard let version else { return nil }
+      for heard in reports.recent() {
+        if case .replica(let found)? = try? reports.ask(heard.report.machine.name, .fetch(version: version)) {
+          return found
+        }
+      }
+      return nil
+    }
+    if let found = fetch(namedVersion) { return found }
+    // etcd was reset, or the service is new. The backup destination may have a still newer catalog.
+    _ = waitUntil(seconds: 3) { reports.recent().count >= reports.recent().map(\.report.peers.count).max() ?? 0 }
+    return fetch(namedVersion) ?? fetch(reports.recent().compactMap(\.report.replica).max())
+  }
+
+  /// Stores the service's files on machines of two zones and makes them current, unless they are unchanged.
+  ///
+  /// - Parameter catalog: The new text of `catalog.json`, or nil if that is unchanged.
+  func publish(catalog: String? = nil) throws(LifecycleError) {
+    try publishing.withLock { _ throws(LifecycleError) in
+      let old = state.withLock { $0.replica }
+      var files: [String: String] = [:]
+      for name in ServiceReplica.fileNames.dropLast() { files[name] = Files.text(of: "\(directory)/\(name)") }
+      files["catalog.json"] =
+        catalog ?? old?.files["catalog.json"] ?? Files.text(of: directory + "/catalog.json", bytesMax: 1 << 30)
+      guard files != old?.files else { return }
+      let number = (old.flatMap { UInt64($0.version.prefix(16), radix: 16) } ?? 0) + 1
+      let new = ServiceReplica(version: "\(hexadecimal(number, digits: 16))-\(randomName())", files: files)
+      try storeInTwoZones(new, keeping: old?.version)
+      guard lease.renew(version: new.version) else {
+        lose()
+        throw LifecycleError(.unavailable, nil, "The leader has changed. Check whether the request has taken effect.")
+      }
+      state.withLock { $0.replica = new }
+      changed.raise()
+    }
+  }
+  private func storeInTwoZones(_ replica: ServiceReplica, keeping current: String?) throws(LifecycleError) {
+    let (results, arrived) = (Guarded<[String?]>([]), ThreadSignal())
+    let machines = reports.recent().map(\.report.machine)
+    for machine in machines {
+      _ = WorkerThread("catalog copy") { [self] in
+        // Only the number of zones matters.
+        let isStored = (try? reports.ask(machine.name, .store(term: term, replica, keeping: current))) != nil
+        results.withLock { $0.append(isStored ? machine.zone : nil) }
+        arrived.raise()
+      }
+    }
+    while case let zones = results.withLock({ $0 }), Set(zones.compactMap(\.self)).count < 2 {
+      guard zones.count < machines.count else {
+        throw LifecycleError(
+          .unavailable, nil,
+          "Nothing was changed, because the machines of fewer than two zones could store the request. Check their disks."
+        )
+      }
+      arrived.wait(milliseconds: 100)
+    }
+  }
+}

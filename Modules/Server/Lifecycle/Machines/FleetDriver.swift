@@ -1,0 +1,237 @@
+import BorealisMachines
+import Borealis
+import BorealisClusterDirectory
+import BorealisSystem
+
+/// Runs `PlacementPlan` on the leader, and gives the machines their orders; all calls block.
+struct FleetDriver: Sendable {
+  let fleet: Fleet
+  let supervisor: Supervisor
+
+  /// Runs until the process stops leading.
+  func run() {
+    fleet.reports.link.serve { (_, request: MachineRequest) in await answer(request) }
+    fleet.reports.onChange.current = { old, new in
+      let hosts = Set(new.hosts.filter { old?.hosts.contains($0) != true }.map(\.network))
+      supervisor.refresh(networks: hosts)
+      if old?.used != new.used || old?.hosts != new.hosts || old?.volumes != new.volumes { fleet.changed.raise() }
+    }
+    supervisor.log.onLine.current = { line in
+      fleet.state.withLock { state in
+        for name in state.senders.keys where name != fleet.ownName && state.senders[name]?.events.count ?? 0 < 1000 {
+          state.senders[name]?.events.append(line)
+        }
+      }
+    }
+    supervisor.post("Machine \(fleet.ownName) is the leader of the service", "notification")
+    while !fleet.hasEnded, !supervisor.isStopped {
+      var problems: [String] = []
+      do { try round() } catch { problems.append("The placement could not be stored: \(error)") }
+      report(problems)
+      fleet.changed.wait(milliseconds: 500)
+    }
+  }
+
+  private func round() throws {
+    if let edited = fleet.reports.recent().compactMap(\.report.credentials).first {
+      try Files.write(edited, to: fleet.directory + "/credentials", mode: 0o600)
+    }
+    try fleet.publish()
+    defer { issueOrders() }
+    func decided(_ catalog: Catalog) -> PlacementPlan {
+      var plan = PlacementPlan(
+        catalog: catalog, view: view(of: catalog), replaceAfter: supervisor.options.replaceAfter,
+        nonce: String(randomName().prefix(8)))
+      plan.decide()
+      return plan
+    }
+    guard case let before = supervisor.store.current, decided(before).catalog != before else { return }
+    var events: [PlacementPlan.Event] = []
+    try supervisor.change { catalog in
+      let plan = decided(catalog)
+      catalog = plan.catalog
+      events = plan.events
+    }
+    for event in events {
+      guard let cluster = event.cluster.flatMap(before.cluster(id:)) else {
+        supervisor.post(event.message, event.category)
+        continue
+      }
+      supervisor.log.add(event.message, event.category, of: cluster)
+    }
+  }
+
+  func view(of catalog: Catalog) -> FleetView {
+    var view = FleetView(now: SystemClock.wallClock)
+    for machine in catalog.machines { view.machines[machine.name] = .init(silence: .now - fleet.began) }
+    for (name, heard) in fleet.reports.all {
+      // A process with the name of another machine is ignored.
+      let (own, known) = (heard.report.machine, catalog.machine(name))
+      guard known.map({ $0.state == .removed || ($0.address, $0.zone) == (own.address, own.zone) }) ?? true else {
+        continue
+      }
+      view.machines[name] = .init(report: heard.report, silence: heard.silence, uptime: .now - heard.since)
+    }
+    let used = Set(fleet.reports.recent().flatMap(\.report.used))
+    let running = catalog.clusters.filter { $0.placement?.activity == .running }
+    fleet.state.withLock { state in
+      let times = running.map { ($0.network, used.contains($0.network) ? .now : state.lastUse[$0.network] ?? .now) }
+      state.lastUse = Dictionary(times) { first, _ in first }
+      view.idleTimes = state.lastUse.mapValues { .now - $0 }
+    }
+    for cluster in running {
+      view.copies[cluster.id] = supervisor.observation(of: cluster.id)?.status.map(FleetView.Copies.init)
+    }
+    return view
+  }
+
+  /// Posts each problem of the machines once.
+  private func report(_ own: [String]) {
+    let catalog = supervisor.store.current
+    let problems = own + status(of: catalog, countsClusters: false).machines.flatMap(\.problems)
+    let known = fleet.state.withLock { exchange(&$0.problems, with: Set(problems)) }
+    for problem in problems where !known.contains(problem) && !fleet.hasEnded { supervisor.post(problem, "failure") }
+  }
+
+  func status(of catalog: Catalog, countsClusters: Bool = true) -> ServiceStatus {
+    let heard = fleet.reports.all
+    let placements = countsClusters ? catalog.clusters.compactMap { one in one.placement.map { (one, $0) } } : []
+    func responds(_ name: String) -> Bool { (heard[name]?.silence ?? .now - fleet.began) < FleetView.hostTimeout }
+    let machines = catalog.machines.filter { $0.state != .removed }.map { machine in
+      let report = responds(machine.name) ? heard[machine.name]?.report : nil
+      var problems = (report?.problems ?? []).map { "Machine \(machine.name): \($0)" }
+      if !responds(machine.name) { problems.append("Machine \(machine.name) does not respond") }
+      if let other = report?.machine, (other.address, other.zone) != (machine.address, machine.zone) {
+        problems.append(
+          "The machine at \(other.address) is ignored, because \(machine.name) has another address or zone")
+      }
+      let ordered = placements.filter { $1.activity == .running }.flatMap(\.1.hosts).filter {
+        $0.machine == machine.name
+      }
+      return MachineStatus(
+        record: machine, responds: report != nil, isLeader: machine.name == fleet.ownName, release: report?.release,
+        freeBytes: report?.freeBytes, totalBytes: report?.totalBytes,
+        instances: max(ordered.count, report?.hosts.count(where: \.isRunning) ?? 0),
+        volumes: placements.count { ($1.machines + $1.leaving).contains(machine.name) }, problems: problems)
+    }
+    let degraded = placements.filter { cluster, placement in
+      let seen = placement.activity == .running ? supervisor.observation(of: cluster.id)?.status : nil
+      return placement.isDegraded || placement.isLost || !placement.machines.allSatisfy(responds)
+        || seen.map { $0.redundancy != nil && !FleetView.Copies($0).areComplete } == true
+    }
+    return ServiceStatus(machines: machines, degraded: degraded.map(\.0.identifier))
+  }
+
+  // MARK: Orders
+
+  private func issueOrders() {
+    guard let replica = fleet.state.withLock({ $0.replica }) else { return }
+    let catalog = supervisor.store.current
+    let version = "\(replica.version) \(catalog.revision ?? 0)"
+    if fleet.state.withLock({ exchange(&$0.orderedVersion, with: version) }) != version {
+      var authority: [String: String] = [:]
+      // A host that lacks these files reports that it cannot start.
+      for name in ["ca.key", "ca.crt"] {
+        authority[name] = try? SecretFolder(fleet.directory).text(of: "\(fleet.directory)/authority/\(name)")
+      }
+      let files = replica.files.filter { ["credentials", "ca.crt", "metrics-token"].contains($0.key) }
+      for (name, made) in catalog.orders() {
+        var orders = made
+        orders.files = files
+        orders.authority = authority
+        fleet.state.withLock { if $0.orders[name]?.orders != orders { $0.orders[name] = (randomName(), orders) } }
+      }
+    }
+    fleet.state.withLock { state in
+      for name in state.orders.keys where state.senders[name] == nil {
+        let signal = ThreadSignal()
+        state.senders[name] = (signal, [])
+        _ = WorkerThread("machine orders") { send(to: name, signal) }
+      }
+      for sender in state.senders.values { sender.signal.raise() }
+    }
+  }
+
+  /// Keeps one machine up to date; after a failure, the next round tries again.
+  private func send(to name: String, _ signal: ThreadSignal) {
+    var sent: (peer: PeerID?, orders: String?, replica: String?)
+    while !fleet.hasEnded {
+      signal.wait(milliseconds: 1000)
+      guard let heard = fleet.reports.all[name], heard.silence < FleetView.hostTimeout else { continue }
+      if sent.peer != heard.peer { sent = (heard.peer, nil, nil) }
+      let (orders, replica) = fleet.state.withLock { ($0.orders[name], $0.replica) }
+      if let orders, sent.orders != orders.id,
+        (try? fleet.reports.ask(name, .orders(term: fleet.term, id: orders.id, orders.orders))) != nil
+      {
+        sent.orders = orders.id
+      }
+      if let replica, heard.report.replica ?? "" < replica.version, sent.replica == nil,
+        (try? fleet.reports.ask(name, .store(term: fleet.term, replica, keeping: replica.version))) != nil
+      {
+        sent.replica = replica.version
+      }
+      let events = fleet.state.withLock { state in
+        defer { state.senders[name]?.events = [] }
+        return state.senders[name]?.events ?? []
+      }
+      if !events.isEmpty { _ = try? fleet.reports.ask(name, .events(events)) }
+    }
+  }
+
+  /// Returns whether all machines that respond have the orders of the current catalog in effect.
+  var areOrdersInEffect: Bool {
+    let revision = " \(supervisor.store.current.revision ?? 0)"
+    let (orders, version) = fleet.state.withLock { ($0.orders, $0.orderedVersion) }
+    return version?.hasSuffix(revision) == true
+      && fleet.reports.recent().allSatisfy {
+        orders[$0.report.machine.name]?.id ?? $0.report.orders == $0.report.orders
+      }
+  }
+
+  // MARK: Requests
+
+  private func answer(_ request: MachineRequest) async -> MachineReply {
+    switch request {
+    case .http(let data):
+      guard let respond = fleet.onHTTP.current else { return .notReady }
+      return .http(await respond(data))
+    case .status: return .status(status(of: supervisor.store.current))
+    case .setState(let name, let state):
+      return await onThread {
+        do { try supervisor.change { try $0.set(state, of: name) } } catch { return .refused("\(error)") }
+        return .done
+      }
+    default: return .refused("the leader does not take this request")
+    }
+  }
+}
+
+extension FleetView.Copies {
+  init(_ status: ClusterStatus) {
+    let redundancy = status.redundancy
+    let ages = status.nodes.map(\.scrubAgeSeconds)
+    self.init(
+      areComplete: redundancy.map { $0.availableCopies >= $0.requiredCopies && $0.criticalMachines?.isEmpty != false }
+        == true
+        && status.nodes.allSatisfy { $0.copy == nil },
+      scrubAge: ages.contains(nil) ? nil : ages.compactMap(\.self).max().map { .seconds($0) })
+  }
+}
+
+extension Catalog {
+  /// Changes the state of a machine as an operator asks, unless the others could not take over from it.
+  fileprivate mutating func set(_ state: MachineRecord.State, of name: String) throws(ControlError) {
+    guard let machine = machine(name) else {
+      throw ControlError("the service has no machine '\(name)'; `borealis machine list` shows their names")
+    }
+    if machine.state == .removed, state != .active { return }
+    let others = machines.filter { $0.name != name && $0.state == .active }
+    guard state != .draining || !others.isEmpty else {
+      throw ControlError("all other machines are drained; put one back into service with --cancel first")
+    }
+    guard state != .removing || others.contains(where: { $0.zone == machine.zone }) else {
+      throw ControlError("\(name) is the last machine of zone \(machine.zone); add another one to that zone first")
+    }
+    update(machine: name) { $0.state = state }
+  }
+}

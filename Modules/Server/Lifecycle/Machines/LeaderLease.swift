@@ -1,0 +1,85 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisMachines
+import BorealisSystem
+
+/// The key in etcd that names the leader of a service and the current copy of its catalog; all calls block.
+///
+/// A change of the catalog takes effect when this key names it, so a replaced leader cannot change anything.
+final class LeaderLease: Sendable {
+  struct Record: Codable, Equatable, Sendable {
+    private var format = 1
+    let term: UInt64
+    /// A random name of the leader's process.
+    private(set) var process = randomName()
+    /// The number of renewals, by which the machines see that the leader is alive.
+    var renewals: UInt64 = 0
+    /// The version of the current `ServiceReplica`.
+    var version: String?
+
+    init(term: UInt64, version: String?) {
+      self.term = term
+      self.version = version
+    }
+  }
+  /// The environment variable with the value that a machine has found unchanged for too long.
+  static let expectationVariable = "BOREALIS_EXPIRED_LEASE"
+  /// The time without a renewal after which another machine takes over.
+  static let duration = Duration.seconds(3)
+  /// The time for which a leader tries to reach etcd before it gives up.
+  private static let patience = Duration.seconds(5)
+
+  private let store: any ClusterStore
+  private let key: String
+  private let reports: MachineReports
+  private let held = Guarded<(record: Record, text: String?)?>(nil)
+
+  init(_ reports: MachineReports) throws(ControlError) {
+    self.reports = reports
+    store = try etcdStore(reports.etcdEndpoints, bundle: reports.bundle)
+    key = "/borealis-service/\(reports.identity.service)/leader"
+  }
+
+  /// Returns the value of the key, which is empty if there is none.
+  func read() throws(MetadataStoreError) -> String {
+    (store as? any RelocatableStore)?.use(endpoints: reports.etcdEndpoints)
+    return try store.value(of: key) ?? ""
+  }
+
+  /// Becomes the leader, provided that the key still has the value `expired` unless that is nil.
+  func acquire(ifStill expired: String?) throws -> Record {
+    for _ in 0..<20 {
+      let text = try read()
+      guard expired ?? text == text else { break }
+      let old = text.isEmpty ? nil : try StoredJSON.decode(text, at: "the key \(key) of etcd") as Record
+      // etcd may have been reset, and the machines remember the terms.
+      let terms = reports.recent().map(\.report.term) + [old?.term ?? 0]
+      let record = Record(term: (terms.max() ?? 0) + 1, version: old?.version)
+      let new = StoredJSON.encode(record)
+      guard try store.replace(key, expecting: text.isEmpty ? nil : text, with: new) || read() == new else { continue }
+      held.withLock { $0 = (record, new) }
+      return record
+    }
+    throw ControlError("another machine has become the leader")
+  }
+
+  /// Renews the lease, with a new version unless that is nil, and returns false once the lease is lost.
+  func renew(version: String? = nil) -> Bool {
+    held.withLock { held in
+      guard var (record, expected) = held.take() else { return false }
+      record.renewals += 1
+      record.version = version ?? record.version
+      let (new, deadline) = (StoredJSON.encode(record), ContinuousClock.now + Self.patience)
+      // A swap whose reply was lost may have happened, so each failure is followed by a read.
+      while (try? store.replace(key, expecting: expected, with: new)) != true {
+        let found = try? read()
+        if found == new { break }
+        guard .now < deadline, found.map({ $0.isEmpty || $0.contains(record.process) }) ?? true else { return false }
+        if let found { expected = found.isEmpty ? nil : found }
+        ThreadSignal().wait(milliseconds: 50)
+      }
+      held = (record, new)
+      return true
+    }
+  }
+}

@@ -1,0 +1,85 @@
+import BorealisClusterDirectory
+import BorealisMachines
+import BorealisSystem
+
+/// The file `machine.json`, with which `borealis join` makes a machine a part of a service.
+package struct MachineIdentity: Codable, Equatable, Sendable {
+  package struct Member: Codable, Equatable, Sendable {
+    package let name: String
+    package let address: String
+    /// The zone: `a`, `b` or `c`.
+    package let zone: String
+    /// Whether the machine is one of the first three, which start etcd.
+    package let isFounder: Bool
+
+    package init(name: String, address: String, zone: String, isFounder: Bool) {
+      self.name = name
+      self.address = address
+      self.zone = zone
+      self.isFounder = isFounder
+    }
+  }
+  /// The ports of a machine's process and of etcd's clients and members, and the first one of the volumes.
+  enum Port {
+    static let machine: UInt16 = 7400
+    static let etcd: UInt16 = 7402
+    static let etcdPeers: UInt16 = 7403
+    static let firstVolume: UInt16 = 20_000
+  }
+
+  private var format = 1
+  package let service: String
+  package let own: Member
+  /// The machines that were known when this one was invited.
+  package let members: [Member]
+
+  package init(service: String, own: Member, members: [Member]) {
+    self.service = service
+    self.own = own
+    self.members = members
+  }
+  /// Reads the file in the folder of `borealis join`; blocks.
+  package init(in folder: String) throws(ControlError) {
+    guard let text = Files.text(of: Self.path(in: folder)) else {
+      throw ControlError("cannot read \(Self.path(in: folder)); run `borealis join` with this machine's file first")
+    }
+    self = try StoredJSON.decode(text, at: Self.path(in: folder), advice: "run `borealis join` again")
+  }
+
+  package static func path(in folder: String) -> String { folder + "/machine.json" }
+  static func bundle(in folder: String) -> String { folder + "/bundle.pem" }
+}
+
+/// The file `disk.json`, which marks a directory as that of one machine of a service.
+package struct MachineDisk: Codable, Sendable {
+  private var format = 1
+  /// A random name, by which the service notices that the directory is a new one.
+  let id: String
+  let machine: String
+  /// The folder of `borealis join`.
+  package let folder: String
+
+  private static func path(in directory: String) -> String { directory + "/disk.json" }
+
+  /// Reads the file, or returns nil if the directory is not that of a machine; blocks.
+  package static func load(from directory: String) throws(ControlError) -> MachineDisk? {
+    guard let text = Files.text(of: path(in: directory)) else { return nil }
+    return try StoredJSON.decode(text, at: path(in: directory), advice: "empty the directory") as MachineDisk
+  }
+  /// Returns the name of a directory, which it gets at its first use; blocks.
+  static func claim(_ directory: String, for identity: MachineIdentity, folder: String) throws -> String {
+    let (found, machine) = (try load(from: directory), "\(identity.own.name) of \(identity.service)")
+    guard found != nil || !["/catalog.json", "/cluster.json"].contains(where: { Files.exists(directory + $0) }) else {
+      throw ControlError("\(directory) contains a cluster or a service of one machine; specify a new directory")
+    }
+    guard found?.machine ?? machine == machine else {
+      throw ControlError("\(directory) belongs to machine \(found?.machine ?? ""); specify a new directory")
+    }
+    let disk = MachineDisk(id: found?.id ?? randomName(), machine: machine, folder: folder)
+    if found?.folder != folder { try Files.write(StoredJSON.encode(disk) + "\n", to: path(in: directory), mode: 0o600) }
+    return disk.id
+  }
+}
+
+func randomName() -> String { hexadecimal(.random(in: 0..<1 << 48), digits: 12) }
+func address(_ host: String, _ port: UInt16) -> String { TCPAddress(host: host, port: port).description }

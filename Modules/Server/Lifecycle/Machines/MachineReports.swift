@@ -1,0 +1,69 @@
+import Borealis
+import BorealisMachines
+import BorealisSystem
+
+/// The last report of each machine, for a machine, the leader or a command; it dials every machine that it hears of.
+final class MachineReports: Sendable {
+  struct Heard: Sendable {
+    let peer: PeerID
+    let report: MachineReport
+    let time: ContinuousClock.Instant
+    /// Since when the machine has reported without a gap.
+    let since: ContinuousClock.Instant
+    var silence: Duration { .now - time }
+  }
+
+  let identity: MachineIdentity
+  let link: ServiceLink
+  let bundle: String
+  /// Is called with a report that differs from the one before, on the thread of a connection.
+  let onChange = Callback<@Sendable (_ old: MachineReport?, _ new: MachineReport) -> Void>()
+  private let heard = Guarded<[String: Heard]>([:])
+
+  /// Reads the folder of `borealis join`, and begins to dial; blocks.
+  init(folder: String, isListening: Bool) throws {
+    identity = try MachineIdentity(in: folder)
+    bundle = MachineIdentity.bundle(in: folder)
+    let own = address(identity.own.address, MachineIdentity.Port.machine)
+    link = try ServiceLink(service: identity.service, bundle: bundle, listening: isListening ? own : nil)
+    link.onReport { [weak self] (peer, report: MachineReport) in self?.hear(report, from: peer) }
+    dial(identity.members.map(\.address))
+  }
+
+  var all: [String: Heard] { heard.withLock { $0 } }
+  /// Returns the reports that are younger than `age`, in the order of the machines' names.
+  func recent(_ age: Duration = FleetView.hostTimeout) -> [Heard] {
+    all.values.filter { $0.silence < age }.sorted { $0.report.machine.name < $1.report.machine.name }
+  }
+  /// The client addresses of the etcd members.
+  var etcdEndpoints: [String] {
+    let running = recent().map(\.report).filter(\.runsEtcd).map(\.machine)
+    let zones = ["a", "b", "c"].compactMap { zone in (running + identity.members).first { $0.zone == zone } }
+    return zones.map { address($0.address, MachineIdentity.Port.etcd) }
+  }
+
+  func dial(_ machines: [String]) { for host in machines { link.dial(address(host, MachineIdentity.Port.machine)) } }
+
+  func hear(_ report: MachineReport, from peer: PeerID) {
+    let old = heard.withLock { heard in
+      let old = heard[report.machine.name]
+      let since = old.flatMap { $0.peer == peer && $0.silence < FleetView.hostTimeout ? $0.since : nil }
+      heard[report.machine.name] = Heard(peer: peer, report: report, time: .now, since: since ?? .now)
+      return old?.report
+    }
+    if old?.peers != report.peers { dial(report.peers) }
+    if old != report { onChange.current?(old, report) }
+  }
+
+  /// Sends a request to a machine, and returns its reply unless that is a refusal; blocks.
+  @discardableResult
+  func ask(_ machine: String, _ request: MachineRequest) throws(LifecycleError) -> MachineReply {
+    let reply: MachineReply? = all[machine].flatMap { heard in
+      // The error says nothing that the caller could use.
+      blocking { [link] in try? await link.call(heard.peer, request) }
+    }
+    guard let reply else { throw LifecycleError(.unavailable, nil, "machine \(machine) does not respond") }
+    if case .refused(let reason) = reply { throw LifecycleError(.unavailable, nil, reason) }
+    return reply
+  }
+}

@@ -1,0 +1,138 @@
+import Borealis
+import BorealisSystem
+
+// Which machines store each volume, and when a cluster that is not in use runs to repair it.
+extension PlacementPlan {
+  static let maintenanceMax = 4
+  private static let scrubInterval = Duration.days(7).nanoseconds
+  private static let scrubTimeMax = Duration.seconds(6 * 3600).nanoseconds
+
+  mutating func placeCopies(of cluster: ClusterRecord, _ placement: inout ClusterPlacement, departing: [String]) {
+    guard !placement.isLost, !placement.isNew else { return }
+    for (index, old) in placement.machines.enumerated() where departing.contains(old) {
+      // The other two machines have to approve the change, and they have the data.
+      guard placement.machines.allSatisfy({ $0 == old || view.report(of: $0) != nil }),
+        let new = catalog.emptiestMachine(inZone: catalog.machine(old)?.zone, view, without: placement)
+      else { continue }
+      placement.machines[index] = new
+      placement.rebuilding = placement.rebuilding.filter { $0 != old } + [new]
+      placement.leaving.append(old)
+      placement.isDegraded = true
+      placement.notBefore = nil
+    }
+    guard placement.activity == .running else { return }
+    let states = placement.machines.map { view.report(of: $0)?.volumes[placement.volume] }
+    for (machine, state) in zip(placement.machines, states) where state == .complete {
+      placement.rebuilding.removeAll { $0 == machine }
+      let done = placement.leaving.filter { catalog.machine($0)?.zone == catalog.machine(machine)?.zone }
+      for name in done { catalog.discard(placement.volume, on: name) }
+      placement.leaving.removeAll(where: done.contains)
+    }
+    noteMissingCopies(of: cluster, &placement, states)
+    guard let copies = view.copies[cluster.id], copies.areComplete, placement.rebuilding.isEmpty else {
+      // Other clusters may be repairable now.
+      if placement.maintenance != nil, cluster.cannotStart == true || placement.machines.contains(where: view.isLost) {
+        postponeMaintenance(&placement)
+      }
+      return
+    }
+    placement.isDegraded = false
+    guard let maintenance = placement.maintenance else { return }
+    if maintenance.isScrub {
+      let elapsed = view.now - min(view.now, maintenance.began)
+      guard elapsed < Self.scrubTimeMax else { return postponeMaintenance(&placement) }
+      guard let age = copies.scrubAge, age.nanoseconds < elapsed else { return }
+      placement.scrubbed = view.now
+    }
+    placement.maintenance = nil
+  }
+
+  private func postponeMaintenance(_ placement: inout ClusterPlacement) {
+    placement.maintenance = nil
+    placement.notBefore = view.now + Duration.seconds(60).nanoseconds
+  }
+
+  private mutating func noteMissingCopies(
+    of cluster: ClusterRecord, _ placement: inout ClusterPlacement, _ states: [MachineReport.Volume?]
+  ) {
+    let missing = zip(placement.machines, states).filter { $1 == .missing }.map(\.0)
+    if missing.count == placement.machines.count, placement.leaving.isEmpty {
+      placement.isLost = true
+      placement.activity = .stopped
+      placement.hosts = []
+    } else if missing.count == 1, states.count(where: { $0 == .open }) == 2, !placement.rebuilding.contains(missing[0])
+    {
+      placement.rebuilding.append(missing[0])
+      placement.isDegraded = true
+      post(
+        "The copies on machine \(missing[0]) are lost, and are rebuilt from the other machines", "recovery", of: cluster
+      )
+    }
+  }
+
+  /// Begins the runs that are due, first for the clusters that lack a copy.
+  mutating func beginMaintenance() {
+    var free = Self.maintenanceMax
+    var due: [(index: Int, isScrub: Bool)] = []
+    let reachable = Set(catalog.machines.map(\.name).filter { view.report(of: $0) != nil })
+    for index in catalog.clusters.indices {
+      guard let placement = catalog.clusters[index].placement else { continue }
+      if placement.maintenance != nil { free -= 1 }
+      guard placement.isDegraded || placement.scrubbed + Self.scrubInterval <= view.now, placement.maintenance == nil,
+        placement.activity == .stopped, !placement.isNew, placement.notBefore ?? 0 <= view.now,
+        reachable.isSuperset(of: placement.machines), catalog.clusters[index].deletion == nil,
+        catalog.clusters[index].failure == nil
+      else { continue }
+      due.append((index, !placement.isDegraded))
+    }
+    // Scrubs leave room for repairs.
+    let chosen = due.filter { !$0.isScrub } + due.filter(\.isScrub).prefix(max(0, free - Self.maintenanceMax / 2))
+    for (index, isScrub) in chosen.prefix(max(0, free)) {
+      catalog.clusters[index].placement?.maintenance = .init(began: view.now, isScrub: isScrub)
+      catalog.clusters[index].cannotStart = nil
+    }
+  }
+}
+
+extension Catalog {
+  /// Returns the machine of a zone with the most free space for each volume, among those that lack a given one.
+  func emptiestMachine(inZone zone: String?, _ view: FleetView, without placement: ClusterPlacement? = nil) -> String? {
+    let candidates = machines.filter { machine in
+      machine.zone == zone && [.active, .draining].contains(machine.state) && view.report(of: machine.name) != nil
+        && placement.map { ($0.machines + $0.leaving).contains(machine.name) || machine.garbage.contains($0.volume) }
+          != true
+    }
+    guard candidates.count > 1 else { return candidates.first?.name }
+    func room(_ machine: MachineRecord) -> UInt64 {
+      let volumes = clusters.count { $0.placement?.machines.contains(machine.name) == true }
+      return (view.report(of: machine.name)?.freeBytes ?? 0) / UInt64(volumes + 1)
+    }
+    return candidates.max { (room($0), $1.name) < (room($1), $0.name) }?.name
+  }
+
+  /// Places a new volume, and has the machines delete the one that it replaces.
+  mutating func placeVolume(of id: String, replication: String, _ view: FleetView) throws(LifecycleError) {
+    guard let cluster = cluster(id: id) else { return }
+    let chosen = try ["a", "b", "c"].map { zone throws(LifecycleError) in
+      if let machine = emptiestMachine(inZone: zone, view) { return machine }
+      throw LifecycleError(
+        .unavailable, .cluster, "a new volume needs all zones, but no machine of zone \(zone) responds")
+    }
+    // The machines may still have the port of a volume that was just deleted open, so ports are used in turn.
+    let taken = Set(clusters.compactMap(\.placement?.port))
+    let ports = (0..<8000).lazy.map { [first = revision ?? 0] in
+      MachineIdentity.Port.firstVolume + UInt16((first + $0) % 8000)
+    }
+    guard let port = ports.first(where: { !taken.contains($0) }) else {
+      throw LifecycleError(.quotaExceeded, .cluster, "all ports for volumes are in use; delete a cluster")
+    }
+    var placement = ClusterPlacement(
+      volume: Self.newID(for: cluster.identifier), port: port,
+      replication: cluster.placement?.replication ?? replication,
+      machines: chosen, scrubbed: view.now)
+    placement.isLost = cluster.placement?.isLost == true
+    placement.isPaused = cluster.placement?.isPaused == true
+    discard(cluster.placement)
+    update(cluster: id) { $0.placement = placement }
+  }
+}

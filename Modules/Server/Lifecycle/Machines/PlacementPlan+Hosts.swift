@@ -1,0 +1,111 @@
+import BorealisClusterDirectory
+
+// Which machine runs each instance.
+extension PlacementPlan {
+  mutating func placeHosts(of cluster: ClusterRecord, _ placement: inout ClusterPlacement) {
+    var wanted = cluster.instances.filter { !$0.isDeleting }.map { (id: $0.id, zone: $0.zone) }
+    // Readers need a database, which the first instance creates.
+    if cluster.phase != .created { wanted = Array(wanted.prefix(1)) }
+    switch placement.activity {
+    case .stopping: return noteEnd(&placement)
+    case .stopped:
+      placement.hosts.removeAll { host in
+        catalog.machine(host.machine)?.state != .active || !wanted.contains { $0.id == host.instance }
+      }
+      return
+    case .running: break
+    }
+    let writer = placement.hosts.first { view.report(of: $0)?.ports?.writer != nil }
+    if let writer {
+      placement.writer = writer.instance
+      placement.isNew = false
+    }
+    if wanted.isEmpty {
+      wanted = [(writer?.instance ?? placement.hosts.first?.instance ?? ClusterPlacement.storageInstance, "a")]
+    }
+    let candidates = catalog.machines.filter(view.accepts)
+    guard !candidates.isEmpty else { return }
+    let staying = placement.hosts.filter { host in
+      guard let instance = wanted.first(where: { $0.id == host.instance }) else { return false }
+      return mayStay(host, inZone: instance.zone, isWriter: host == writer || writer == nil, placement)
+    }
+    // The writer keeps running until another instance can take over from it.
+    let hasSuccessor = staying.contains { view.report(of: $0)?.ports?.hasInstance == true }
+    placement.hosts = placement.hosts.filter { staying.contains($0) || $0 == writer && !hasSuccessor }
+    // A host that is still starting must not be chosen for a planned failover, so it starts after the former has ended.
+    guard !hasSuccessor || !hasFormerHost(cluster, besides: placement.hosts) else { return }
+    for instance in wanted where !staying.contains(where: { $0.instance == instance.id }) {
+      guard let machine = best(of: candidates, zone: instance.zone, besides: placement.hosts) else { continue }
+      hostCount += 1
+      placement.hosts.append(.init(name: "h\(nonce)\(hostCount)", machine: machine.name, instance: instance.id))
+      guard cluster.instances.contains(where: { $0.id == instance.id && $0.hasBeenAvailable }) else { continue }
+      post("Instance \(instance.id) moves to machine \(machine.name)", "availability", of: cluster)
+    }
+  }
+  private func hasFormerHost(_ cluster: ClusterRecord, besides hosts: [ClusterPlacement.Host]) -> Bool {
+    view.machines.keys.flatMap { view.report(of: $0)?.hosts ?? [] }.contains { found in
+      found.network == cluster.network && found.isRunning && !hosts.contains { $0.name == found.name }
+    }
+  }
+
+  private func mayStay(
+    _ host: ClusterPlacement.Host, inZone zone: String, isWriter: Bool, _ placement: ClusterPlacement
+  )
+    -> Bool
+  {
+    guard let machine = catalog.machine(host.machine), machine.state == .active, !view.isLost(machine.name),
+      view.report(of: machine.name)?.isStopping != true
+    else { return false }
+    guard !isWriter else { return true }
+    // A reader leaves a machine that it shares with another instance, once an unused zone has been up for a minute.
+    guard placement.hosts.count(where: { $0.machine == host.machine }) > 1,
+      placement.hosts.last(where: { $0.machine == host.machine && view.report(of: $0)?.ports?.writer == nil }) == host
+    else { return true }
+    let zones = placement.hosts.compactMap { catalog.machine($0.machine)?.zone }
+    let home = cluster(of: host).map { $0.instances.count { $0.zone == machine.zone } } ?? 0
+    return home >= zones.count { $0 == machine.zone }
+      || !catalog.machines.contains { other in
+        view.accepts(other) && !zones.contains(other.zone) && view.machines[other.name]?.uptime ?? .zero >= .seconds(60)
+      }
+  }
+  private func cluster(of host: ClusterPlacement.Host) -> ClusterRecord? {
+    catalog.clusters.first { $0.placement?.hosts.contains(host) == true }
+  }
+
+  /// Prefers a machine without another instance of the cluster, then the instance's zone, then the lowest load.
+  private func best(of candidates: [MachineRecord], zone: String, besides hosts: [ClusterPlacement.Host])
+    -> MachineRecord?
+  {
+    var running: [String: Int] = [:]
+    for cluster in catalog.clusters where cluster.placement?.activity == .running {
+      for host in cluster.placement?.hosts ?? [] { running[host.machine, default: 0] += 1 }
+    }
+    let requested = hosts.first.flatMap(cluster(of:))?.instances.count { $0.zone == zone } ?? 1
+    func rank(_ machine: MachineRecord) -> (Int, Int, Double, String) {
+      let shared = hosts.count { $0.machine == machine.name }
+      // Users may put several instances into one zone.
+      let isRequested = machine.zone == zone && shared < requested
+      let load = Double(running[machine.name, default: 0] + 1) / Double(max(1, machine.memory))
+      return (isRequested ? 0 : 1, shared, load, machine.name)
+    }
+    return candidates.min { rank($0) < rank($1) }
+  }
+
+  /// Records that a cluster has stopped, and whether its backup has all commits.
+  private func noteEnd(_ placement: inout ClusterPlacement) {
+    var ends: [UInt64] = []
+    var isComplete = true
+    for host in placement.hosts {
+      guard !view.isLost(host.machine) else {
+        isComplete = false
+        continue
+      }
+      guard let report = view.report(of: host), !report.isRunning else { return }
+      if report.wasKilled || report.backup.map({ $0.end == nil }) == true { isComplete = false }
+      ends += [report.backup?.end].compactMap(\.self)
+      placement.history = report.backup?.history ?? placement.history
+    }
+    placement.activity = .stopped
+    placement.end = isComplete ? ends.max() : nil
+  }
+}

@@ -1,0 +1,183 @@
+import BorealisSystem
+
+/// What the leader has recently heard of the machines and the clusters.
+struct FleetView: Sendable {
+  struct Machine: Sendable {
+    /// The last report, or nil if this leader has had none.
+    var report: MachineReport?
+    /// The time since that report, or since the leader began.
+    var silence: Duration
+    /// For how long the machine has reported without a gap.
+    var uptime = Duration.zero
+  }
+  /// What a running cluster says about its copies.
+  struct Copies: Sendable {
+    var areComplete: Bool
+    /// The time since all storage nodes last finished a scrub.
+    var scrubAge: Duration?
+  }
+  /// The silence after which the instances of a machine start elsewhere.
+  static let hostTimeout = Duration.seconds(5)
+
+  /// The time in nanoseconds since the Unix epoch.
+  var now: UInt64
+  /// The machines in the catalog and those that have reported, by name.
+  var machines: [String: Machine] = [:]
+  /// The time since the last client of each running cluster, by its network.
+  var idleTimes: [String: Duration] = [:]
+  /// The copies of the running clusters, by resource ID.
+  var copies: [String: Copies] = [:]
+
+  func isLost(_ machine: String) -> Bool { machines[machine].map { $0.silence >= Self.hostTimeout } ?? true }
+  func report(of machine: String) -> MachineReport? { isLost(machine) ? nil : machines[machine]?.report }
+  func report(of host: ClusterPlacement.Host) -> MachineReport.Host? {
+    report(of: host.machine)?.hosts.first { $0.name == host.name }
+  }
+  func accepts(_ machine: MachineRecord) -> Bool {
+    machine.state == .active && report(of: machine.name)?.isStopping == false
+  }
+}
+
+/// Decides where instances and copies are, and which clusters pause or are maintained, without any I/O.
+///
+/// A wrong suspicion costs availability but no data, because the volume's epoch fences a replaced writer.
+struct PlacementPlan {
+  struct Event: Equatable {
+    /// The resource ID of the cluster, or nil for an event of the service.
+    let cluster: String?
+    let category: String
+    let message: String
+  }
+
+  var catalog: Catalog
+  let view: FleetView
+  /// The silence after which the copies of a machine are rebuilt on another one of its zone.
+  let replaceAfter: Duration
+  /// The text from which the names of new hosts are made, which differs for each plan.
+  let nonce: String
+  var events: [Event] = []
+  var hostCount = 0
+
+  /// Changes `catalog` by everything that is due.
+  mutating func decide() {
+    registerMachines()
+    assignEtcdMembers()
+    let used = Set(view.machines.keys.flatMap { view.report(of: $0)?.used ?? [] })
+    let departing = catalog.machines.filter(isDeparting).map(\.name)
+    let isSettled = departing.isEmpty && catalog.machines.allSatisfy { $0.state != .draining }
+    for index in catalog.clusters.indices {
+      // Most clusters of a large service are stopped and need nothing.
+      let isStopped = catalog.clusters[index].placement?.activity == .stopped
+      if isStopped, isSettled, !used.contains(catalog.clusters[index].network) { continue }
+      let cluster = catalog.clusters[index]
+      guard var placement = cluster.placement else { continue }
+      pauseOrResume(cluster, &placement, isUsed: used.contains(cluster.network))
+      placeCopies(of: cluster, &placement, departing: departing)
+      placeHosts(of: cluster, &placement)
+      if placement != cluster.placement { catalog.clusters[index].placement = placement }
+    }
+    beginMaintenance()
+    finishRemovals()
+  }
+
+  mutating func post(_ message: String, _ category: String, of cluster: ClusterRecord? = nil) {
+    events.append(Event(cluster: cluster?.id, category: category, message: message))
+  }
+
+  // MARK: Machines
+
+  private func isDeparting(_ machine: MachineRecord) -> Bool {
+    machine.state == .removing
+      || machine.state != .removed && view.machines[machine.name]?.silence ?? .zero >= replaceAfter
+  }
+
+  private mutating func registerMachines() {
+    for report in view.machines.keys.sorted().compactMap(view.report(of:)) {
+      let (own, known) = (report.machine, catalog.machine(report.machine.name))
+      guard let known, known.state != .removed || known.disk == report.disk else {
+        catalog.machines.removeAll { $0.name == own.name }
+        catalog.machines.append(
+          MachineRecord(name: own.name, address: own.address, zone: own.zone, disk: report.disk, memory: report.memory))
+        post("Machine \(own.name) has joined zone \(own.zone)", "notification")
+        continue
+      }
+      catalog.update(machine: own.name) { machine in
+        machine.disk = report.disk
+        machine.memory = report.memory
+        machine.garbage.removeAll(where: report.collected.contains)
+      }
+      guard known.disk != report.disk else { continue }
+      post("Machine \(own.name) has a new disk, on which its copies are rebuilt", "recovery")
+      for index in catalog.clusters.indices where catalog.clusters[index].placement?.machines.contains(own.name) == true
+      {
+        catalog.clusters[index].placement?.isDegraded = true
+        catalog.clusters[index].placement?.notBefore = nil
+      }
+    }
+  }
+
+  /// Gives each zone one etcd member, and moves it only while the other two work.
+  private mutating func assignEtcdMembers() {
+    for zone in ["a", "b", "c"] {
+      let machines = catalog.machines.filter { $0.zone == zone }
+      let candidates = machines.filter(view.accepts)
+      guard let holder = machines.first(where: \.hasEtcd) else {
+        let running = candidates.first { view.report(of: $0.name)?.runsEtcd == true }
+        let first = running ?? candidates.first { view.report(of: $0.name)?.machine.isFounder == true }
+        if let first { catalog.update(machine: first.name) { $0.hasEtcd = true } }
+        continue
+      }
+      let others = catalog.machines.filter {
+        $0.hasEtcd && $0.zone != zone && view.report(of: $0.name)?.runsEtcd == true
+      }
+      guard isDeparting(holder), others.count == 2, let successor = candidates.first else { continue }
+      catalog.update(machine: holder.name) { $0.hasEtcd = false }
+      catalog.update(machine: successor.name) { $0.hasEtcd = true }
+      post("The etcd member of zone \(zone) moves to machine \(successor.name)", "maintenance")
+    }
+  }
+
+  private mutating func finishRemovals() {
+    for machine in catalog.machines where machine.state == .removing && !machine.hasEtcd {
+      let isUsed = catalog.clusters.contains { cluster in
+        guard let placement = cluster.placement else { return false }
+        return (placement.machines + placement.leaving + placement.hosts.map(\.machine)).contains(machine.name)
+      }
+      guard !isUsed, machine.garbage.isEmpty || view.isLost(machine.name) else { continue }
+      catalog.update(machine: machine.name) { machine in
+        machine.state = .removed
+        machine.garbage = []
+      }
+      post("Machine \(machine.name) has been removed", "maintenance")
+    }
+  }
+
+  // MARK: Pauses
+
+  private mutating func pauseOrResume(_ cluster: ClusterRecord, _ placement: inout ClusterPlacement, isUsed: Bool) {
+    let canPause = catalog.canPause(cluster) && !cluster.isStopped && cluster.deletion == nil
+    if placement.isPaused {
+      guard isUsed || !canPause else { return }
+      placement.isPaused = false
+      // A scrub at full speed would slow the clients down.
+      placement.maintenance = nil
+      guard canPause, !placement.isLost else { return }
+      if placement.activity == .stopped { placement.begin() }
+      return post("The cluster is resumed", "serverless", of: cluster)
+    }
+    let delay = Duration.seconds(cluster.serverless?.secondsUntilPause ?? 300)
+    guard canPause, placement.activity == .running, !isUsed, view.idleTimes[cluster.network] ?? .zero >= delay else {
+      return
+    }
+    placement.isPaused = true
+    post("The cluster is paused", "serverless", of: cluster)
+  }
+}
+
+extension ClusterPlacement {
+  /// Has the machines open the volume and start the hosts.
+  mutating func begin() {
+    activity = .running
+    end = nil
+  }
+}

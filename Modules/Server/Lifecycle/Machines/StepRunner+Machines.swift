@@ -1,0 +1,114 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisService
+import BorealisSystem
+
+// The steps that differ in a service of several machines, where the machines start and stop what the catalog says.
+extension StepRunner {
+  /// Carries out a step, or returns false if it is the same as on one machine.
+  func runOnMachines(_ step: ClusterStep, _ driver: FleetDriver, _ views: ClusterViews) throws -> Bool {
+    switch step {
+    case .prepare:
+      try createVolume(
+        from: record.startingPoint.map(resolve), isCopied: record.startingPoint?.isCopied == true, driver)
+      if let origin = record.startingPoint { post("DB cluster \(origin.isCopied ? "restored" : "cloned")", "creation") }
+      try update { $0.phase = .prepared }
+    case .recover: try recoverVolume(driver)
+    case .start: try startHosts(views)
+    case .stop, .kill: try stopHosts(driver)
+    case .setSettings where !plan.hasOtherAccess:
+      // Each machine gives its host the reader scaler.
+      try process.perform(
+        ManagedOperation.settings(
+          readerScaling: plan.seen.file?.readerScaling, backupDays: record.backupRetentionDays,
+          isIOOptimized: record.isIOOptimized))
+    default: return false
+    }
+    return true
+  }
+
+  /// Places a new volume, which begins with a commit of a backup unless `found` is nil.
+  private func createVolume(from found: ClusterBackup.Found?, isCopied: Bool, _ driver: FleetDriver) throws {
+    supervisor.views?.remove(record.id)
+    try supervisor.change {
+      try $0.placeVolume(of: record.id, replication: supervisor.options.replication, driver.view(of: $0))
+    }
+    let catalog = supervisor.store.current
+    guard let found, let current = catalog.cluster(id: record.id), let placement = current.placement else { return }
+    var file = ClusterTarget(current, in: catalog).newFile(replication: placement.replication)
+    file.nodes = catalog.nodeAddresses(of: placement)
+    file.bundle = driver.fleet.reports.bundle
+    // The volume of an interrupted attempt is gone.
+    for hold in try found.source.summary().holds where hold.owner.hasSuffix("/" + record.id) && !placement.isLost {
+      found.source.release(hold: hold.name)
+    }
+    _ = try found.source.makeCluster(file, in: directory, at: found.point, isCopied: isCopied)
+    supervisor.views?.remove(record.id)
+    try update { current in
+      current.placement?.isNew = false
+      current.placement?.isLost = false
+    }
+  }
+
+  private func recoverVolume(_ driver: FleetDriver) throws {
+    guard let found = try ClusterBackup(of: record, supervisor).lastCommit() else {
+      guard record.phase != .created else {
+        throw ControlError("all copies are lost, and \(record.backupLocation) has no backup that can be restored")
+      }
+      return try update { current in
+        current.phase = .new
+        current.placement?.isLost = false
+      }
+    }
+    try update { $0.isRecovering = true }
+    try createVolume(from: found, isCopied: true, driver)
+    post(
+      "All copies of the cluster were lost, so it is restored from its backup, whose last commit is from "
+        + "\(utc(found.point.described.time)). Any later commits are lost", "recovery")
+  }
+
+  private func startHosts(_ views: ClusterViews) throws {
+    try update { current in
+      if current.placement?.activity == .stopped { current.placement?.begin() }
+    }
+    var hasWriter = false
+    _ = waitUntil(seconds: 60) {
+      let (catalog, seen) = (supervisor.store.current, supervisor.observation(of: record.id))
+      hasWriter = seen?.status?.instances.contains { $0.role == "writer" && $0.acceptsClients } == true
+      guard let current = catalog.cluster(id: record.id), current.placement?.activity == .running else { return true }
+      return hasWriter || supervisor.isStopped || target.shouldRun && !ClusterTarget(current, in: catalog).shouldRun
+    }
+    guard hasWriter || supervisor.store.current.cluster(id: record.id)?.placement?.activity == .running else { return }
+    try update { $0.cannotStart = hasWriter ? nil : true }
+    guard hasWriter else { throw ControlError(views.failure(of: record.id) ?? "it has no writer yet") }
+    if target.staysUp, record.phase == .created { post("DB cluster started", "notification") }
+  }
+
+  private func stopHosts(_ driver: FleetDriver) throws {
+    guard record.placement?.activity == .running else { return }
+    // The next status then has the last restorable time; a backup that is behind is completed at the next start.
+    if plan.seen.status != nil {
+      _ = try? ControlClient(directory: directory).ask(ControlRequest(.archive), within: 30)
+    }
+    let status = plan.seen.status == nil ? nil : ClusterObservation(process: process.observe()).status
+    // From then on the gateways hold new clients, and report those that arrived before.
+    if target.isPaused, !waitUntil(seconds: 10, { driver.areOrdersInEffect }) { return }
+    let isUsed = driver.fleet.reports.recent().contains { $0.report.used.contains(record.network) }
+    try supervisor.change { catalog in
+      guard var current = catalog.cluster(id: record.id), var placement = current.placement,
+        placement.activity == .running, !target.isPaused || catalog.isPaused(current) && !isUsed
+      else { return }
+      placement.activity = .stopping
+      placement.isDegraded = status.map { !FleetView.Copies($0).areComplete } ?? true || !placement.rebuilding.isEmpty
+      if let first = status?.backup?.earliest, let last = status?.backup?.latest {
+        placement.restorable = first...max(first, last)
+      }
+      current.placement = placement
+      // A cluster that has not responded is not started again only to complete its backup.
+      if case .unresponsive = plan.seen.process { current.cannotStart = true }
+      _ = try catalog.store(current)
+    }
+    if record.isStopped { post("DB cluster stopped", "notification") }
+  }
+}

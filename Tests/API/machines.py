@@ -1,0 +1,351 @@
+#!/usr/bin/env python3
+"""Uses a service of several machines through the RDS API, and loses, replaces and restarts its machines.
+
+No scenario fails for being slow. They print the longest pauses of their clients instead.
+"""
+
+import dataclasses
+import datetime
+import json
+import os
+import random
+import re
+import shutil
+import ssl
+import subprocess
+import time
+import urllib.request
+from pathlib import Path
+
+from machine_fleet import CLIENT, Fleet, Ledger, isolate, ledgers, run
+from service import DATABASE, MYSQL, PASSWORD, POSTGRESQL, USER, Login, equal, expect, refused, run_chosen, wait_until
+
+PAUSING = {"ServerlessV2ScalingConfiguration": {"MinCapacity": 0, "MaxCapacity": 1, "SecondsUntilAutoPause": 3}}
+CLUSTERS = int(os.environ.get("BOREALIS_CLUSTERS", "4"))
+
+
+def report(what: str, running: list[Ledger]) -> None:
+    print(f"{what}: the longest pauses were {[ledger.pause() for ledger in running]} s", flush=True)
+
+
+def three_clusters(fleet: Fleet) -> list[Login]:
+    """PostgreSQL with a reader, MySQL with a reader, and PostgreSQL alone."""
+    first = fleet.create("orders", instances=2, StorageEncrypted=True)
+    return [first, fleet.create("shop", MYSQL, instances=2), fleet.create("alone")]
+
+
+def settle(fleet: Fleet) -> None:
+    fleet.wait_for_copies()
+    for cluster in fleet.rds.describe_db_clusters()["DBClusters"]:
+        fleet.wait(cluster["DBClusterIdentifier"])
+
+
+def lost_machine(fleet: Fleet) -> None:
+    """The leader's machine and then the two others are lost in turn, the last one with its disk."""
+    logins = three_clusters(fleet)
+    equal(sorted(set(fleet.hosts())), ["a", "b", "c"])
+    with ledgers(*logins) as running:
+        first = fleet.leader()
+        for number, machine in enumerate([first, *(one for one in fleet.machines.values() if one != first)]):
+            tags = {"ResourceName": fleet.cluster("alone")["DBClusterArn"]}
+            fleet.rds.add_tags_to_resource(**tags, Tags=[{"Key": "answered", "Value": machine.name}])
+            began = time.monotonic()
+            machine.lose(with_disk=number == 2)
+            equal(fleet.rds.list_tags_for_resource(**tags)["TagList"], [{"Key": "answered", "Value": machine.name}])
+            print(f"The API answered {time.monotonic() - began:.1f} s after the loss.")
+            report(f"machine {machine.name} lost", running)
+            wait_until("the loss is reported", lambda: "lack a copy" in fleet.listing())
+            machine.boot()
+            settle(fleet)
+            report(f"machine {machine.name} back", running)
+
+
+def maintenance(fleet: Fleet) -> None:
+    """Machines are restarted, drained, added and removed under writes."""
+    with ledgers(*three_clusters(fleet)) as running:
+        for machine in list(fleet.machines.values()):
+            fleet.route(avoiding=machine.name)
+            machine.stop()
+            machine.start()
+            wait_until("the machine is back", lambda: "unavailable" not in (fleet.listing() or "unavailable"))
+            settle(fleet)
+            report(f"machine {machine.name} restarted", running)
+        fleet.machine("drain", "b")
+        expect("b" not in fleet.hosts(), "a drained machine runs a host")
+        fleet.machine("drain", "b", "--cancel")
+        report("machine b drained", running)
+        fleet.add("d", zone="a")
+        fleet.route(avoiding="a")
+        fleet.machine("remove", "a")
+        equal(list((fleet.machines["a"].directory / "volumes").iterdir()), [])
+        fleet.machines["a"].lose(with_disk=True)
+        settle(fleet)
+        report("machine a removed", running)
+        fleet.machines["b"].lose()
+        time.sleep(6)
+        report("machine b lost afterwards", running)
+        fleet.leader()
+
+
+def pausing(fleet: Fleet, count: int) -> list[Login]:
+    logins = [fleet.create(f"idle{number}", [POSTGRESQL, MYSQL][number % 2], **PAUSING) for number in range(count)]
+    for login in logins:
+        login.sql("CREATE TABLE t (n int); INSERT INTO t VALUES (7)")
+    wait_until("no cluster has a process", lambda: not fleet.hosts())
+    return logins
+
+
+def paused(fleet: Fleet) -> None:
+    """Paused clusters resume, have snapshots and clones, and survive the loss of two machines in turn."""
+    logins = pausing(fleet, 2)
+    equal(fleet.cluster("idle0")["Status"], "available")
+    for login in logins * 2:
+        began = time.monotonic()
+        equal(login.sql("SELECT n FROM t"), "7")
+        print(f"The first query on {login.engine} took {time.monotonic() - began:.1f} s.")
+        wait_until("the cluster has paused again", lambda: not fleet.hosts())
+    before = set((fleet.directory / "volumes").iterdir())
+    source = {"SourceDBClusterIdentifier": "idle0", "UseLatestRestorableTime": True, "RestoreType": "copy-on-write"}
+    fleet.rds.restore_db_cluster_to_point_in_time(DBClusterIdentifier="clone", **source)
+    fleet.wait("clone")
+    (volume,) = set((fleet.directory / "volumes").iterdir()) - before
+    wait_until("the clone takes little space", lambda: int(run("du", "-sk", volume).split()[0]) < 16 * 1024 // 3)
+    equal(fleet.hosts(), [])
+
+    fleet.machines["b"].lose(with_disk=True)
+    fleet.machines["b"].boot()
+    wait_until("the new disk is noticed", lambda: any("has a new disk" in event for event in fleet.events()))
+    fleet.wait_for_copies()
+    fleet.add("d", zone="a")
+    fleet.machines["a"].lose(with_disk=True)
+    wait_until("the loss is reported", lambda: "lack a copy" in fleet.listing())
+    fleet.wait_for_copies()
+    fleet.machine("remove", "a")
+    wait_until("no cluster has a process", lambda: not fleet.hosts())
+    fleet.machines["c"].lose(with_disk=True)
+    for login in logins:
+        equal(login.sql("INSERT INTO t VALUES (8); SELECT sum(n) FROM t"), "15")
+    fleet.add_instance("clone", "clone-1")
+    fleet.wait("clone")
+    equal(fleet.login("clone").sql("SELECT n FROM t"), "7")
+
+
+def rebuilt(fleet: Fleet) -> None:
+    """The backup destination and the keys bring back the clusters with their names and passwords."""
+    (idle,) = pausing(fleet, 1)
+    logins = [fleet.create("orders", instances=2, StorageEncrypted=True), fleet.create("shop", MYSQL)]
+    with ledgers(*logins) as running:
+        time.sleep(1)
+    for name in ("orders", "shop"):
+        fleet.rds.create_db_cluster_snapshot(DBClusterIdentifier=name, DBClusterSnapshotIdentifier=name)
+    snapshots = fleet.rds.describe_db_cluster_snapshots
+    wait_until("the backups are complete", lambda: "creating" not in str(snapshots()["DBClusterSnapshots"]))
+    key = fleet.key
+    for machine in fleet.machines.values():
+        machine.lose(with_disk=True)
+    began = time.monotonic()
+    for machine in fleet.machines.values():
+        machine.boot()
+    fleet.log_in()
+    equal(fleet.key, key)
+    idle.sees("SELECT n FROM t", "7")
+    for ledger in running:
+        ledger.login.sees("SELECT 1", "1")
+        ledger.verify()
+    print(f"The service was rebuilt in {time.monotonic() - began:.0f} s.")
+    settle(fleet)
+
+
+def console(fleet: Fleet, call: str, token: str = "", **request: object) -> dict:
+    headers = {"Authorization": f"Bearer {token}"}
+    post = urllib.request.Request(f"{fleet.endpoint}/console/api/{call}", json.dumps(request).encode(), headers)
+    context = ssl.create_default_context(cafile=fleet.work / "api.crt")
+    with urllib.request.build_opener(urllib.request.HTTPSHandler(context=context)).open(post) as response:
+        return json.load(response)
+
+
+def features(fleet: Fleet) -> None:
+    """What the API offers on one machine works on several, or is refused."""
+    leader = fleet.leader().name
+    fleet.route(avoiding=leader)
+    rds, orders = fleet.rds, {"DBClusterIdentifier": "orders"}
+    security = {"StorageEncrypted": True, "EnableIAMDatabaseAuthentication": True}
+    writer = fleet.create("orders", instances=2, BacktrackWindow=3600, **security)
+    reader, verified = (
+        fleet.login("orders", "ReaderEndpoint"),
+        f"sslmode=verify-full sslrootcert={fleet.directory}/ca.crt",
+    )
+    writer.sql("CREATE TABLE t (n int); INSERT INTO t VALUES (1)", verified)
+    reader.sees("SELECT aurora_db_instance_identifier(), count(*) FROM aurora_replica_status()", "orders-2|2")
+    own = dataclasses.replace(writer, host=fleet.instance("orders-2")["Endpoint"]["Address"])
+    equal(own.sql("SELECT pg_is_in_recovery()", verified), "t")
+    sleeping = ["timeout", "-s", "INT", "3", "psql", "-X", f"host={writer.host} user={USER} dbname={DATABASE}"]
+    canceled = subprocess.run(
+        [*sleeping, "-c", "SELECT pg_sleep(600)"], env=os.environ | {"PGPASSWORD": PASSWORD}, capture_output=True
+    )
+    expect(b"canceling statement" in canceled.stderr, canceled.stderr)
+
+    endpoint = rds.create_db_cluster_endpoint(**orders, DBClusterEndpointIdentifier="reports", EndpointType="READER")
+    rds.failover_db_cluster(**orders)
+    wait_until("the failover has finished", lambda: fleet.members("orders")[0] == "orders-2")
+    fleet.wait("orders")
+    dataclasses.replace(writer, host=endpoint["Endpoint"]).sees("SELECT aurora_db_instance_identifier()", "orders-1")
+    rds.reboot_db_instance(DBInstanceIdentifier="orders-1")
+    fleet.wait("orders")
+    moment = datetime.datetime.now(datetime.UTC)
+    writer.sql("INSERT INTO t VALUES (2)")
+    rds.create_db_cluster_snapshot(**orders, DBClusterSnapshotIdentifier="two")
+    rds.get_waiter("db_cluster_snapshot_available").wait(DBClusterSnapshotIdentifier="two", WaiterConfig={"Delay": 1})
+    rds.backtrack_db_cluster(**orders, BacktrackTo=moment)
+    fleet.wait("orders")
+    equal(writer.sql("SELECT sum(n) FROM t"), "1")
+    rds.restore_db_cluster_from_snapshot(DBClusterIdentifier="copy", SnapshotIdentifier="two", Engine=POSTGRESQL)
+    fleet.add_instance("copy", "copy-1")
+    fleet.wait("copy")
+    equal(fleet.login("copy").sql("SELECT sum(n) FROM t"), "3")
+
+    # The copy stops growing at its limit, and its neighbor does not notice.
+    limited, arn = fleet.login("copy"), fleet.cluster("copy")["DBClusterArn"]
+    limit = {"Key": "borealis:storage-limit", "Value": "much"}
+    refused("InvalidParameterValue", rds.add_tags_to_resource, ResourceName=arn, Tags=[limit])
+    rds.add_tags_to_resource(ResourceName=arn, Tags=[limit | {"Value": "96MiB"}])
+    limited.sql("CREATE TABLE large (t text)")
+    growth = "INSERT INTO large SELECT repeat(md5(n::text), 30) FROM generate_series(1, 10000) n"
+    expect(any("space" in limited.attempt(growth).stderr for _ in range(40)), "the limit has no effect")
+    writer.sql("CREATE USER app; GRANT rds_iam TO app")
+    limited.sql("DROP TABLE large")
+    rds.add_tags_to_resource(ResourceName=arn, Tags=[limit | {"Value": "1GiB"}])
+    limited.sees("CREATE TABLE small AS SELECT generate_series(1, 100000); SELECT 1", "1")
+    fleet.delete("copy")
+
+    token = rds.generate_db_auth_token(writer.host, writer.port, "app")
+    equal(dataclasses.replace(writer, user="app", password=token).sql("SELECT current_user"), "app")
+    rds.modify_db_cluster(**orders, MasterUserPassword="second-Password-2", BackupRetentionPeriod=3)
+    fleet.wait("orders")
+    writer = dataclasses.replace(writer, password="second-Password-2")
+    proxy = rds.create_db_proxy(
+        DBProxyName="pool", EngineFamily="POSTGRESQL", RoleArn="arn:aws:iam::000000000000:role/proxy",
+        VpcSubnetIds=["subnet-1"], Auth=[{"AuthScheme": "SECRETS", "IAMAuth": "DISABLED"}],
+    )["DBProxy"]  # fmt: skip
+    rds.register_db_proxy_targets(DBProxyName="pool", DBClusterIdentifiers=["orders"])
+    pooled = dataclasses.replace(writer, host=proxy["Endpoint"])
+    pooled.sees("SELECT sum(n) FROM t", "1")
+    wait_until("the certificate has the proxy's name", lambda: pooled.attempt("SELECT 1", verified).returncode == 0)
+    for name in ("orders-1", "orders-2"):
+        log = rds.download_db_log_file_portion(DBInstanceIdentifier=name, LogFileName="error/postgresql.log")
+        expect("database system" in log["LogFileData"], log)
+    metrics = fleet.client("cloudwatch")
+    selection = {"Dimensions": [{"Name": "DBInstanceIdentifier", "Value": "orders-1"}]}
+    wait_until("the reader has metrics", lambda: metrics.list_metrics(**selection)["Metrics"], 2)
+
+    link = fleet.machines[fleet.front].borealis("console", fleet.directory, "--no-browser")
+    session = console(fleet, "login", code=link.strip().split("#code=")[1])["token"]
+    page = console(fleet, "clusters", session)
+    equal([one["record"]["name"] for one in page["fleet"]["machines"] if one["isLeader"]], [leader])
+    equal(page["clusters"][0]["overview"]["findings"], [])
+    answer = console(fleet, "query", session, cluster=page["clusters"][0]["overview"]["id"], sql="SELECT 6 * 7")
+    expect("42" in str(answer), answer)
+
+    arn = fleet.cluster("orders")["DBClusterArn"]
+    global_cluster = {"GlobalClusterIdentifier": "world", "SourceDBClusterIdentifier": arn}
+    refused("InvalidParameterCombination", rds.create_global_cluster, **global_cluster)
+    refused("InvalidParameterCombination", rds.modify_db_cluster, **orders, MonitoringInterval=60)
+    blue_green = {"BlueGreenDeploymentName": "next", "Source": arn}
+    refused("SourceClusterNotSupportedFault", rds.create_blue_green_deployment, **blue_green)
+    rds.stop_db_cluster(**orders)
+    fleet.wait("orders", "stopped")
+    wait_until("the hosts have ended", lambda: not fleet.hosts())
+    rds.start_db_cluster(**orders)
+    fleet.wait("orders")
+    rds.delete_db_instance(DBInstanceIdentifier=fleet.members("orders")[0])
+    wait_until("one instance is left", lambda: len(fleet.members("orders")) == 1)
+    writer.sees("INSERT INTO t VALUES (4); SELECT 1", "1")
+    rds.revoke_db_security_group_ingress(DBSecurityGroupName="default", CIDRIP=f"{CLIENT}/32")
+    wait_until("the client is refused", lambda: "allow-list" in writer.attempt("SELECT 1").stderr)
+    fleet.delete("orders")
+    wait_until("the volumes are deleted", lambda: not list(fleet.work.glob("?/s/volumes/*")))
+
+
+def churn(fleet: Fleet) -> None:
+    """A random sequence of lost and partitioned machines, lost leaders and failovers, under writes."""
+    seed = int(os.environ.get("SEED", "1"))
+    choices = random.Random(seed)
+    with ledgers(*three_clusters(fleet)) as running:
+        for _ in range(int(os.environ.get("BOREALIS_ROUNDS", "6"))):
+            machine, fault = (
+                fleet.machines[choices.choice("abc")],
+                choices.choice(["partition", "power", "serve", "etcd"]),
+            )
+            if choices.random() < 0.5:
+                fleet.rds.failover_db_cluster(DBClusterIdentifier=choices.choice(["orders", "shop"]))
+            if fault == "partition":
+                machine.connect(False)
+                time.sleep(choices.uniform(1, 15))
+                machine.connect(True)
+            elif fault == "power":
+                machine.lose()
+                time.sleep(choices.uniform(0, 10))
+                machine.boot()
+            elif fault == "serve":
+                for pid, words in machine.processes().items():
+                    if "serve" in words and "--lead" not in words:
+                        os.kill(pid, 9)
+                machine.process.wait()
+                machine.start()
+            else:
+                forget_etcd(fleet)
+            time.sleep(6)
+            settle(fleet)
+            report(f"seed {seed}, {fault}, machine {machine.name}", running)
+
+
+def forget_etcd(fleet: Fleet) -> None:
+    folder = fleet.machines[fleet.front].folder
+    keys = ["--cert", folder / "bundle.pem", "--key", folder / "bundle.pem", "--cacert", folder / "authority.crt"]
+    endpoint = f"https://{fleet.machines[fleet.front].address}:7402"
+    run("env", "ETCDCTL_API=3", "etcdctl", "--endpoints", endpoint, *keys, "del", "--prefix", "/")
+
+
+def usage(fleet: Fleet, seconds: int = 20) -> str:
+    """The processor time and the memory of all machines together."""
+    pids = [pid for machine in fleet.machines.values() if machine.holder for pid in machine.processes()]
+
+    def total(name: str, pattern: str) -> int:
+        texts = [path.read_text() for pid in pids if (path := Path(f"/proc/{pid}/{name}")).exists()]
+        return sum(int(number) for text in texts for match in re.findall(pattern, text) for number in match.split())
+
+    ticks = r"\) (?:\S+ ){11}(\d+ \d+)"
+    before = total("stat", ticks)
+    time.sleep(seconds)
+    cores = (total("stat", ticks) - before) / os.sysconf("SC_CLK_TCK") / seconds
+    return f"{cores:.2f} cores and {total('smaps_rollup', r'Pss: +([0-9]+)') >> 10} MiB"
+
+
+def many(fleet: Fleet) -> None:
+    """Measures BOREALIS_CLUSTERS idle clusters, and then loses a machine while all of them take writes."""
+    print(f"Without clusters, the three machines take {usage(fleet)}.", flush=True)
+    logins = [fleet.create(f"c{n}", MYSQL if n % 4 == 3 else POSTGRESQL, 1 + n % 2) for n in range(CLUSTERS)]
+    time.sleep(10)
+    print(f"With {CLUSTERS} idle clusters and {len(fleet.hosts())} instances, they take {usage(fleet)}.", flush=True)
+    with ledgers(*logins, interval=1) as running:
+        fleet.machines["a"].lose()
+        time.sleep(6)
+        report("machine a lost; every second cluster has a reader", running)
+
+
+def many_paused(fleet: Fleet) -> None:
+    """Measures BOREALIS_CLUSTERS paused clusters."""
+    print(f"Without clusters, the three machines take {usage(fleet)}.", flush=True)
+    free = shutil.disk_usage(fleet.work).free
+    pausing(fleet, CLUSTERS)
+    time.sleep(10)
+    disk = (free - shutil.disk_usage(fleet.work).free) // CLUSTERS >> 20
+    print(f"With {CLUSTERS} paused clusters, they take {usage(fleet)}, and {disk} MiB of disk for each.")
+
+
+if __name__ == "__main__":
+    isolate()
+    run_chosen(
+        lost_machine, maintenance, paused, rebuilt, features, churn, many, many_paused,
+        setup=lambda binary: Fleet(binary, "--replace-after", "30s"),
+    )  # fmt: skip
