@@ -277,7 +277,8 @@ PARTS = [
     Part("aws-configurations", CI, 90, 1500, aws("configurations.py"), needs=AWS_MYSQL),
     Part("aws-engines", CI, 70, 1500, aws("engines.py"), needs=AWS_MYSQL),
     Part("aws-blue-green", CI, 110, 1800, operations(api_blue_green=""), needs=WITH_PROXY),
-    Part("aws-mysql", LONG, 130, 1800, aws("lifecycle.py", "commands mysql"), needs=AWS_MYSQL, sources=SERVICE),
+    Part("aws-mysql", LONG, 190, 1800, aws("lifecycle.py", "commands mysql storage_limit"), needs=AWS_MYSQL,
+         sources=SERVICE),
     Part("aws-recovery", CI, 110, 1800, aws("recovery.py", "times headless lost_disk lost_files"), needs=("aws",)),
     Part("aws-recovery-long", LONG, 100, 1800, aws("recovery.py", "lost_regions lost_mysql lost_with_s3"),
          needs=(*AWS_MYSQL, "minio"), sources=SERVICE),
@@ -287,6 +288,11 @@ PARTS = [
     Part("aws-data", CI, 70, 1500, aws("data_api.py"), needs=AWS_MYSQL),
     Part("aws-metrics", LONG, 90, 1500, aws("metrics.py"), needs=AWS_MYSQL,
          sources=(*MONITORING, "Modules/Server/API/CloudWatch/")),
+    Part("service", LONG, 130, 1800, aws("machines.py", "features"), alone=True, needs=(*AWS_MYSQL, "etcd"),
+         needs_root=True, sources=("Modules/Server/Lifecycle/Machines/", "Tests/API/machine_fleet.py")),
+    Part("service-long", LONG, 1200, 3600,
+         aws("machines.py", "lost_machine maintenance paused rebuilt churn many many_paused"), alone=True,
+         needs=(*AWS_MYSQL, "etcd"), needs_root=True),
     Part("aws-terraform", LONG, 700, 2400, aws("terraform.py"), needs=("aws", "opentofu"),
          sources=("Modules/Server/API/", "Modules/Server/Lifecycle/", "Examples/Terraform/", "Tests/API/terraform.py")),
 
@@ -359,7 +365,8 @@ PARTS = [
 
     # The manual, and the tests themselves.
     Part("manual", QUICK, 30, 900,
-         'Tests/Documentation/messages.py; Modules/Server/Debian/manual.py "$BOREALIS" --check; '
+         'Tests/Documentation/messages.py; Tests/Documentation/references.py; '
+         'Modules/Server/Debian/manual.py "$BOREALIS" --check; '
          'Tests/Documentation/tutorials.py "$BUILD"'),
     Part("api-reference", LONG, 20, 900, 'Tests/Documentation/docc.sh "$BUILD"', computes=True,
          sources=("Modules/Library/Borealis/", "Modules/Protocols/", "Modules/ControlPlane/")),
