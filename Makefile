@@ -67,7 +67,7 @@ test: test-build
 
 # Runs what CI adds to `make test`: the released programs, the package, and the long parts whose sources changed.
 test-ci: test-build
-	$(RUN) .build-tests/debug ci,changed
+	$(RUN) .build-tests/debug ci,changed $(if $(DEADLINE),--deadline $(DEADLINE))
 
 # Runs every part on a release build. `make test-long PART=name` runs one, and SIM_MINUTES=30 extends the campaigns.
 # Without PART, it continues where it stopped: parts that have passed for the same commit and tree are not run again.

@@ -1,8 +1,10 @@
 """Runs parts side by side, enforces their timeouts, and measures them."""
 
 import contextlib
+import math
 import os
 import pathlib
+import random
 import re
 import signal
 import subprocess
@@ -44,9 +46,19 @@ class Executor:
         self.root, self.logs, self.environment = root, logs, environment
         self.interrupted = threading.Event()
 
-    def run_all(self, parts: list[Part], report: Callable[[Result], None]) -> None:
-        """Runs the longest parts first, so that the lanes end at about the same time."""
+    def run_all(self, parts: list[Part], report: Callable[[Result], None], deadline: float = math.inf) -> list[Part]:
+        """Runs the parts, and returns those that were not started because they would end after the Unix time `deadline`.
+
+        The longest parts run first, so that the lanes end at about the same time. With a deadline, the required parts
+        run first, and the seed orders the others, so that different ones are left out for each commit.
+        """
         ordered = sorted(parts, key=lambda part: -part.seconds)
+        if deadline < math.inf:
+            random.Random(self.environment.get("SEED")).shuffle(ordered)
+            ordered.sort(key=lambda part: not part.is_required)
+        alone = [part for part in ordered if part.alone]
+        reserved = min(sum(part.seconds for part in alone), max(0, deadline - time.time()) / 3)
+        deferred: list[Part] = []
         computing = [part for part in ordered if part.computes]
         waiting = [part for part in ordered if not part.computes and not part.alone]
         lock = threading.Lock()
@@ -57,6 +69,9 @@ class Executor:
                     part = next((queue.pop(0) for queue in queues if queue), None)
                 if part is None:
                     return
+                if not part.is_required and time.time() + part.seconds + reserved * (not part.alone) > deadline:
+                    deferred.append(part)
+                    continue
                 result = self.run(part)
                 with lock:
                     report(result)
@@ -67,7 +82,8 @@ class Executor:
             thread.start()
         for thread in lanes:
             thread.join()
-        lane([part for part in ordered if part.alone])
+        lane(alone)
+        return deferred
 
     def run(self, part: Part) -> Result:
         result = Result(part, self.logs / f"{part.name}.log")

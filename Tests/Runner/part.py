@@ -10,7 +10,7 @@ class Tier(enum.Enum):
     """When a part runs."""
 
     QUICK = "quick"  # In `make test`, and so in every CI run.
-    CI = "ci"  # In every CI run, after `make test`.
+    CI = "ci"  # In CI, after `make test`, as far as the time budget allows.
     LONG = "long"  # In `make test-long`, and in CI when one of its sources has changed.
 
 
@@ -34,6 +34,7 @@ class Part:
     alone: bool = False  # The part runs after all others, because etcd's timeouts expire on a crowded machine.
     needs: tuple[str, ...] = ()  # Groups of install-dependencies.sh.
     needs_root: bool = False
+    is_required: bool = False  # The part runs even when the time budget of a CI run is used up.
     sources: tuple[str, ...] = ()  # CI runs a long part when a file below one of these paths has changed.
 
     def shell_command(self) -> str:

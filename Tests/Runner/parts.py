@@ -4,6 +4,7 @@ The numbers of each part are its usual wall time beside other parts on two cores
 """
 
 import os
+from dataclasses import replace
 from functools import partial
 
 from part import Part, Tier
@@ -11,6 +12,8 @@ from part import Part, Tier
 QUICK, CI, LONG = Tier.QUICK, Tier.CI, Tier.LONG
 # CI runs long parts until their usual times add up to this.
 LONG_BUDGET_SECONDS = 300
+# The parts of the CI tier whose names begin like this run even when CI's time budget is used up.
+REQUIRED = ("released-", "package", "combinations", "chart")
 # The tests with these reasons are skipped on a machine that can run everything else.
 EXPECTED_SKIPS = ("this process may forward", "writes missing fixtures")
 
@@ -106,7 +109,7 @@ def combinations(name: str, tier: Tier, seconds: int, options: str) -> Part:
         f'folder=$BUILD/{name}-package; {BUILD_PACKAGE}; Tests/Package/installed.sh "$folder"/borealis_*.deb '
         f".build-aws/bin/python3 Tests/Combinations/run.py /usr/bin/borealis {options}"
     )
-    needs = (*WITH_PROXY, "mysql", "mariadb", "etcd", "package")
+    needs = (*WITH_PROXY, "mysql", "mariadb", "etcd", "nftables", "package")
     return Part(name, tier, seconds, 1500 + 3 * seconds, command, alone=True, needs=needs, needs_root=True)
 
 
@@ -265,8 +268,9 @@ PARTS = [
     # Random sequences of all operations.
     Part("combinations-driver", QUICK, 5, 600, ".build-aws/bin/python3 -m unittest discover -s Tests/Combinations",
          needs=("aws",)),
-    combinations("combinations", CI, 180, '--seed "$SEED" --operations 40 --length 10'),
+    combinations("combinations", CI, 180, '--seed "$SEED" --operations 40 --length 10 --shorten 0'),
     combinations("combinations-regressions", LONG, 600, "--regressions"),
+    combinations("combinations-service", LONG, 1500, '--seed "$SEED" --setup "service/*/*" --operations 100 --jobs 1'),
     combinations("combinations-long", LONG, 4500, '--seed "$SEED" --operations 3000 --length 40 --jobs 3'),
 
     # `borealis serve`, with the real AWS clients.
@@ -428,3 +432,4 @@ PARTS = [
     Part("mount-stress", LONG, 300, 1800, 'Tests/mount-stress.sh "$BOREALIS"', needs=("stress",)),
 ]
 # fmt: on
+PARTS = [replace(part, is_required=part.tier is CI and part.name.startswith(REQUIRED)) for part in PARTS]

@@ -2,6 +2,7 @@
 """Runs a tier of the tests, or single parts, with the programs in a build directory. parts.py lists the parts."""
 
 import argparse
+import math
 import os
 import pathlib
 import signal
@@ -34,10 +35,14 @@ def select(name: str) -> list[Part]:
         parts = changes.affected(parts, lines)
         print(f"Since {base}, the sources of {len(parts)} long parts have changed.")
     chosen, deferred = changes.within_budget(parts, LONG_BUDGET_SECONDS)
-    if deferred:
-        names = ",".join(part.name for part in deferred)
-        print(f"NOT RUN, because they exceed the time budget. Run them with: make test PART={names}")
+    show_deferred(deferred)
     return chosen
+
+
+def show_deferred(parts: list[Part]) -> None:
+    if parts:
+        names = ",".join(part.name for part in parts)
+        print(f"NOT RUN, because they exceed the time budget. Run them with: make test PART={names}")
 
 
 def unavailable(parts: list[Part]) -> dict[Part, str]:
@@ -87,7 +92,7 @@ def unexpected_skips(result: Result) -> list[str]:
     return [test for test in result.skipped if not any(reason in test for reason in EXPECTED_SKIPS)]
 
 
-def run(parts: list[Part], build: pathlib.Path, is_strict: bool, resumes: bool = False) -> bool:
+def run(parts: list[Part], build: pathlib.Path, is_strict: bool, resumes: bool = False, deadline: float = math.inf) -> bool:
     """Runs the parts and prints a summary. Returns whether the run has passed."""
     progress = Progress(ROOT, build / "passed-parts", resumes)
     earlier = [part for part in parts if progress.has_passed(part)]
@@ -116,7 +121,8 @@ def run(parts: list[Part], build: pathlib.Path, is_strict: bool, resumes: bool =
         show(result, f"[{len(results):2}/{len(parts)}]")
 
     began = time.monotonic()
-    executor.run_all(parts, report)
+    deferred = executor.run_all(parts, report, deadline)
+    show_deferred(deferred)
     skips = [f"{part.name}: {reason}" for part, reason in reasons.items()]
     skips += [f"{result.part.name}: {test}" for result in results for test in unexpected_skips(result)]
     for skip in skips:
@@ -136,7 +142,7 @@ def run(parts: list[Part], build: pathlib.Path, is_strict: bool, resumes: bool =
         print(f"To repeat the failed parts, run: make test PART={','.join(failed)} SEED={seed}")
     if skips and is_strict:
         print("The run fails, because CI is set and tests were skipped.")
-    return not failed and len(results) == len(parts) and not (skips and is_strict)
+    return not failed and len(results) + len(deferred) == len(parts) and not (skips and is_strict)
 
 
 def main() -> None:
@@ -144,6 +150,7 @@ def main() -> None:
     parser.add_argument("build", type=pathlib.Path, nargs="?", help="the build directory; without it, list the parts")
     parser.add_argument("names", nargs="?", default="quick", help="quick, ci, long, changed or parts, with commas")
     parser.add_argument("--resume", action="store_true", help="omit the parts that passed for this commit and tree")
+    parser.add_argument("--deadline", type=float, default=math.inf, help="the Unix time by which optional parts end")
     options = parser.parse_args()
     sys.stdout.reconfigure(line_buffering=True)
     if options.build is None:
@@ -152,7 +159,7 @@ def main() -> None:
             print(f"{part.name:24} {part.tier.value:6} {part.seconds:5} s {part.timeout:6} s")
         return
     parts = list(dict.fromkeys(part for name in options.names.split(",") for part in select(name)))
-    has_passed = run(parts, options.build.resolve(), is_strict=bool(os.environ.get("CI")), resumes=options.resume)
+    has_passed = run(parts, options.build.resolve(), bool(os.environ.get("CI")), options.resume, options.deadline)
     sys.exit(0 if has_passed else 1)
 
 

@@ -57,6 +57,15 @@ class ExecutionTests(unittest.TestCase):
     def test_a_hanging_part_is_stopped(self) -> None:
         self.assertIn("timed out after 1 s", self.execute("exec sleep 600", timeout=1).failure)
 
+    def test_after_the_deadline_only_required_parts_run(self) -> None:
+        required, optional = (Part(name, Tier.CI, 1, 300, "true", is_required=name == "a") for name in "ab")
+        for deadline, expected in ((0, ([optional], ["a"])), (1e12, ([], ["a", "b"]))):
+            results: list[Result] = []
+            with tempfile.TemporaryDirectory() as logs:
+                executor = Executor(ROOT, pathlib.Path(logs), dict(os.environ))
+                deferred = executor.run_all([required, optional], results.append, deadline)
+            self.assertEqual((deferred, sorted(result.part.name for result in results)), expected)
+
     def test_a_filter_that_selects_nothing_fails(self) -> None:
         self.assertNotEqual(self.execute("", tests="^NoSuchTests").failure, "")
 
