@@ -149,7 +149,8 @@ def parameters(place: Place) -> None:
         fleet.until("it applies", lambda name=endpoint: value(place, "SELECT @@sort_buffer_size", name) == "1048576")
     sql(place, "SELECT SLEEP(0.3), 'slow one'")
     logs = glob.glob(f"{place.directory}/{fleet.engine}/*/*/slow-log/slow.log")
-    expect(any("slow one" in open(path).read() for path in logs), "the slow query log lacks the query")
+    # The server writes the entry after it has sent the result.
+    fleet.until("the slow query log has the query", lambda: any("slow one" in open(path).read() for path in logs))
     place.ask("failover")
     settle(place)
     expect(value(place, "SELECT @@ft_min_word_len") == "2", "the restart has not applied the parameter")
