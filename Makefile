@@ -12,6 +12,7 @@ RUN := SWIFT=$(SWIFT) PYTHONDONTWRITEBYTECODE=1 Tests/Runner/run.py
 SOURCES := Modules Plugins Tests Examples Package.swift
 PACKAGE := Modules/Server/Debian
 EXAMPLES := $(sort $(notdir $(patsubst %/,%,$(dir $(wildcard Examples/*/*.swift)))))
+IMAGE ?= localhost/borealis
 SEEDS ?= 3000
 comma := ,
 
@@ -27,9 +28,9 @@ test_build = BOREALIS_INDEX_STORE=$(CURDIR)/$(1)/$(shell $(SWIFT) -print-target-
 server_plugin = $(or $(shell command -v cc),clang) -O2 -Wall -Werror -shared -fPIC -o $(1)/borealis_access.so \
   Plugins/AccessLibrary/*.c -ldl
 
-.PHONY: demo tool package examples test test-build test-ci test-long test-list test-only test-package test-hosts \
+.PHONY: demo tool package image examples test test-build test-ci test-long test-list test-only test-package test-hosts \
   fleet-test mount-stress sim planted-bugs lint format bench bench-ceph bench-mysql bench-postgresql clean \
-  setup setup-server setup-rados setup-ceph setup-etcd setup-package setup-s3 setup-sysbench
+  setup setup-server setup-rados setup-ceph setup-etcd setup-image setup-package setup-s3 setup-sysbench
 
 # MARK: Using Borealis
 
@@ -49,6 +50,10 @@ tool: setup-server $(if $(filter 1,$(CEPH)),setup-rados)
 package: setup-package tool
 	SWIFT=$(SWIFT) $(PACKAGE)/link.sh .build/release .build/package/borealis
 	$(PACKAGE)/make.sh .build/package/borealis .build/package
+
+# Builds the container image with Podman, from the package and Debian's packages. It needs no registry.
+image: setup-image package
+	Modules/Server/Container/make.sh .build/package/borealis_$$(.build/package/borealis --version)_*.deb '$(IMAGE)'
 
 # Builds and runs every example. Each one ends by itself, and fails if what it shows is not true.
 examples: setup-server
@@ -148,6 +153,7 @@ setup-server: ; @$(INSTALL) server
 setup-rados: ; @$(INSTALL) sqlite rados
 setup-ceph: ; @$(INSTALL) sqlite rados ceph
 setup-etcd: ; @$(INSTALL) server etcd
+setup-image: ; @$(INSTALL) image
 setup-package: ; @$(INSTALL) package
 setup-s3: ; @$(INSTALL) server minio
 setup-sysbench: ; @$(INSTALL) sysbench

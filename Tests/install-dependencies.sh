@@ -20,6 +20,9 @@
 #   pgjdbc     the JDBC driver of PostgreSQL
 #   plpython  PL/Python for the installed PostgreSQL, which the extension aws_ml needs
 #   postgresql17  PostgreSQL 16 and two minor versions of PostgreSQL 17, for patches and upgrades
+#   image     mmdebstrap and Podman       compose    Docker Compose
+#   helm      Helm and the schemas of Kubernetes
+#   kubernetes  the programs of a Kubernetes node and its control plane, with CoreDNS
 #
 # Debian packages are installed only as root; other users are told what to install. No service is started or
 # enabled, and the services that were enabled before remain so.
@@ -32,6 +35,7 @@ biome_version=2.4.10
 aws_clients=(awscli==1.45.11 boto3==1.43.11 'psycopg[binary]==3.2.10' asyncpg==0.30.0 PyMySQL==1.1.2)
 moto='moto[server]==5.2.7'
 opentofu=(opentofu=1.11.5 terraform-provider-aws=6.46.0)
+kubernetes=(kubernetes-{server,node,client}"=1.34.3" etcd coredns)
 packages=()
 
 has() { command -v "$1" >/dev/null; }
@@ -217,6 +221,28 @@ install_opentofu() {
   fi
 }
 
+install_from_conda() { # install_from_conda NAME PACKAGE...
+  local prefix=$root/.build-$1 conda
+  shift
+  if [ "$(cat "$prefix/installed" 2>/dev/null)" = "$*" ]; then return; fi
+  rm -rf "$prefix"
+  if ! conda=$(command -v micromamba || command -v mamba || command -v conda) ||
+    ! "$conda" create -q -y -p "$prefix" --override-channels -c conda-forge "$@"; then
+    echo "$* could not be installed from conda-forge. Install micromamba, and then try again." >&2
+    exit 3
+  fi
+  echo "$*" >"$prefix/installed"
+}
+
+install_schemas() {
+  local prefix=$root/.build-schemas
+  if [ -x "$prefix/bin/kubernetes-validate" ]; then return; fi
+  python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
+  install_packages
+  python3 -m venv --clear "$prefix"
+  "$prefix/bin/pip" install -q --disable-pip-version-check kubernetes-validate==1.37.0
+}
+
 for group in "$@"; do
   case $group in
   sqlite) header sqlite3.h sqlite3 libsqlite3-dev ;;
@@ -272,6 +298,14 @@ for group in "$@"; do
   prometheus) program prometheus prometheus ;;
   package) program dpkg-shlibdeps dpkg-dev; program systemd-analyze systemd ;;
   hosts) program debootstrap debootstrap; program systemd-nspawn systemd-container ;;
+  image) program mmdebstrap mmdebstrap; program podman podman; program runc runc ;;
+  compose) install_from_conda compose docker-compose ;;
+  helm) install_from_conda helm kubernetes-helm; install_schemas ;;
+  kubernetes)
+    program containerd containerd; program runc runc; program nft nftables; program iptables iptables
+    [ -x /usr/lib/cni/bridge ] || packages+=(containernetworking-plugins)
+    install_from_conda kubernetes "${kubernetes[@]}"
+    ;;
   nftables) program nft nftables ;;
   stress) program fio fio; program stress-ng stress-ng ;;
   sysbench) program sysbench sysbench ;;

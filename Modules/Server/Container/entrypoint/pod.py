@@ -1,0 +1,108 @@
+"""Runs a pod of the Helm chart as one machine of a service."""
+
+import json
+import time
+
+import pod_keys
+import pod_values
+import privileges
+import rds
+from pod_endpoints import HOSTS, EndpointServices
+from release import Conflict, Object, Release
+from system import DIRECTORY, FAILURES, READY, RUNTIME, VOLUME, Problem, Server, prepare_directories, repeat, run
+
+# This file marks the volume of a pod that has left the service because the StatefulSet has shrunk.
+LEFT = VOLUME / "left"
+
+
+def serve(options: list[str]) -> int:
+    if missing := privileges.missing_options():
+        raise Problem(f"the pod must be privileged, on a node with FUSE; it lacks the effect of {' '.join(missing)}")
+    prepare_directories()
+    release = Release()
+    settings = release.settings()
+    join(release, settings)
+    run("ip", "route", "replace", "local", settings["endpointNetwork"], "dev", "lo")
+    server = Server(
+        f"--machine={RUNTIME}/etc/borealis/rds",
+        "--listen=0.0.0.0",
+        f"--tls-certificate={RUNTIME}/api.crt",
+        f"--tls-key={RUNTIME}/api.key",
+        f"--addresses={settings['endpointNetwork']}",
+        f"--hosts-file={HOSTS}",
+        f"--endpoint-names={release.name}-*.{release.domain}",
+        f"--backup-to={settings['backup']}",
+        f"--key={settings['key'] or f'file:{RUNTIME}/storage.key'}",
+        *options,
+    )
+    machine, api = Machine(release), rds.API(RUNTIME / "api-ca.crt")
+    repeat("update the Services", 0.5, machine.endpoints.update)
+    repeat("apply the values", 10, lambda: pod_values.apply(release, api) if machine.is_leader() else None)
+    repeat("become ready yet", 2, machine.become_ready)
+    server.wait_until()
+    if server.is_stopping:
+        machine.prepare_to_stop()
+    return server.stop()
+
+
+def join(release: Release, settings: Object) -> None:
+    while True:
+        try:
+            pod_keys.install(release, settings)
+            break
+        except Conflict as conflict:
+            print(f"Waiting for the other pods: {conflict}")
+            time.sleep(1)
+    run("borealis", "join", RUNTIME / f"{release.pod}.pem", "--root", RUNTIME)
+
+
+def is_serving(pod: Object) -> bool:
+    conditions = {one["type"]: one["status"] for one in pod["status"].get("conditions", [])}
+    return conditions.get("Ready") == "True" and "deletionTimestamp" not in pod["metadata"]
+
+
+class Machine:
+    def __init__(self, release: Release) -> None:
+        self.release = release
+        self.endpoints = EndpointServices(release, self.is_leader)
+
+    def status(self) -> tuple[Object, list[str]]:
+        """Returns the leader's view of this machine, and the clusters that lack a copy."""
+        status = json.loads(run("borealis", "machine", "list", DIRECTORY, "--json"))
+        own = next((one for one in status["machines"] if one["record"]["name"] == self.release.pod), {})
+        return own, status["degraded"]
+
+    def is_leader(self) -> bool:
+        return self.status()[0].get("isLeader", False)
+
+    def become_ready(self) -> bool:
+        """A pod stays ready from then on, because the loss of another pod must not remove it from the Services."""
+        if LEFT.exists():
+            run("borealis", "machine", "remove", DIRECTORY, self.release.pod, "--cancel")
+            LEFT.unlink()
+        own, degraded = self.status()
+        if not own.get("responds") or not self.endpoints.rules:
+            raise Problem("the machine has not joined the service")
+        # After a restart of all pods, one cluster that cannot be repaired must not make the others unreachable.
+        if degraded and self.others_serve():
+            raise Problem(f"these clusters lack a copy: {', '.join(degraded[:10])}")
+        READY.touch()
+        return True
+
+    def others_serve(self) -> bool:
+        pods = self.release.select("pods", "machine")
+        return any(is_serving(pod) for name, pod in pods.items() if name != self.release.pod)
+
+    def prepare_to_stop(self) -> None:
+        # The nodes need a moment to stop sending new connections to this pod.
+        time.sleep(2)
+        try:
+            if (
+                self.release.ordinal >= 3
+                and 3 <= self.release.stateful_set()["spec"]["replicas"] <= self.release.ordinal
+            ):
+                print("The StatefulSet has shrunk, so the copies of this pod move to the other pods.")
+                LEFT.touch()
+                run("borealis", "machine", "remove", DIRECTORY, self.release.pod, timeout=None)
+        except FAILURES as error:
+            print(f"warning: this pod stays a machine of the service: {error}")
