@@ -4,7 +4,7 @@ from deployment import NEW_VERSION, Refused
 from history import require
 from rds_api import API, Cluster, Description, operation
 
-from api_operations import restart_service, snapshots  # isort: skip
+from api_operations import snapshots  # isort: skip
 
 
 @operation("settings")
@@ -46,7 +46,7 @@ def blue_green(d: API, number: int) -> None:
 
     def reach(status: str) -> Description:
         if number % 5 == 0:
-            restart_service(d, seconds=1)
+            d.restart_service(seconds=1)
 
         def describe() -> Description:
             found = d.rds("describe_blue_green_deployments", **name)["BlueGreenDeployments"][0]

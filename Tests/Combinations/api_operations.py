@@ -11,24 +11,13 @@ from history import PRECISION, Point, State, require
 from rds_api import SMALL_CLASS, API, Cluster, Description, operation
 from sessions import query, read_state
 
-from fleet import family, send  # isort: skip
-
 GLOBAL = {"GlobalClusterIdentifier": "world"}
+STORAGE_LIMIT = "borealis:storage-limit"
 REGIONS = ("eu-west-1", "eu-north-1")
 
 
 def is_alone(d: API) -> bool:
     return d.secondary is None
-
-
-def restart_service(d: API, seconds: float = 0) -> None:
-    d.service.stop(signal.SIGKILL)
-    time.sleep(seconds)
-    d.start_service()
-
-
-def kill_clusters(d: API) -> None:
-    send([pid for process in d.service.processes() for pid in family(process)], signal.SIGKILL)
 
 
 def modify(d: API, settings: Description, **changes: object) -> None:
@@ -44,7 +33,7 @@ def modify(d: API, settings: Description, **changes: object) -> None:
 def failover(d: API, number: int) -> None:
     d.on(d.production, "failover_db_cluster")
     if number % 3 == 0:
-        restart_service(d)
+        d.restart_service()
     d.settle()
 
 
@@ -58,9 +47,9 @@ def reboot(d: API, number: int) -> None:
 def kill(d: API, number: int) -> None:
     """Sends SIGKILL to the service, to the processes of its clusters, or to both."""
     if number % 3:
-        kill_clusters(d)
+        d.kill_clusters()
     if number % 3 != 1:
-        restart_service(d)
+        d.restart_service()
     d.keep_clients_writing()
 
 
@@ -82,7 +71,7 @@ def lose_directory(d: API, number: int) -> None:
     quiet = time.time()
     await_restorable(d, quiet)
     d.service.stop(signal.SIGKILL)
-    kill_clusters(d)
+    d.kill_clusters()
     d.fleet.unmount(str(d.work))
     shutil.rmtree(d.service.directory / ("clusters" if number % 2 else ""))
     d.start_service()
@@ -162,10 +151,10 @@ def modify_cluster(d: API, number: int) -> None:
         d.rds("disable_http_endpoint" if is_enabled else "enable_http_endpoint", ResourceArn=cluster.arn)
         cluster.settings["HttpEndpointEnabled"] = not is_enabled
     elif kind == 3 and cluster.settings["TagList"]:
-        d.rds("remove_tags_from_resource", ResourceName=cluster.arn, TagKeys=["team"])
+        d.rds("remove_tags_from_resource", ResourceName=cluster.arn, TagKeys=["team", STORAGE_LIMIT])
         cluster.settings["TagList"] = []
     elif kind == 3:
-        cluster.settings["TagList"] = [{"Key": "team", "Value": f"<{number}>"}]
+        cluster.settings["TagList"] = [{"Key": STORAGE_LIMIT, "Value": "1TiB"}, {"Key": "team", "Value": f"<{number}>"}]
         d.rds("add_tags_to_resource", ResourceName=cluster.arn, Tags=cluster.settings["TagList"])
     else:
         name = f"orders{next(d.writers.numbers)}"
@@ -385,7 +374,7 @@ def snapshot(d: API, number: int, status: str = "available") -> None:
     d.on(d.production, "create_db_cluster_snapshot", DBClusterSnapshotIdentifier=name)
     answered = time.time()
     if number % 2 == 0:
-        restart_service(d, seconds=1)
+        d.restart_service(seconds=1)
     d.points.append(await_snapshot(d, name, began, answered))
     d.settle(status=status)
 
@@ -476,7 +465,7 @@ def restore_or_clone(d: API, number: int) -> None:
         require(reported <= time.time(), "a copy's time is not later than the answer", cluster.name)
         point.earliest, point.latest = max(point.earliest, reported), reported + PRECISION
     if number % 5 == 0:
-        restart_service(d, seconds=1)
+        d.restart_service(seconds=1)
     check_or_move(d, cluster, point, number)
 
 

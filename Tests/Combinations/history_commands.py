@@ -178,6 +178,9 @@ def lose_directory(d: CommandLine, number: int) -> None:
         if kept:
             shutil.copytree(kept, place.directory / secrets)
         options = [key if word.startswith("file:") else word for word in d.first_options]
+        # These two can have changed since the first start, and an option takes precedence over the backup.
+        for name in ("--backup-window", "--tier"):
+            del options[options.index(name) : options.index(name) + 2]
         d.start(place, *options)
         rule = "settings come back from the backup"
         d.eventually(lambda: require("this directory is new" in d.ask(place, "events"), rule, place.name))

@@ -3,6 +3,7 @@
 import datetime
 import json
 import shutil
+import signal
 import subprocess
 import time
 from dataclasses import dataclass, field
@@ -15,6 +16,7 @@ from deployment import CLIENT_ADDRESS, Deployment, Operation, Refused, registeri
 from history import Point, require
 from sessions import DATABASE, Target, create_schema, read_state
 
+from fleet import family, send  # isort: skip
 from service import MYSQL, POSTGRESQL, REGION, Service  # isort: skip
 
 OPERATIONS: dict[str, Operation] = dict(sql_operations.OPERATIONS)
@@ -54,9 +56,12 @@ class API(Deployment):
         self.clients: dict[str, Any] = {}
         self.authority = str(self.work / "trusted.crt")
 
-    def create(self) -> None:
+    def prepare_network(self) -> None:
         subprocess.run(["ip", "route", "add", "local", NETWORK, "dev", "lo"], check=True)
         self.fleet.network.run("x", "ip -batch -", f"route add {NETWORK} via {CLIENT_ADDRESS}\n")
+
+    def create(self) -> None:
+        self.prepare_network()
         if self.engine == "mariadb":
             # The service prefers MySQL, so this sequence does not see it.
             for folder in Path("/opt").glob("mysql*"):
@@ -94,6 +99,17 @@ class API(Deployment):
 
     def start_service(self) -> None:
         self.service.start()
+        self.trust_service()
+
+    def restart_service(self, seconds: float = 0) -> None:
+        self.service.stop(signal.SIGKILL)
+        time.sleep(seconds)
+        self.start_service()
+
+    def kill_clusters(self) -> None:
+        send([pid for process in self.service.processes() for pid in family(process)], signal.SIGKILL)
+
+    def trust_service(self) -> None:
         self.clients = {}
         shutil.copy(self.service.directory / "ca.crt", self.authority + ".new")
         Path(self.authority + ".new").replace(self.authority)

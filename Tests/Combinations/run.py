@@ -51,8 +51,8 @@ def setup_of(seed: int, pattern: str) -> str:
     given = pattern.split("/")
     layout, engine, variant = (one if text == "*" else text for one, text in zip(drawn, given, strict=True))
     # The API has no SQLite.
-    if (layout, engine) == ("api", "sqlite"):
-        layout, engine = ("api", "postgresql") if given[1] == "*" else ("single", "sqlite")
+    if layout in ("api", "service") and engine == "sqlite":
+        layout, engine = (layout, "postgresql") if given[1] == "*" else ("single", "sqlite")
     return f"{layout}/{engine}/{variant}"
 
 

@@ -17,6 +17,7 @@ import history_commands  # noqa: F401
 from command_line import CommandLine
 from history import Violation
 from rds_api import API
+from service_machines import Machines
 
 
 def emit(**fields: object) -> None:
@@ -46,7 +47,7 @@ def given_steps(deployment: Deployment, steps: list[str]) -> Iterator[tuple[Oper
 
 def main(binary: str, setup: str, *words: str) -> None:
     layout, engine, variant = setup.split("/")
-    deployment = (API if layout == "api" else CommandLine)(binary, layout, engine, int(variant))
+    deployment = {"api": API, "service": Machines}.get(layout, CommandLine)(binary, layout, engine, int(variant))
     emit(directory=str(deployment.work))
     try:
         deployment.create()

@@ -25,8 +25,6 @@ READING_COMMANDS |= {"global status", "blue-green status"}
 STANDALONE_COMMANDS = {"format", "fs", "mount", "demo", "demo-volume", "sim", "bench", "crash", "soak"}
 # The driver reaches these through the units' command lines, the class `Service` and the socket of `borealis sql`.
 INDIRECT_COMMANDS = {"node", "host", "control", "serve", "sql"}
-# The driver has no service of several machines, whose random sequences are the scenario `churn` of API/machines.py.
-SERVICE_COMMANDS = {"machine drain"}
 # These options change what the process prints or measures, or how it forwards connections.
 OUTPUT_OPTIONS = {"help", "version", "verbose", "metrics", "record-load", "slow-query-time", "forwarding"}
 # These settings are not combined yet. Each has tests of its own. Remove an entry when you can, and add none.
@@ -66,7 +64,7 @@ class CompletenessTests(unittest.TestCase):
         cls.commands = commands(json.loads(subprocess.run(command, check=True, capture_output=True).stdout)["command"])
 
     def test_the_driver_uses_every_command(self) -> None:
-        exempt = READING_COMMANDS | STANDALONE_COMMANDS | INDIRECT_COMMANDS | SERVICE_COMMANDS
+        exempt = READING_COMMANDS | STANDALONE_COMMANDS | INDIRECT_COMMANDS
         self.assertGreater(len(self.commands), 60)
         unknown = [name for name in self.commands if not (is_used(name) or {name, name.split()[0]} & exempt)]
         self.assertEqual(unknown, [])
