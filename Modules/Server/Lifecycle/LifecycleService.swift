@@ -41,6 +41,8 @@ public final class LifecycleService: Sendable {
     ///
     /// Without one, endpoints have only addresses.
     public var hostsFile: String?
+    /// A pattern such as `rds-*.shop.svc` that replaces the names in the form of RDS; it needs `machine` and `hostsFile`.
+    public var endpointNames: String?
     /// The size at which the tables of each cluster stop growing; the tag `borealis:storage-limit` overrides it.
     public var storageLimit: ByteCount?
     /// The folder that `borealis join` has written, if the directory is that of one machine of a service.
@@ -67,6 +69,7 @@ public final class LifecycleService: Sendable {
   let store: CatalogStore
   let log: EventLog
   let supervisor: Supervisor
+  private let sampler = SystemSampler()
 
   /// Opens or creates the service in a directory, and takes over the clusters that run there.
   ///
@@ -108,6 +111,13 @@ public final class LifecycleService: Sendable {
   /// Copies the logs and metrics of a cluster from its machines, unless that was done within `age`; blocks.
   package func fetchFiles(of cluster: ClusterRecord, unlessWithin age: Duration = .seconds(1)) {
     supervisor.views?.mirror(cluster.id, unlessWithin: age)
+  }
+  /// Returns the use of an instance's machine since the last call, or nil if that is unknown; blocks.
+  package func systemSample(of instance: InstanceRecord, in cluster: ClusterRecord) -> SystemSample? {
+    guard let views = supervisor.views else {
+      return sampler.sample(for: instance.id, ofClusterIn: directory(of: cluster))
+    }
+    return cluster.placement?.hosts.first { $0.instance == instance.id }.flatMap(views.systemSample)
   }
   /// Whether a cluster has no process until a client connects.
   package func isPaused(_ cluster: ClusterRecord) -> Bool { catalog.isPaused(cluster) }

@@ -2,8 +2,8 @@ import BorealisClusterDirectory
 import BorealisSystem
 
 /// The use of the machine, and of the processes of one cluster, between two readings of `/proc`.
-package struct SystemSample: Sendable, Encodable {
-  package struct Process: Sendable, Encodable {
+package struct SystemSample: Sendable, Codable {
+  package struct Process: Sendable, Codable {
     package let id: Int32
     package let parent: Int32
     /// The title of the process, or the name of its program.
@@ -15,7 +15,7 @@ package struct SystemSample: Sendable, Encodable {
     package let residentBytes: UInt64
   }
 
-  package let processors = SystemInfo.processors
+  package private(set) var processors = SystemInfo.processors
   /// The share of the CPU time by the names `user`, `nice`, `system`, `idle`, `wait`, `irq` and `steal`.
   package let cpuPercent: [String: Double]
   /// The load averages of 1, 5 and 15 minutes.
@@ -30,6 +30,24 @@ package struct SystemSample: Sendable, Encodable {
 
   /// The share of the CPU time that was not idle.
   package var busyPercent: Double { max(0, 100 - (cpuPercent["idle"] ?? 100) - (cpuPercent["wait"] ?? 0)) }
+}
+
+/// Samples the machine for several subjects, each since its own last sample.
+package final class SystemSampler: Sendable {
+  private let readings = Guarded<[String: (reading: SystemReading, time: ContinuousClock.Instant)]>([:])
+
+  package init() {}
+
+  /// Returns nil if the subject has had no sample in the last two minutes; blocks.
+  package func sample(for subject: String, ofClusterIn directory: String) -> SystemSample? {
+    readings.withLock { readings in
+      readings = readings.filter { .now - $0.value.time < .seconds(120) }
+      let old = readings.removeValue(forKey: subject)
+      let new = readings.values.first { .now - $0.time < .milliseconds(300) } ?? (SystemReading(), .now)
+      readings[subject] = new
+      return old.map { new.reading.sample(since: $0.reading, ofClusterIn: directory) }
+    }
+  }
 }
 
 /// One reading of the counters in `/proc`; creating it blocks.

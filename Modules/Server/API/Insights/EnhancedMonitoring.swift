@@ -23,23 +23,19 @@
 
     /// Records until the task is canceled.
     func run() async {
-      // This machine's samples would not be those of the instances.
-      guard service.options.machine == nil else { return }
-      var last: [String: (reading: SystemReading, time: Int)] = [:]
+      var last: [String: Int] = [:]
       while (try? await Task.sleep(for: .nanoseconds(1_500_000_000 - SystemClock.wallClock % 1_000_000_000))) != nil {
         let now = Int(SystemClock.wallClock / 1_000_000_000)
-        var (next, reading) = ([String: (reading: SystemReading, time: Int)](), SystemReading?.none)
+        var next: [String: Int] = [:]
         for cluster in service.catalog.clusters {
           for instance in cluster.instances {
             let (interval, old) = (Self.interval(of: instance, in: cluster), last[instance.id])
             guard interval > 0, service.state(of: cluster).status != .stopped else { continue }
             next[instance.id] = old
-            guard old.map({ abs(now - $0.time) >= interval }) ?? true else { continue }
-            let new = if let reading { reading } else { await onThread { SystemReading() } }
-            (reading, next[instance.id]) = (new, (new, now))
-            guard let old else { continue }
+            guard old.map({ abs(now - $0) >= interval }) ?? true else { continue }
+            next[instance.id] = now
             await onThread {
-              let sample = new.sample(since: old.reading, ofClusterIn: service.directory(of: cluster))
+              guard let sample = service.systemSample(of: instance, in: cluster) else { return }
               let message = Self.message(sample, of: instance, in: cluster, at: now)
               Files.append(
                 "\(now * 1000) \(message.json)", to: path(of: instance, in: cluster), bytesMax: Self.bytesMax)
@@ -64,7 +60,9 @@
       }
     }
     func path(of instance: InstanceRecord, in cluster: ClusterRecord) -> String {
-      service.folder(of: instance, in: cluster) + "/os-metrics"
+      // The leader of several machines replaces the instances' folders at each failover.
+      guard service.options.machine == nil else { return "\(service.directory(of: cluster))/os-metrics-\(instance.id)" }
+      return service.folder(of: instance, in: cluster) + "/os-metrics"
     }
 
     private static func message(

@@ -39,10 +39,6 @@
           "The types of log are \(APIContext.logTypes.keys.sorted().joined(separator: ", ")).")
       }
       try Self.checkValues(request)
-      guard context.service.options.machine == nil || request["MonitoringInterval"].int ?? 0 == 0 else {
-        throw AWSError.rdsCombination(
-          "A service of several machines does not support Enhanced Monitoring. Set MonitoringInterval to 0.")
-      }
       for member in Self.plainMembers + ["VpcSecurityGroupIds", "EnablePerformanceInsights"]
       where request[member] != .null {
         values[member] = request[member] == "" ? AWSValue.null : request[member]

@@ -1,6 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisService
 import BorealisSystem
 
 /// The directories in which the leader sees the clusters of other machines as if they ran here; all calls block.
@@ -114,6 +115,13 @@ final class ClusterViews: Sendable {
   }
 
   // MARK: Logs and metrics
+
+  func systemSample(of host: ClusterPlacement.Host) -> SystemSample? {
+    guard report(of: host)?.isRunning == true,
+      case .sample(let sample)? = try? fleet.reports.ask(host.machine, .sample(host: host.name))
+    else { return nil }
+    return sample
+  }
 
   /// Returns the directory that has the copy of an instance's logs.
   func directory(of instance: String, in record: ClusterRecord) -> String {

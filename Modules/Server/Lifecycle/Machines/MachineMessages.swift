@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisService
 import Foundation
 
 /// Everything that the leader wants one machine to run.
@@ -150,6 +151,7 @@ enum MachineRequest: Codable, Sendable {
   case events([String])
   case control(host: String, line: String)
   case describe(host: String)
+  case sample(host: String)
   /// Asks for the logs and metrics of a host whose sizes or times differ from `known`.
   case files(host: String, known: [String: String])
   // Through any machine to the leader.
@@ -170,6 +172,7 @@ enum MachineReply: Codable, Sendable {
   case notReady
   case replica(ServiceReplica)
   case lines([String])
+  case sample(SystemSample?)
   case description(ClusterFile?, ManagedNetwork?)
   case files([String: File], isComplete: Bool)
   case http(Data)

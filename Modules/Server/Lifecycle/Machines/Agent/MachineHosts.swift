@@ -2,6 +2,7 @@
   import Borealis
   import BorealisClusterDirectory
   import BorealisControl
+  import BorealisService
   import BorealisSystem
   import Foundation
 
@@ -24,6 +25,7 @@
     private let machines: MachineReports
     private let changed: ThreadSignal
     private let state = Guarded(State())
+    private let sampler = SystemSampler()
 
     /// Finds the hosts that an earlier process has left running, which serve clients until orders arrive.
     init(in directory: String, program: String, _ machines: MachineReports, changed: ThreadSignal) throws {
@@ -202,6 +204,9 @@
     }
     func deliver(_ line: String, to name: String) throws -> [String] {
       try ControlTunnel.deliver(line, to: directory(of: name))
+    }
+    func sample(_ name: String) throws -> MachineReply {
+      .sample(sampler.sample(for: name, ofClusterIn: try directory(of: name)))
     }
     func describe(_ name: String) throws -> MachineReply {
       .description(try ClusterFile.load(from: directory(of: name)), try ManagedNetwork.load(from: directory(of: name)))
