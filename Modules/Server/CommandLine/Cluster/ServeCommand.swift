@@ -59,6 +59,11 @@ struct ServeCommand: AsyncParsableCommand {
   var hostsFile: String?
   @Option(
     help: ArgumentHelp(
+      "With --machine and --hosts-file, name the endpoints after a pattern such as 'rds-*.example.com'.",
+      valueName: "pattern"))
+  var endpointNames: String?
+  @Option(
+    help: ArgumentHelp(
       "The memory for all instances together, such as 8GiB. Default: three quarters of the machine's memory.",
       valueName: "size"))
   var memory: String?
@@ -96,9 +101,9 @@ struct ServeCommand: AsyncParsableCommand {
   var machine: String?
   @Option(
     help: ArgumentHelp(
-      "The time after which the copies of a lost machine are rebuilt on another machine of its zone.",
+      "The time after which the copies of a lost machine are rebuilt on another machine of its zone. Default: 10min.",
       valueName: "duration"))
-  var replaceAfter = "10min"
+  var replaceAfter: String?
   @Flag(help: .private) var lead = false
   @Flag(help: "Stop all clusters when this command exits. The next run starts them again.") var stopClusters = false
 
@@ -215,10 +220,13 @@ struct ServeCommand: AsyncParsableCommand {
       options.storage = storage
       options.replication = replication ?? (storage == nil ? options.replication : "single")
       options.machine = machine.map(Self.absolute)
-      guard let patience = DurationParser.duration(replaceAfter), patience >= .seconds(10) else {
-        throw ValidationError("--replace-after must be a duration of at least 10s, such as 30min")
+      options.endpointNames = endpointNames
+      if let replaceAfter {
+        guard machine != nil, let patience = DurationParser.duration(replaceAfter), patience >= .seconds(10) else {
+          throw ValidationError("--replace-after needs --machine, and a duration of at least 10s, such as 30min")
+        }
+        options.replaceAfter = patience
       }
-      options.replaceAfter = patience
       options.storageLimit = try storageLimit.map { text in
         guard let bytes = SizeParser.bytes(text) else {
           throw ValidationError("--storage-limit must be a size such as 100GiB")

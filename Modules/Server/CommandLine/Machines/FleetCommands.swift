@@ -26,9 +26,13 @@ struct MachineCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "list", abstract: "Show the machines with their zones, storage nodes and segments.")
     @Argument(help: "The directory of a service, of a host, or of a cluster that uses --nodes.") var directory: String
+    @Flag(help: "Print the machines of a service and its degraded clusters as JSON.") var json = false
 
     func run() throws {
-      if let service = try LeaderClient(directory: directory) { return try service.printMachines() }
+      if let service = try LeaderClient(directory: directory) {
+        return try json ? print(StoredJSON.encode(service.status())) : service.printMachines()
+      }
+      guard !json else { throw ControlError("--json is for a service; for one cluster, use `borealis status --json`") }
       let rows = try connect(directory).editor.machines.filter { !$0.isRemoved }.map { machine in
         let state = [machine.isDraining ? "draining" : nil, machine.disk == nil ? "unavailable" : nil].compactMap(
           \.self)

@@ -26,6 +26,8 @@ public struct Catalog: Codable, Equatable, Sendable {
   var formerKeys: [String]?
   /// The part of the DNS names that tells this service from others; nil if it has never had a hosts file.
   var nameLabel: String?
+  /// The pattern of the DNS names, or nil for the form of RDS.
+  var nameTemplate: String?
   /// The backups of deleted clusters that still exist.
   var retainedBackups: [RetainedBackup] = []
   /// The resources that only a front end interprets, such as subnet groups, by kind and key.

@@ -1,30 +1,67 @@
+import Borealis
 import BorealisClusterDirectory
 
-/// The DNS names of the endpoints of one Region, which have the form that AWS's drivers recognize.
+/// The DNS names of the endpoints of one Region, in the form that AWS's drivers recognize or in that of a template.
 ///
 /// A name depends only on an identifier, so it leads to whichever resource has that identifier now.
 struct EndpointNames {
   private let domain: String
+  private let region: String
+  private let template: NameTemplate?
 
   /// Returns nil if the service has never had names, or if the Region's name cannot be part of a DNS name.
   init?(in region: String, of catalog: Catalog) {
-    guard let label = catalog.nameLabel, region.wholeMatch(of: /[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?/) != nil else {
-      return nil
-    }
+    guard let label = catalog.nameLabel, NameTemplate.isLabel(region) else { return nil }
     domain = "\(label).\(region)\(ManagedNetwork.nameSuffix)"
+    self.region = region
+    template = catalog.nameTemplate.flatMap(NameTemplate.init)
   }
 
   /// Returns the addresses and the names of the endpoints of a cluster.
   func all(of cluster: ClusterRecord) -> [(address: String, name: String)] {
-    let own =
-      [(1, "\(cluster.identifier).cluster-"), (2, "\(cluster.identifier).cluster-ro-")]
-      + cluster.endpoints.map { ($0.host, "\($0.identifier).cluster-custom-") }
-      + cluster.instanceIdentifiers.map { ($0.host, $0.identifier + ".") }
-    return own.map { (cluster.address(ofHost: $0), $1 + domain) }
+    var own = [(1, name(cluster.identifier, "cluster-", nil)), (2, name(cluster.identifier, "cluster-ro-", "ro"))]
+    own += cluster.endpoints.map { ($0.host, name($0.identifier, "cluster-custom-", "custom")) }
+    own += cluster.instanceIdentifiers.map { ($0.host, name($0.identifier, "", "instance")) }
+    return own.map { (cluster.address(ofHost: $0), $1) }
   }
   func all(of proxy: ProxyRecord) -> [(address: String, name: String)] {
-    let reader = proxy.readerEndpoint.map { (proxy.readerAddress, "\($0.name.lowercased()).endpoint.proxy-\(domain)") }
-    return [(proxy.address, "\(proxy.name.lowercased()).proxy-\(domain)")] + [reader].compactMap(\.self)
+    let reader = proxy.readerEndpoint.map { (proxy.readerAddress, name($0.name, "endpoint.proxy-", "proxy-ro")) }
+    return [(proxy.address, name(proxy.name, "proxy-", "proxy"))] + [reader].compactMap(\.self)
+  }
+  private func name(_ identifier: String, _ kindInRDS: String, _ kind: String?) -> String {
+    guard let template else { return "\(identifier.lowercased()).\(kindInRDS)\(domain)" }
+    // An identifier never has two consecutive hyphens, so these names cannot collide.
+    let parts = region == NameTemplate.defaultRegion ? [identifier, kind] : [identifier, kind ?? "rw", region]
+    return template.name(parts.compactMap(\.self).joined(separator: "--").lowercased())
+  }
+}
+
+/// A pattern such as `rds-*.shop.svc`, for a name server that allows one label for each endpoint.
+struct NameTemplate {
+  static let defaultRegion = "eu-west-1"
+  private let prefix: String
+  private let domain: String
+
+  /// Returns nil unless the first label has at most 40 characters and then a star, and the others are valid.
+  init?(_ text: String) {
+    let labels = text.split(separator: ".", omittingEmptySubsequences: false).map(String.init)
+    guard labels.count > 1, text.utf8.count <= 190, labels[0].hasSuffix("*"), labels[0].count <= 41,
+      Self.isLabel(labels[0].dropLast() + "x"), labels.dropFirst().allSatisfy(Self.isLabel)
+    else { return nil }
+    prefix = String(labels[0].dropLast())
+    domain = labels.dropFirst().joined(separator: ".")
+  }
+  static func isLabel(_ text: String) -> Bool {
+    (1...63).contains(text.utf8.count) && !text.hasPrefix("-") && !text.hasSuffix("-")
+      && text.utf8.allSatisfy("abcdefghijklmnopqrstuvwxyz0123456789-".utf8.contains)
+  }
+
+  /// Replaces the star; a label that would be too long ends with its FNV-1a hash.
+  func name(_ text: String) -> String {
+    let label = prefix + text
+    guard label.utf8.count > 63 else { return "\(label).\(domain)" }
+    let hash = label.utf8.reduce(UInt64(0xCBF2_9CE4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x100_0000_01B3 }
+    return "\(label.prefix(45))--\(hexadecimal(hash, digits: 16)).\(domain)"
   }
 }
 

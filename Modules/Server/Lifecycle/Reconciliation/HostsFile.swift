@@ -32,7 +32,9 @@ final class HostsFile: Sendable {
   {
     state.withLock { state in
       if revision.map({ new in state.revision.map { $0 < new } ?? true }) ?? true, let entries = entries() {
-        let section = entries.map { "\($0.address) \($0.name)\n" }.joined()
+        // Every line has the label, by which it is replaced later.
+        let section = entries.map { "\($0.address) \($0.name)\($0.name.contains(label) ? "" : " # " + label)\n" }
+          .joined()
         if section != state.section { state.version = nil }
         (state.names, state.section, state.revision) = (Dictionary(entries) { $1 }, section, revision)
       }
@@ -58,6 +60,7 @@ final class HostsFile: Sendable {
     var lines = old.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).filter { line in
       let text = String(decoding: line, as: UTF8.self).trimmingSuffix
       return !(text.hasSuffix(ManagedNetwork.nameSuffix) && line.firstRange(of: own) != nil) && text != mark
+        && !text.hasSuffix(" # " + label)
     }
     if lines.last?.isEmpty == true { lines.removeLast() }
     let new = lines.flatMap { $0 + [UInt8(ascii: "\n")] } + Array((section.isEmpty ? "" : mark + "\n" + section).utf8)

@@ -67,6 +67,13 @@ final class ServiceDirectory: Sendable {
             + "zones; omit --storage and --replication")
       }
     }
+    if let pattern = options.endpointNames {
+      guard options.machine != nil, options.hostsFile != nil, NameTemplate(pattern) != nil else {
+        throw ControlError(
+          "--endpoint-names needs --machine, --hosts-file and a lowercase DNS name such as 'rds-*.example.com', whose "
+            + "first label has at most 40 characters and then a star")
+      }
+    }
     guard options.keys.isEmpty || options.keys[LifecycleService.Options.defaultKey] != nil else {
       throw ControlError("the service has keys with names, but no default key; also specify --key without a name")
     }
