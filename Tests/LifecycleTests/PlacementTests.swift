@@ -184,3 +184,23 @@ private struct SimulatedFleet {
     }
   }
 }
+
+@Suite struct ServiceCatalogTests {
+  @Test func anOutdatedCatalogIsUsedOnlyIfNoMachineCanHaveTheCurrentOne() throws {
+    var catalog = Catalog()
+    catalog.revision = 7
+    let all = ["a", "b", "c"]
+    #expect(try catalog.checkIsCurrent(7, responding: ["a", "b"], invited: all) == nil)
+    #expect(throws: ControlError.self) { try catalog.checkIsCurrent(9, responding: ["a", "b"], invited: all) }
+    #expect(try catalog.checkIsCurrent(9, responding: all, invited: all)?.contains("last 2 changes") == true)
+  }
+  @Test func namesFromAPatternAreValidAndDistinct() throws {
+    for text in ["*", "rds.*.svc", "*-x.svc", "R*.svc", "*..svc", "**.svc", "*.a b", ""] {
+      #expect(NameTemplate(text) == nil, "\(text)")
+    }
+    let template = try #require(NameTemplate("rds-*.shop.svc"))
+    #expect(template.name("orders--ro") == "rds-orders--ro.shop.svc")
+    let names = ["", "--ro"].map { template.name(String(repeating: "a", count: 63) + $0) }
+    #expect(names[0] != names[1] && names.allSatisfy { NameTemplate.isLabel(String($0.prefix { $0 != "." })) })
+  }
+}

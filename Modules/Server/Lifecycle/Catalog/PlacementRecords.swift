@@ -1,3 +1,5 @@
+import BorealisClusterDirectory
+
 /// A machine of a service that has several.
 package struct MachineRecord: Codable, Equatable, Sendable {
   package enum State: String, Codable, Sendable {
@@ -89,6 +91,20 @@ extension Catalog {
 
   mutating func update(machine name: String, _ change: (inout MachineRecord) -> Void) {
     if let index = machines.firstIndex(where: { $0.name == name }) { change(&machines[index]) }
+  }
+  /// Compares this catalog with the revision that etcd names, and returns a warning if later changes are lost.
+  ///
+  /// - Throws: If a machine that does not respond may still have them.
+  func checkIsCurrent(_ named: UInt64, responding: [String], invited: [String]) throws(ControlError) -> String? {
+    guard case let own = revision ?? 0, own < named else { return nil }
+    let expected = machines.isEmpty ? invited : machines.filter { $0.state != .removed }.map(\.name)
+    if let silent = expected.first(where: { !responding.contains($0) }) {
+      throw ControlError(
+        "neither the machines that respond nor the backup have the current catalog; start machine \(silent), or join "
+          + "it again with an empty directory to continue without the last changes")
+    }
+    return "The last \(named - own) changes of the catalog were lost with the disks of two zones, and its backup did "
+      + "not have them. Check and repeat your latest requests"
   }
   /// Has the machines delete a volume.
   mutating func discard(_ placement: ClusterPlacement?) {

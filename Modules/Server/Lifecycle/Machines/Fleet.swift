@@ -33,6 +33,7 @@ final class Fleet: Sendable {
   let onLoss = Callback<@Sendable () -> Void>()
   private let lease: LeaderLease
   private let namedVersion: String?
+  private let namedRevision: UInt64
   private let publishing = Guarded(())
 
   /// Becomes the leader of the service to which the folder of `borealis join` belongs.
@@ -49,6 +50,7 @@ final class Fleet: Sendable {
       let record = try lease.acquire(ifStill: ProcessInfo.processInfo.environment[LeaderLease.expectationVariable])
       term = record.term
       namedVersion = record.version
+      namedRevision = record.revision ?? 0
     } catch {
       reports.link.close()
       throw error
@@ -105,10 +107,16 @@ final class Fleet: Sendable {
     return fetch(namedVersion) ?? fetch(reports.recent().compactMap(\.report.replica).max())
   }
 
+  /// Throws if a catalog lacks answered requests that a silent machine may have, and returns a warning if none can.
+  func checkIsCurrent(_ catalog: Catalog) throws(ControlError) -> String? {
+    let names = reports.recent().map(\.report.machine.name)
+    return try catalog.checkIsCurrent(namedRevision, responding: names, invited: reports.identity.members.map(\.name))
+  }
+
   /// Stores the service's files on machines of two zones and makes them current, unless they are unchanged.
   ///
-  /// - Parameter catalog: The new text of `catalog.json`, or nil if that is unchanged.
-  func publish(catalog: String? = nil) throws(LifecycleError) {
+  /// `catalog` is the new text of `catalog.json` and has the given revision; both are nil if it is unchanged.
+  func publish(catalog: String? = nil, revision: UInt64? = nil) throws(LifecycleError) {
     try publishing.withLock { _ throws(LifecycleError) in
       let old = state.withLock { $0.replica }
       var files: [String: String] = [:]
@@ -116,10 +124,12 @@ final class Fleet: Sendable {
       files["catalog.json"] =
         catalog ?? old?.files["catalog.json"] ?? Files.text(of: directory + "/catalog.json", bytesMax: 1 << 30)
       guard files != old?.files else { return }
-      let number = (old.flatMap { UInt64($0.version.prefix(16), radix: 16) } ?? 0) + 1
+      // The named copy is newer than `old` if the catalog has come from the backup.
+      let last = max(old?.version ?? "", namedVersion ?? "")
+      let number = (UInt64(last.prefix(16), radix: 16) ?? 0) + 1
       let new = ServiceReplica(version: "\(hexadecimal(number, digits: 16))-\(randomName())", files: files)
       try storeInTwoZones(new, keeping: old?.version)
-      guard lease.renew(version: new.version) else {
+      guard lease.renew(version: new.version, revision: revision) else {
         lose()
         throw LifecycleError(.unavailable, nil, "The leader has changed. Check whether the request has taken effect.")
       }

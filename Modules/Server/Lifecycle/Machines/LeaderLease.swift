@@ -16,10 +16,13 @@ final class LeaderLease: Sendable {
     var renewals: UInt64 = 0
     /// The version of the current `ServiceReplica`.
     var version: String?
+    /// The revision of the catalog in that copy.
+    var revision: UInt64?
 
-    init(term: UInt64, version: String?) {
+    init(term: UInt64, after old: Record?) {
       self.term = term
-      self.version = version
+      version = old?.version
+      revision = old?.revision
     }
   }
   /// The environment variable with the value that a machine has found unchanged for too long.
@@ -54,7 +57,7 @@ final class LeaderLease: Sendable {
       let old = text.isEmpty ? nil : try StoredJSON.decode(text, at: "the key \(key) of etcd") as Record
       // etcd may have been reset, and the machines remember the terms.
       let terms = reports.recent().map(\.report.term) + [old?.term ?? 0]
-      let record = Record(term: (terms.max() ?? 0) + 1, version: old?.version)
+      let record = Record(term: (terms.max() ?? 0) + 1, after: old)
       let new = StoredJSON.encode(record)
       guard try store.replace(key, expecting: text.isEmpty ? nil : text, with: new) || read() == new else { continue }
       held.withLock { $0 = (record, new) }
@@ -64,11 +67,12 @@ final class LeaderLease: Sendable {
   }
 
   /// Renews the lease, with a new version unless that is nil, and returns false once the lease is lost.
-  func renew(version: String? = nil) -> Bool {
+  func renew(version: String? = nil, revision: UInt64? = nil) -> Bool {
     held.withLock { held in
       guard var (record, expected) = held.take() else { return false }
       record.renewals += 1
       record.version = version ?? record.version
+      record.revision = revision ?? record.revision
       let (new, deadline) = (StoredJSON.encode(record), ContinuousClock.now + Self.patience)
       // A swap whose reply was lost may have happened, so each failure is followed by a read.
       while (try? store.replace(key, expecting: expected, with: new)) != true {

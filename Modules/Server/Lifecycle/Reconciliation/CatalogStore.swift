@@ -26,11 +26,12 @@ final class CatalogStore: Sendable {
   init(_ layout: ServiceDirectory, _ options: LifecycleService.Options, _ fleet: Fleet? = nil) throws(LifecycleError) {
     self.fleet = fleet
     let (path, folder) = (layout.path + "/catalog.json", SecretFolder(layout.path))
-    let found: (catalog: Catalog, backup: CatalogBackup, warnings: [String])
+    var found: (catalog: Catalog, backup: CatalogBackup, warnings: [String])
     do {
       try fleet?.installReplica()
       found = try Self.open(path, layout, options)
-      try fleet?.publish(catalog: folder.sealed(Self.text(of: found.catalog)))
+      if let warning = try fleet?.checkIsCurrent(found.catalog) { found.warnings.append(warning) }
+      try fleet?.publish(catalog: folder.sealed(Self.text(of: found.catalog)), revision: found.catalog.revision)
     } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
     warnings =
       found.warnings
@@ -46,6 +47,7 @@ final class CatalogStore: Sendable {
       try change { catalog in
         if hosts != nil { catalog.nameLabel = catalog.nameLabel ?? label }
         if fleet != nil { catalog.storedMachines = catalog.machines }
+        catalog.nameTemplate = options.endpointNames
         catalog.storageLimit = options.storageLimit?.value
       }
     } catch {
@@ -106,7 +108,11 @@ final class CatalogStore: Sendable {
       }
       do {
         // With several machines, the leader reads its catalog from their copies.
-        if let fleet { try fleet.publish(catalog: folder.sealed(text)) } else { try folder.write(text, to: path) }
+        if let fleet {
+          try fleet.publish(catalog: folder.sealed(text), revision: after.revision)
+        } else {
+          try folder.write(text, to: path)
+        }
       } catch let error as LifecycleError {
         throw error
       } catch {
