@@ -77,12 +77,12 @@ final class DefinitionService: Sendable {
       Task { [self] in await backUpFirst() },
     ]
     if engine != nil { tasks.append(repeating { [self] in await reviewParameters() }) }
-    if store.failover != nil { tasks.append(repeating { [self] in await exchangeWithStore() }) }
+    if store.failover != nil { tasks.append(repeating { [self] in if isExchangeDue { await exchangeWithStore() } }) }
     if let host = deployment.host { tasks.append(Task { [onStop = hooks.onStop] in await Self.watch(host, onStop) }) }
     deployment.host?.definitionReceiver.use { [self] in await receive($0) }
     deployment.region?.definitionReceiver.use { [self] in betweenRegions(await receive(betweenRegions($0))) }
     if !receivers.isEmpty {
-      tasks.append(repeating { [self] in await exchangeWithPeers() })
+      tasks.append(repeating { [self] in if isExchangeDue { await exchangeWithPeers() } })
     }
     state.withLock { [tasks] in $0.tasks = tasks }
   }
@@ -225,6 +225,11 @@ final class DefinitionService: Sendable {
 
   // MARK: Other copies
 
+  /// A host of a service sends its changes at once, and otherwise compares its copy only every five seconds.
+  private var isExchangeDue: Bool {
+    engine?.network?.service == nil || state.withLock { $0.stored?.revision != $0.revision }
+      || (SystemClock.now.nanoseconds / 1_000_000_000 + UInt64(getpid())) % 5 == 0
+  }
   /// Sends the definition to every other copy, and waits for those that respond within ten seconds.
   func distribute() async {
     let tasks = [Task { await exchangeWithStore() }, Task { await exchangeWithPeers() }, Task { await backUp() }]

@@ -11,6 +11,8 @@ final class DefinitionStore: Sendable {
     var saved: DefinitionState?
     /// The last valid contents of `cluster.json`.
     var file: ClusterFile
+    /// The last snapshot with its inputs, because several loops ask for one every second.
+    var last: (current: DefinitionState, file: ClusterFile, snapshot: Snapshot)?
   }
   /// The state at one moment.
   struct Snapshot: Sendable {
@@ -93,9 +95,12 @@ final class DefinitionStore: Sendable {
 
   var snapshot: Snapshot {
     state.withLock { state in
-      Snapshot(
+      if let last = state.last, last.current == state.current, last.file == state.file { return last.snapshot }
+      let snapshot = Snapshot(
         definition: state.current.definition, accepted: state.current.accepted(state.file),
         changes: state.current.changes(in: state.file), conflicts: state.current.conflicts(in: state.file))
+      state.last = (state.current, state.file, snapshot)
+      return snapshot
     }
   }
 

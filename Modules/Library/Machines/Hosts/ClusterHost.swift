@@ -75,6 +75,8 @@ public final class ClusterHost: Sendable {
     /// The failover policy and its last proposal, if the host is its own failover controller.
     var policy: FailoverPolicy?
     var proposal: FailoverPolicy.Proposal?
+    /// Whether the storage nodes confirm the lease, so that it does not depend on the store.
+    var nodesAgree = false
   }
   /// Time between two reports, and between two reads of the store, in milliseconds.
   private static let (reporting, reading): (UInt64, UInt64) = (100, 1000)
@@ -115,7 +117,10 @@ public final class ClusterHost: Sendable {
       region = nil
     }
     secrets = SecretReplica(of: cluster)
-    monitor = FleetMonitor(options.failover?.store) { cluster.post($0, $1, level: $2) }
+    // The machines of a service watch their etcd members once for all hosts.
+    monitor = FleetMonitor(options.includesController ? nil : options.failover?.store) {
+      cluster.post($0, $1, level: $2)
+    }
     var own = HostState(name: name)
     own.isCandidate = keys != nil
     let address = link.desk.transport.address?.description
@@ -293,6 +298,7 @@ public final class ClusterHost: Sendable {
         // What it says of the writer's host is of this appointment; its duty follows within a moment.
         state.report.state.appointment = state.roll.appointment
         state.report.sessions = state.remotes.flatMap(\.sessions)
+        state.nodesAgree = nodesAgree
         state.lease.tick(state.roll, nodesAgree: nodesAgree, now: now)
         return (state.report, state.lease)
       }
@@ -353,8 +359,16 @@ public final class ClusterHost: Sendable {
     if wasAway != (trouble != nil) {
       cluster.tell(trouble ?? "the cluster store is reachable again", wasAway ? .info : .warning)
     }
-    if thenWait { storeWanted.wait(milliseconds: Self.reading) }
+    if thenWait { waitForNextRead() }
     return trouble
+  }
+  /// The many hosts of a service share one etcd, so they read it less often while their cluster is healthy.
+  private func waitForNextRead() {
+    for _ in 0..<5 {
+      guard !storeWanted.wait(milliseconds: Self.reading),
+        state.withLock({ $0.policy != nil && $0.nodesAgree && $0.storeTrouble == nil && $0.report.state.hearsWriter })
+      else { return }
+    }
   }
 }
 

@@ -35,6 +35,7 @@ final class LeaderLease: Sendable {
   private let store: any ClusterStore
   private let key: String
   private let reports: MachineReports
+  private let endpoints = Guarded<[String]>([])
   private let held = Guarded<(record: Record, text: String?)?>(nil)
 
   init(_ reports: MachineReports) throws(ControlError) {
@@ -45,7 +46,10 @@ final class LeaderLease: Sendable {
 
   /// Returns the value of the key, which is empty if there is none.
   func read() throws(MetadataStoreError) -> String {
-    (store as? any RelocatableStore)?.use(endpoints: reports.etcdEndpoints)
+    let current = reports.etcdEndpoints
+    if endpoints.withLock({ exchange(&$0, with: current) }) != current {
+      (store as? any RelocatableStore)?.use(endpoints: current)
+    }
     return try store.value(of: key) ?? ""
   }
 

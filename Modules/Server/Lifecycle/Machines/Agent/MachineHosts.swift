@@ -82,6 +82,7 @@
     private func run(_ name: String, _ signal: ThreadSignal) {
       var failures = 0
       var applied: MachineOrders.Host?
+      var portsVersion: Files.Version?
       while true {
         let (order, isStopped) = state.withLock { ($0.orders[name], $0.isStopped) }
         var report =
@@ -103,9 +104,12 @@
             pause = 250 << UInt64(min(failures, 6))
             if failures >= 3 { report.failure = report.failure ?? "\(error)" }
           }
+          let version = Files.version(of: HostPorts.path(in: process(name).directory))
+          let isUnchanged = exchange(&portsVersion, with: version) == version && failures == 0
           publish(
             MachineReport.Host(
-              name: name, network: order.network, isRunning: true, ports: ports(of: name), failure: report.failure))
+              name: name, network: order.network, isRunning: true,
+              ports: (isUnchanged ? report.ports : nil) ?? ports(of: name), failure: report.failure))
         } else if finish(&report, order, isStopped: isStopped) {
           return
         }
