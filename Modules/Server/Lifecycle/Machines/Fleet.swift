@@ -17,6 +17,8 @@ final class Fleet: Sendable {
     var senders: [String: (signal: ThreadSignal, events: [String])] = [:]
     /// When each running cluster last had a client, by its network.
     var lastUse: [String: ContinuousClock.Instant] = [:]
+    /// When each cluster last had a writer, by its network.
+    var lastWriter: [String: ContinuousClock.Instant] = [:]
     /// The problems that were posted as events, and have not ended since.
     var problems: Set<String> = []
   }

@@ -74,7 +74,11 @@ struct FleetDriver: Sendable {
     }
     let used = Set(fleet.reports.recent().flatMap(\.report.used))
     let running = catalog.clusters.filter { $0.placement?.activity == .running }
+    let writers = fleet.reports.recent().flatMap(\.report.hosts).filter { $0.ports?.writer != nil }
     fleet.state.withLock { state in
+      for host in writers { state.lastWriter[host.network] = .now }
+      state.lastWriter = state.lastWriter.filter { .now - $0.value < .seconds(20) }
+      view.recentWriters = Set(state.lastWriter.keys)
       let times = running.map { ($0.network, used.contains($0.network) ? .now : state.lastUse[$0.network] ?? .now) }
       state.lastUse = Dictionary(times) { first, _ in first }
       view.idleTimes = state.lastUse.mapValues { .now - $0 }

@@ -34,6 +34,9 @@ extension PlacementPlan {
     placement.hosts = placement.hosts.filter { staying.contains($0) || $0 == writer && !hasSuccessor }
     // A host that is still starting must not be chosen for a planned failover, so it starts after the former has ended.
     guard !hasSuccessor || !hasFormerHost(cluster, besides: placement.hosts) else { return }
+    // It would also slow down a promotion for which clients are waiting.
+    let isPromoting = writer == nil && staying.contains { view.report(of: $0)?.ports != nil }
+    guard !isPromoting || !view.recentWriters.contains(cluster.network) else { return }
     for instance in wanted where !staying.contains(where: { $0.instance == instance.id }) {
       guard let machine = best(of: candidates, zone: instance.zone, besides: placement.hosts) else { continue }
       hostCount += 1

@@ -25,6 +25,8 @@ struct FleetView: Sendable {
   var machines: [String: Machine] = [:]
   /// The time since the last client of each running cluster, by its network.
   var idleTimes: [String: Duration] = [:]
+  /// The networks of the clusters that have had a writer in the last 20 seconds.
+  var recentWriters: Set<String> = []
   /// The copies of the running clusters, by resource ID.
   var copies: [String: Copies] = [:]
 
