@@ -291,8 +291,8 @@ struct ServeCommand: AsyncParsableCommand {
         isLast = (try? await Task.sleep(for: .milliseconds(250))) == nil
         for event in service.events(since: next) {
           let time = TimestampFormatter.dateAndTime(Int(event.time / 1_000_000_000), offset: 0)
-          LineWriter.output.add(
-            escaped("\(time) UTC \(event.region) \(event.sourceType) \(event.source): \(event.message)"))
+          let source = [event.region, event.sourceType, event.source].filter { !$0.isEmpty }.joined(separator: " ")
+          LineWriter.output.add(escaped("\(time) UTC \(source): \(event.message)"))
           next = max(next, event.time + 1)
         }
       }
