@@ -81,14 +81,14 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var acuMax: Double
     /// The CPU usage during the last second, where 1.0 is one fully used CPU.
     public var processors: Double
-    /// Bytes of its engine and of the pages in its cache.
+    /// The memory of its engine and its page cache, in bytes.
     public var memoryUsedBytes: UInt64
     /// Bytes of the distinct pages that it has read in the last five minutes.
     public var workingSetBytes: UInt64
   }
   /// A storage node.
   public struct Node: Sendable, Codable, Hashable {
-    /// Its name, `n0`.
+    /// Its name, such as `n0`.
     public var identifier: String
     /// Its zone.
     public var zone: String
@@ -96,7 +96,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var isRunning: Bool
     /// Segments that it holds, by the volume's configuration.
     public var segments: Int
-    /// Bytes of pages and log of its segments.
+    /// The size of the pages and the log of its segments, in bytes.
     public var usedBytes: UInt64
     /// The lag of its slowest segment behind the most complete copy, in log records.
     public var lagRecords: UInt64
@@ -150,7 +150,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   }
   /// An endpoint.
   public struct Endpoint: Sendable, Codable, Hashable {
-    /// `cluster`, `reader`, or the name.
+    /// `cluster`, `reader`, or the name of a custom endpoint.
     public var name: String
     /// The instances that new connections go to now.
     public var members: [String]
@@ -179,7 +179,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var replication: String
   /// The volume epoch of the writer.
   public var epoch: UInt64
-  /// Volume durable LSN.
+  /// The volume durable LSN (VDL).
   public var vdl: UInt64
   /// The number of protection groups.
   public var groups: Int

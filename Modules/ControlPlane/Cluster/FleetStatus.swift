@@ -93,7 +93,7 @@ public struct FleetStatus: Sendable, Codable, Hashable {
       /// Something could not be probed, and nothing else speaks against it.
       case unknown
     }
-    /// The answer.
+    /// The verdict.
     public let outcome: Outcome
     /// The reasons, which are empty if the loss would be survived.
     public let reasons: [Reason]

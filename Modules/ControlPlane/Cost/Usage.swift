@@ -5,16 +5,16 @@ public import BorealisClusterModel
 public struct Usage: Hashable, Sendable, Codable {
   /// The use of instances of one class.
   public struct Provisioned: Hashable, Sendable, Codable {
-    /// Seconds that instances were there, added up.
+    /// The total time for which instances of the class existed, in seconds.
     public var seconds = 0.0
-    /// The size of one in ACUs, for a book that has no price for the class.
+    /// The size of the class in ACU, which is billed if the class has no price of its own.
     public var acu = 0.0
   }
   /// Seconds for which the cluster was measured, paused or not.
   public var seconds = 0.0
-  /// Seconds of those for which it was paused.
+  /// The part of that time for which it was paused.
   public var pausedSeconds = 0.0
-  /// ACUs of instances that are scaled, times seconds.
+  /// The ACU-seconds of serverless instances.
   public var acuSeconds = 0.0
   /// Provisioned instances by the name of their class.
   public var provisioned: [String: Provisioned] = [:]
@@ -22,7 +22,7 @@ public struct Usage: Hashable, Sendable, Codable {
   public var storageByteSeconds = 0.0
   /// Bytes by which the backup is larger than that, times seconds; a retention period of one day is free.
   public var backupByteSeconds = 0.0
-  /// Batches of log records, once for each 4 KiB that they begin, and not for each copy.
+  /// The log writes in units of 4 KiB, rounded up for each batch and counting one copy.
   public var writeIOs = 0.0
   /// Pages that instances have read from storage.
   public var readIOs = 0.0

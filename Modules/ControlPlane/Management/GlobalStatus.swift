@@ -46,7 +46,7 @@ public struct GlobalStatus: Hashable, Sendable, Codable {
     public var name: String
     /// The `host:port` address that the Region listens on.
     public var address: String
-    /// What it does.
+    /// Its replication state.
     public var state: State
     /// The durable LSN of its volume; nil if it is unreachable or incomplete.
     ///
@@ -73,7 +73,7 @@ public struct GlobalStatus: Hashable, Sendable, Codable {
   public var region: String
   /// The Region that writes; nil until the one that was asked has joined.
   public var primary: String?
-  /// Counted up with each switchover and failover, from 1.
+  /// A counter that starts at 1 and increases with each switchover and failover.
   public var generation: UInt32 = 0
   /// The recovery point objective (RPO) in milliseconds; nil if none is set.
   public var recoveryPointMilliseconds: UInt64?

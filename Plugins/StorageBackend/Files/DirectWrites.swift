@@ -7,7 +7,7 @@ import Synchronization
 /// O_DSYNC promises of one write what fdatasync promises of all before it: the bytes, and whatever is needed to find
 /// them, are on the device when the call returns, through a flush of the device's cache where it has one. Around the
 /// page cache, because otherwise the kernel copies the bytes, marks the page, looks for marked pages at the flush and
-/// waits for each: measured on six files (Decisions.md), 350 instead of 590 us for four of six.
+/// waits for each: measured on six files, 350 instead of 590 us for four of six.
 ///
 /// A failure leaves nothing in the page cache that a later flush could lose in silence; but the device may have failed
 /// to flush, so that the caller must treat it as a failed flush.

@@ -12,7 +12,7 @@ import Synchronization
 /// queue, and nodes write on threads of their own.
 ///
 /// And where the file system flushes a device as a whole (`deviceFile`) one flush follows the writes of all nodes, not
-/// one each: 205 instead of 480 us for six logs (Decisions.md). Each device has a thread of its own, so that one that
+/// one each: 205 instead of 480 us for six logs. Each device has a thread of its own, so that one that
 /// stands still holds up nobody elsewhere.
 ///
 /// A client alone needs not even that one: it leads its own flush (`FlushLeadership`).
