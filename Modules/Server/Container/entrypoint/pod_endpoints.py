@@ -55,6 +55,8 @@ class EndpointServices:
 
     def update(self) -> None:
         """Follows a change of the endpoints at once, and checks the Services at growing intervals afterwards."""
+        if not HOSTS.exists():
+            return
         if (endpoints := local_endpoints()) != self.endpoints:
             self.endpoints, self.delay = endpoints, 0.5
             if self.rules:

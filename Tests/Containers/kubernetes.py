@@ -1,0 +1,193 @@
+#!/usr/bin/env python3
+"""kubernetes.py PACKAGE [SCENARIO...]: runs the chart on a real Kubernetes of one node; needs root."""
+
+import json
+import os
+import signal
+import socket
+import subprocess
+import time
+from dataclasses import replace
+
+import boto3
+from installation import Installation, PodLogin
+from sandbox import HERE, ROOT, enter, run, work
+from service import MYSQL, PASSWORD, POSTGRESQL, REGION, USER, equal, expect, run_chosen, wait_until
+
+STORE = ("10.87.0.1", 9000)
+SCRAPE = """
+import os, ssl, urllib.request as http
+token = {"Authorization": "Bearer " + open("/api/metrics-token").read()}
+request = http.Request(os.environ["AWS_ENDPOINT_URL"] + "/metrics", headers=token)
+print(http.urlopen(request, context=ssl.create_default_context(cafile="/api/ca.crt")).read().decode())
+"""
+
+
+def pods(release: Installation) -> set[str]:
+    return {one["metadata"]["uid"] for one in release.get("pods", "rds-0", "rds-1", "rds-2")["items"]}
+
+
+def machines(release: Installation) -> dict[str, int]:
+    """Returns the number of volumes on each machine."""
+    return {one["record"]["name"]: one["volumes"] for one in release.status()["machines"]}
+
+
+def pod_of_writer(release: Installation) -> str:
+    """Finds the pod that has the server process of a new connection to the writer."""
+    login = release.login("shop")
+    with subprocess.Popen(login.command(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+        print("BEGIN; SELECT pg_backend_pid();", file=client.stdin, flush=True)
+        title = f"cat /proc/{int(client.stdout.readline())}/cmdline || true"
+        (pod,) = (
+            one
+            for one in machines(release)
+            if "in transaction" in release.kubectl("exec", one, "--", "sh", "-c", title)
+        )
+    return pod
+
+
+def access(release: Installation) -> None:
+    """The Secrets, the security group and declared clusters follow the values without a restart."""
+    release.install()
+    login, rds, first = release.login("shop"), release.rds(), pods(release)
+
+    def is_reader(key: str) -> str:
+        uri = release.secret("rds-shop")[key]
+        return release.kubectl("exec", "client", "--", "psql", uri, "-Atc", "SELECT pg_is_in_recovery()")
+
+    equal([is_reader("uri"), is_reader("reader-uri")], ["f", "t"])
+    expect('"shop"' in release.kubectl("exec", "client", "--", "python3", "-c", SCRAPE), "shop has no metrics")
+    rds.modify_db_cluster(DBClusterIdentifier="shop", RotateMasterUserPassword=True, ApplyImmediately=True)
+    wait_until("the Secret has the new password", lambda: release.secret("rds-shop")["password"] != login.password, 2)
+    login = release.login("shop")
+
+    address = release.get("pod", "client")["status"]["podIP"]
+    release.upgrade(allowedNetworks=[])
+    wait_until("the client is refused", lambda: f"{address} is not in" in login.attempt("SELECT 1").stderr, 1)
+    release.upgrade(allowedNetworks=[f"{address}/32"], clusters={"shop": {}, "blog": {"engine": MYSQL, "instances": 1}})
+    equal(release.login("blog").sql("SELECT database()"), "blog")
+    release.kubectl("delete", "service", "rds-shop")
+    login.sees("SELECT 1", "1")
+
+    rds.modify_db_cluster(DBClusterIdentifier="shop", NewDBClusterIdentifier="store", ApplyImmediately=True)
+    replace(login, host=login.host.replace("shop", "store")).sees("SELECT 1", "1")
+    # The Secret returns in the same pass that would create `shop` again.
+    for _ in range(2):
+        release.kubectl("delete", "secret", "rds-blog")
+        release.secret("rds-blog")
+    equal({one["DBClusterIdentifier"] for one in rds.describe_db_clusters()["DBClusters"]}, {"blog", "store"})
+    expect("rds-shop" not in release.names("services"), "the former name still has a Service")
+    expect("cannot be changed" in release.helm(endpointNetwork="10.200.0.0/16").stderr, "the network was changed")
+    equal(pods(release), first)
+
+
+def failures(release: Installation) -> None:
+    release.install()
+    pod = pod_of_writer(release)
+    with release.writing("Killing the writer's pod"):
+        os.kill(release.process(pod), signal.SIGKILL)
+        wait_until("it restarts", lambda: release.get("pod", pod)["status"]["containerStatuses"][0]["restartCount"], 2)
+    pod = pod_of_writer(release)
+    volume = release.get("pvc", f"data-{pod}")["spec"]["volumeName"]
+    with release.writing("Deleting the writer's pod with its volume"):
+        process = release.process(pod)
+        release.kubectl("delete", "pvc", f"data-{pod}", "--wait=false")
+        os.kill(process, signal.SIGKILL)
+        release.kubectl("delete", "pod", pod, "--now")
+    expect(release.get("pvc", f"data-{pod}")["spec"]["volumeName"] != volume, "the pod has kept its volume")
+    with release.writing("Deleting all pods at once"):
+        release.kubectl("delete", "pods", "rds-0", "rds-1", "rds-2")
+
+
+def upgrade(release: Installation) -> None:
+    release.install(clusters={"shop": {}, "blog": {"engine": MYSQL}})
+    first = pods(release)
+    with release.writing("Upgrading all pods"):
+        release.upgrade(options=["--storage-limit=50GiB"])
+    equal(pods(release) & first, set())
+
+
+def resize(release: Installation) -> None:
+    release.install()
+    with release.writing("Growing to four pods"):
+        release.upgrade(replicas=4)
+    release.upgrade(clusters={"shop": {}, "blog": {}})
+    with release.writing("Shrinking to three pods"):
+        equal(machines(release)["rds-3"], 1)
+        release.upgrade(replicas=3)
+    equal(machines(release), {"rds-0": 2, "rds-1": 2, "rds-2": 2})
+    with release.writing("Growing to five pods, one of them with its former volume"):
+        release.upgrade(replicas=5)
+    equal(len(machines(release)), 5)
+    expect("one at a time" in release.helm(replicas=3).stderr, "two pods were removed at once")
+
+
+def start_object_store() -> dict[str, str]:
+    """Starts MinIO, which ends with the sandbox, and returns the variables of its clients."""
+    key, secret, address = "borealis-test", "secret-of-the-test", f"{STORE[0]}:{STORE[1]}"
+    settings = {"MINIO_ROOT_USER": key, "MINIO_ROOT_PASSWORD": secret, "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
+    with (work() / "logs/minio.log").open("w") as log:
+        command = ["minio", "server", work() / "minio", "--address", address]
+        subprocess.Popen(command, env=os.environ | settings, stdout=log, stderr=log)
+    wait_until("MinIO listens", lambda: socket.socket().connect_ex(STORE) == 0)
+    keys = {"aws_access_key_id": key, "aws_secret_access_key": secret}
+    boto3.client("s3", REGION, endpoint_url=f"http://{address}", **keys).create_bucket(Bucket="backups")
+    variables = {"AWS_ENDPOINT_URL": f"http://{address}", "AWS_REGION": REGION, "AWS_EC2_METADATA_DISABLED": "true"}
+    return variables | {name.upper(): value for name, value in keys.items()}
+
+
+def rebuild(release: Installation) -> None:
+    """The bucket and the saved Secret bring back the clusters with their names, passwords and certificates."""
+    variables = [f"--from-literal={name}={value}" for name, value in start_object_store().items()]
+    release.kubectl("create", "secret", "generic", "bucket", *variables)
+    release.install(backup={"destination": "s3://backups/rds"}, environmentSecret="bucket")
+    with release.writing("Writing before the uninstallation"):
+        time.sleep(5)
+
+    def secrets() -> list[dict[str, str]]:
+        # The token for the metrics is not part of the backup.
+        return [release.secret(name) | {"metrics-token": ""} for name in ("rds-shop", "rds--api")]
+
+    before = secrets()
+    saved = release.kubectl("get", "secret", "rds--keys", "--output=yaml")
+    run("helm", "uninstall", "rds", "--namespace", release.namespace)
+    wait_until(
+        "the release is gone", lambda: release.names("pods,services,secrets") == {"client", "bucket", "rds--keys"}, 2
+    )
+    release.kubectl("delete", "secret/rds--keys", *(f"pvc/data-rds-{number}" for number in range(3)))
+    release.kubectl("create", "--filename=-", text=saved)
+    began = time.monotonic()
+    release.upgrade()
+    release.login("shop")
+    print(f"The release was rebuilt in {time.monotonic() - began:.0f} s.")
+    release.verify()
+    equal(secrets(), before)
+
+
+def opentofu(release: Installation) -> None:
+    release.install(clusters={})
+    provider = (ROOT / "Examples/Terraform/main.tf").read_text().partition("\nresource ")[0]
+    release.kubectl(
+        "exec", "-i", "client", "--", "tee", "/srv/main.tf", text=provider + (HERE / "cluster.tf").read_text()
+    )
+    values = {"endpoint": release.secret("rds--api")["AWS_ENDPOINT_URL"], "password": PASSWORD, "port": 5433}
+    variables = ["CHECKPOINT_DISABLE=1", *(f"TF_VAR_{name}={value}" for name, value in values.items())]
+
+    def tofu(*arguments: str) -> str:
+        return release.kubectl("exec", "client", "--", "env", *variables, "/tofu/bin/tofu", "-chdir=/srv", *arguments)
+
+    tofu("init", "-plugin-dir=/tofu/plugins")
+    tofu("apply", "-auto-approve")
+    tofu("plan", "-detailed-exitcode")
+    hosts = json.loads(tofu("output", "-json", "endpoints"))
+    equal(hosts, [f"rds-orders{suffix}.{release.namespace}.svc" for suffix in ("", "--ro", "-1--instance")])
+    for host in hosts:
+        PodLogin(POSTGRESQL, host, 5433, USER, PASSWORD, "orders", release.process("client")).sees("SELECT 1", "1")
+    tofu("destroy", "-auto-approve")
+    wait_until("the Services are gone", lambda: release.names("services") == {"rds", "rds--pods"}, 2)
+
+
+if __name__ == "__main__":
+    enter()
+    subprocess.run([HERE / "start-kubernetes.sh"], stdout=subprocess.DEVNULL, check=True)
+    run_chosen(access, failures, upgrade, resize, rebuild, opentofu, setup=Installation)
