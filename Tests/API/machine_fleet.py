@@ -83,8 +83,14 @@ class Machine:
         options += ["--addresses", ENDPOINTS, "--hosts-file", "/etc/hosts", *joined, *self.fleet.options]
         with (work / "serve.log").open("a") as log:
             command = self.command(self.fleet.binary, "serve", self.directory, *options)
+            # The kernel divides the CPUs among sessions, and each database process has one.
             self.process = subprocess.Popen(
-                command, env=self.fleet.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+                command,
+                env=self.fleet.environment,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
             )
 
     def processes(self) -> dict[int, list[str]]:

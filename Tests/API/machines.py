@@ -15,12 +15,27 @@ import ssl
 import subprocess
 import time
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from machine_fleet import CLIENT, Fleet, Ledger, isolate, ledgers, run
-from service import DATABASE, MYSQL, PASSWORD, POSTGRESQL, USER, Login, equal, expect, refused, run_chosen, wait_until
+from machine_fleet import CLIENT, Fleet, Ledger, Machine, isolate, ledgers, run
+from service import (
+    DATABASE,
+    MYSQL,
+    PASSWORD,
+    POSTGRESQL,
+    REGION,
+    USER,
+    Login,
+    equal,
+    expect,
+    refused,
+    run_chosen,
+    wait_until,
+)
 
 PAUSING = {"ServerlessV2ScalingConfiguration": {"MinCapacity": 0, "MaxCapacity": 1, "SecondsUntilAutoPause": 3}}
+PUBLIC_FILES = (".crt",)
 CLUSTERS = int(os.environ.get("BOREALIS_CLUSTERS", "4"))
 
 
@@ -88,9 +103,13 @@ def maintenance(fleet: Fleet) -> None:
 
 
 def pausing(fleet: Fleet, count: int) -> list[Login]:
-    logins = [fleet.create(f"idle{number}", [POSTGRESQL, MYSQL][number % 2], **PAUSING) for number in range(count)]
-    for login in logins:
+    def create(number: int) -> Login:
+        login = fleet.create(f"idle{number}", [POSTGRESQL, MYSQL][number % 2], **PAUSING)
         login.sql("CREATE TABLE t (n int); INSERT INTO t VALUES (7)")
+        return login
+
+    with ThreadPoolExecutor(2) as pool:
+        logins = list(pool.map(create, range(count)))
     wait_until("no cluster has a process", lambda: not fleet.hosts())
     return logins
 
@@ -237,6 +256,12 @@ def features(fleet: Fleet) -> None:
     metrics = fleet.client("cloudwatch")
     selection = {"Dimensions": [{"Name": "DBInstanceIdentifier", "Value": "orders-1"}]}
     wait_until("the reader has metrics", lambda: metrics.list_metrics(**selection)["Metrics"], 2)
+    rds.modify_db_cluster(**orders, MonitoringInterval=1, MonitoringRoleArn="arn:aws:iam::000000000000:role/monitor")
+    logs, group = fleet.client("logs"), {"logGroupName": "RDSOSMetrics"}
+    wait_until("both instances are sampled", lambda: len(logs.describe_log_streams(**group)["logStreams"]) == 2)
+    for name, process in (("orders-1", "startup"), ("orders-2", "walwriter")):
+        samples = logs.get_log_events(**group, logStreamName=fleet.instance(name)["DbiResourceId"])["events"]
+        expect(process in samples[-1]["message"], samples[-1])
 
     link = fleet.machines[fleet.front].borealis("console", fleet.directory, "--no-browser")
     session = console(fleet, "login", code=link.strip().split("#code=")[1])["token"]
@@ -249,7 +274,6 @@ def features(fleet: Fleet) -> None:
     arn = fleet.cluster("orders")["DBClusterArn"]
     global_cluster = {"GlobalClusterIdentifier": "world", "SourceDBClusterIdentifier": arn}
     refused("InvalidParameterCombination", rds.create_global_cluster, **global_cluster)
-    refused("InvalidParameterCombination", rds.modify_db_cluster, **orders, MonitoringInterval=60)
     blue_green = {"BlueGreenDeploymentName": "next", "Source": arn}
     refused("SourceClusterNotSupportedFault", rds.create_blue_green_deployment, **blue_green)
     rds.stop_db_cluster(**orders)
@@ -321,31 +345,68 @@ def usage(fleet: Fleet, seconds: int = 20) -> str:
     return f"{cores:.2f} cores and {total('smaps_rollup', r'Pss: +([0-9]+)') >> 10} MiB"
 
 
+def writers(machine: Machine) -> set[Path]:
+    """The directories of the machine's hosts that run a writer."""
+    return {path.parent for path in machine.directory.glob("hosts/*/ports.json") if "writer" in path.read_text()}
+
+
+def neighbors(fleet: Fleet) -> None:
+    """The user ID of a database server can read no volume, backup or secret, and no file of another cluster."""
+    for name, engine in (("orders", POSTGRESQL), ("shop", MYSQL)):
+        fleet.create(name, engine, instances=0)
+        fleet.add_instance(name, f"{name}-1", AvailabilityZone=f"{REGION}a")
+        fleet.wait(name)
+    machine = fleet.machines["a"]
+    users = {Path(f"/proc/{pid}").stat().st_uid for pid in machine.processes() if Path(f"/proc/{pid}").exists()} - {0}
+    equal(len(users), 2)
+    listing = machine.command("find", machine.root, fleet.work / "backups", "-type", "f", "-printf", "%U %p\\n")
+    files = [line.split(" ", 1) for line in subprocess.run(listing, capture_output=True, text=True).stdout.splitlines()]
+    for part in ("/volumes/", "/backups/", "/secrets/", "bundle.pem", "/replicas/"):
+        expect(any(part in path for _, path in files), f"no path has {part}")
+    for user in users:
+        (own,) = {path.split("/hosts/")[1].split("/")[0] for owner, path in files if owner == str(user)}
+        others = "".join(f"{path}\n" for _, path in files if f"/hosts/{own}/" not in path)
+        identity = ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups"]
+        probe = machine.command(*identity, "sh", "-c", 'while read -r f; do [ ! -r "$f" ] || echo "$f"; done')
+        readable = subprocess.run(probe, input=others, capture_output=True, text=True, check=True).stdout.split()
+        equal([path for path in readable if not path.endswith(PUBLIC_FILES)], [])
+
+
 def many(fleet: Fleet) -> None:
     """Measures BOREALIS_CLUSTERS idle clusters, and then loses a machine while all of them take writes."""
     print(f"Without clusters, the three machines take {usage(fleet)}.", flush=True)
     logins = [fleet.create(f"c{n}", MYSQL if n % 4 == 3 else POSTGRESQL, 1 + n % 2) for n in range(CLUSTERS)]
     time.sleep(10)
     print(f"With {CLUSTERS} idle clusters and {len(fleet.hosts())} instances, they take {usage(fleet)}.", flush=True)
+    before = [writers(machine) for machine in fleet.machines.values()]
     with ledgers(*logins, interval=1) as running:
         fleet.machines["a"].lose()
         time.sleep(6)
         report("machine a lost; every second cluster has a reader", running)
+    moved = (before[1] | before[2]) - writers(fleet.machines["b"]) - writers(fleet.machines["c"])
+    print(f"The machines had {[len(one) for one in before]} writers. Of those on b and c, {len(moved)} failed over.")
 
 
 def many_paused(fleet: Fleet) -> None:
     """Measures BOREALIS_CLUSTERS paused clusters."""
     print(f"Without clusters, the three machines take {usage(fleet)}.", flush=True)
     free = shutil.disk_usage(fleet.work).free
-    pausing(fleet, CLUSTERS)
+    logins = pausing(fleet, CLUSTERS)
     time.sleep(10)
     disk = (free - shutil.disk_usage(fleet.work).free) // CLUSTERS >> 20
     print(f"With {CLUSTERS} paused clusters, they take {usage(fleet)}, and {disk} MiB of disk for each.")
+    for engine in (POSTGRESQL, MYSQL):
+        times = []
+        for login in [login for login in logins if login.engine == engine][:20]:
+            began = time.monotonic()
+            equal(login.sql("SELECT n FROM t"), "7")
+            times.append(round(time.monotonic() - began, 1))
+        print(f"The first queries on {engine} took {sorted(times)} s.")
 
 
 if __name__ == "__main__":
     isolate()
     run_chosen(
-        lost_machine, maintenance, paused, rebuilt, features, churn, many, many_paused,
+        lost_machine, maintenance, paused, rebuilt, features, churn, neighbors, many, many_paused,
         setup=lambda binary: Fleet(binary, "--replace-after", "30s"),
     )  # fmt: skip

@@ -76,7 +76,9 @@ class Machines(API):
         command += ["--listen", self.network.addresses[name], "--memory", "16GiB", *self.service.options]
         command += ["--tls-certificate", self.work / "api.crt", "--tls-key", self.work / "api.key"]
         with (self.work / "serve.log").open("a") as log:
-            self.serving[name] = subprocess.Popen(list(map(str, command)), stdout=log, stderr=log)
+            self.serving[name] = subprocess.Popen(
+                list(map(str, command)), stdout=log, stderr=log, start_new_session=True
+            )
 
     def stop(self, name: str, how: signal.Signals) -> None:
         os.kill(child(self.serving[name]), how)

@@ -47,7 +47,7 @@ class Executor:
         self.interrupted = threading.Event()
 
     def run_all(self, parts: list[Part], report: Callable[[Result], None], deadline: float = math.inf) -> list[Part]:
-        """Runs the parts, and returns those that were not started because they would end after the Unix time `deadline`.
+        """Runs the parts, and returns those left out because they would end after the Unix time `deadline`.
 
         The longest parts run first, so that the lanes end at about the same time. With a deadline, the required parts
         run first, and the seed orders the others, so that different ones are left out for each commit.

@@ -295,7 +295,7 @@ PARTS = [
     Part("service", LONG, 130, 1800, aws("machines.py", "features"), alone=True, needs=(*AWS_MYSQL, "etcd"),
          needs_root=True, sources=("Modules/Server/Lifecycle/Machines/", "Tests/API/machine_fleet.py")),
     Part("service-long", LONG, 1200, 3600,
-         aws("machines.py", "lost_machine maintenance paused rebuilt churn many many_paused"), alone=True,
+         aws("machines.py", "lost_machine maintenance paused rebuilt churn neighbors many many_paused"), alone=True,
          needs=(*AWS_MYSQL, "etcd"), needs_root=True),
     Part("aws-terraform", LONG, 700, 2400, aws("terraform.py"), needs=("aws", "opentofu"),
          sources=("Modules/Server/API/", "Modules/Server/Lifecycle/", "Examples/Terraform/", "Tests/API/terraform.py")),
@@ -372,6 +372,12 @@ PARTS = [
          'Tests/Documentation/messages.py; Tests/Documentation/references.py; '
          'Modules/Server/Debian/manual.py "$BOREALIS" --check; '
          'Tests/Documentation/tutorials.py "$BUILD"'),
+    Part("tutorial-mysql", LONG, 60, 1800,
+         'PATH="/opt/mysql-8.4/bin:$PATH" Tests/Documentation/tutorials.py "$BUILD" --only mysql',
+         needs=("mysql",), needs_root=True, sources=("Documentation/Start/MySQLTutorial.md",)),
+    Part("tutorial-aws", LONG, 150, 1800,
+         'PATH="$PWD/.build-aws/bin:$PATH" Tests/Documentation/tutorials.py "$BUILD" --only aws',
+         needs=AWS_MYSQL, needs_root=True, sources=("Documentation/Start/AWSTutorial.md",)),
     Part("api-reference", LONG, 20, 900, 'Tests/Documentation/docc.sh "$BUILD"', computes=True,
          sources=("Modules/Library/Borealis/", "Modules/Protocols/", "Modules/ControlPlane/")),
     Part("runner", QUICK, 5, 600, "python3 -m unittest discover -s Tests/Runner"),

@@ -92,7 +92,9 @@ def unexpected_skips(result: Result) -> list[str]:
     return [test for test in result.skipped if not any(reason in test for reason in EXPECTED_SKIPS)]
 
 
-def run(parts: list[Part], build: pathlib.Path, is_strict: bool, resumes: bool = False, deadline: float = math.inf) -> bool:
+def run(
+    parts: list[Part], build: pathlib.Path, is_strict: bool, resumes: bool = False, deadline: float = math.inf
+) -> bool:
     """Runs the parts and prints a summary. Returns whether the run has passed."""
     progress = Progress(ROOT, build / "passed-parts", resumes)
     earlier = [part for part in parts if progress.has_passed(part)]

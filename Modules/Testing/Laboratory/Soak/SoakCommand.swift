@@ -15,7 +15,7 @@ struct SoakCommand: ParsableCommand {
       test early and still produces the report. The exit code is 1 if a problem was found.
 
       Example:
-        borealis soak --minutes 10 --report reports
+        borealis soak --minutes 10 --report .
       """)
 
   @Option(help: "The duration of the test, in minutes.") var minutes = 60.0
