@@ -178,6 +178,14 @@ private struct SimulatedFleet {
     let problem = try SimulatedFleet.run(seed: seed)
     #expect(problem == nil)
   }
+  @Test func clientsOfAResumedClusterWaitUntilItsFormerHostsHaveStopped() throws {
+    var catalog = try SimulatedFleet(bug: nil).catalog
+    for activity in [ClusterPlacement.Activity.stopping, .running] {
+      catalog.clusters[2].placement?.activity = activity
+      let routes = try #require(catalog.orders()["a"]).routes.filter { $0.network == catalog.clusters[2].network }
+      #expect(Set(routes.map(\.isPaused)) == [activity == .stopping])
+    }
+  }
   @Test func plantedBugsAreFound() throws {
     for bug in SimulatedFleet.Bug.allCases {
       #expect(try (1...20).contains { try SimulatedFleet.run(seed: $0, bug: bug) != nil }, "\(bug) was not found")

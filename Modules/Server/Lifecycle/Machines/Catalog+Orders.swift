@@ -65,7 +65,9 @@ extension Catalog {
     guard !instances.isEmpty, !cluster.isStopped || cluster.placement?.activity == .running && cluster.stopTime != nil,
       cluster.phase == .created, cluster.deletion == nil, cluster.failure == nil
     else { return [] }
-    let (allow, isPaused) = (allowedNetworks(of: cluster), isPaused(cluster))
+    let allow = allowedNetworks(of: cluster)
+    // A client can resume a cluster whose hosts are still stopping, and must wait for the next ones.
+    let isPaused = isPaused(cluster) || cluster.placement?.activity != .running
     func route(
       _ address: String, to targets: [Int], port: UInt16? = nil, isReader: Bool = false, excludesWriter: Bool = false
     )

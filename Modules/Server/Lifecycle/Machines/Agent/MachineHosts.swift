@@ -170,8 +170,11 @@
     private func finish(_ report: inout MachineReport.Host, _ order: MachineOrders.Host?, isStopped: Bool) -> Bool {
       let (name, process) = (report.name, process(report.name))
       if process.exists {
+        // The gateways send no more clients through a host that stops.
+        let wasWriter = report.ports.take()?.writer != nil
+        publish(report)
         // When the whole cluster stops, the writer must not hand its role to a reader that stops too.
-        if report.ports?.writer != nil, order?.reportsEnd == true { waitForOtherHosts(of: report) }
+        if wasWriter, order?.reportsEnd == true { waitForOtherHosts(of: report) }
         // The next round finds a process that has not ended.
         if !process.stop(seconds: 120) { try? process.kill() }
         return false
