@@ -88,8 +88,9 @@ struct PlacementPlan {
 
   // MARK: Machines
 
+  /// Whether the copies and the etcd member move, which they do after the instances so that no failover waits for them.
   private func isDeparting(_ machine: MachineRecord) -> Bool {
-    machine.state == .removing
+    machine.state == .removing && view.report(of: machine.name)?.hosts.contains(where: \.isRunning) != true
       || machine.state != .removed && view.machines[machine.name]?.silence ?? .zero >= replaceAfter
   }
 
