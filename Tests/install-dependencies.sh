@@ -298,11 +298,11 @@ for group in "$@"; do
   prometheus) program prometheus prometheus ;;
   package) program dpkg-shlibdeps dpkg-dev; program systemd-analyze systemd ;;
   hosts) program debootstrap debootstrap; program systemd-nspawn systemd-container ;;
-  image) program mmdebstrap mmdebstrap; program podman podman; program runc runc ;;
+  image) program mmdebstrap mmdebstrap; program podman podman; program runc runc; program iptables iptables ;;
   compose) install_from_conda compose docker-compose ;;
   helm) install_from_conda helm kubernetes-helm; install_schemas ;;
   kubernetes)
-    program containerd containerd; program runc runc; program nft nftables; program iptables iptables
+    program containerd containerd; program runc runc; program nft nftables
     [ -x /usr/lib/cni/bridge ] || packages+=(containernetworking-plugins)
     install_from_conda kubernetes "${kubernetes[@]}"
     ;;

@@ -108,8 +108,8 @@ def memory_limit(_: None) -> None:
     """A table can be larger than the limit, and instances that do not fit are refused."""
     start("--memory", "1g")
     login = printed_login()
-    login.sql("CREATE TABLE t AS SELECT n, repeat(md5(n::text), 30) FROM generate_series(1, 1000000) n")
-    equal(login.sql("SELECT count(*), pg_table_size('t') > 2 ^ 30 FROM t"), "1000000|t")
+    login.sql("CREATE TABLE t AS SELECT n, repeat(md5(n::text), 30) FROM generate_series(1, 1100000) n")
+    equal(login.sql("SELECT count(*), pg_table_size('t') > 2 ^ 30 FROM t"), "1100000|t")
     counters = run("podman", "exec", NAME, "cat", "/sys/fs/cgroup/memory/memory.oom_control")
     expect("oom_kill 0" in counters, counters)
     rds, common = client(), {"DBClusterIdentifier": "app", "Engine": POSTGRESQL, "DBInstanceClass": "db.r6g.large"}

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 import boto3
 from installation import Installation, PodLogin
-from sandbox import HERE, ROOT, enter, run, work
+from sandbox import HERE, ROOT, attempt, enter, run, work
 from service import MYSQL, PASSWORD, POSTGRESQL, REGION, USER, equal, expect, run_chosen, wait_until
 
 STORE = ("10.87.0.1", 9000)
@@ -63,7 +63,17 @@ def access(release: Installation) -> None:
 
     address = release.get("pod", "client")["status"]["podIP"]
     release.upgrade(allowedNetworks=[])
-    wait_until("the client is refused", lambda: f"{address} is not in" in login.attempt("SELECT 1").stderr, 1)
+    psql = [
+        "kubectl",
+        "--namespace",
+        release.namespace,
+        "exec",
+        "client",
+        "--",
+        "psql",
+        release.secret("rds-shop")["uri"],
+    ]
+    wait_until("the client is refused", lambda: f"{address} is not in" in attempt(*psql).stderr, 1)
     release.upgrade(allowedNetworks=[f"{address}/32"], clusters={"shop": {}, "blog": {"engine": MYSQL, "instances": 1}})
     equal(release.login("blog").sql("SELECT database()"), "blog")
     release.kubectl("delete", "service", "rds-shop")

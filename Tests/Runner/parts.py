@@ -113,6 +113,16 @@ def combinations(name: str, tier: Tier, seconds: int, options: str) -> Part:
     return Part(name, tier, seconds, 1500 + 3 * seconds, command, alone=True, needs=needs, needs_root=True)
 
 
+def containers(name: str, seconds: int, *needs: str) -> Part:
+    """A test of the container image, which is built from the package."""
+    command = (
+        f'folder=$BUILD/{name}-package; {BUILD_PACKAGE}; env PATH="$PWD/.build-aws/bin:$PATH" '
+        f'Tests/Containers/{name}.py "$folder"/borealis_*.deb'
+    )
+    needs = ("aws", "package", "image", *needs)
+    return Part(name, LONG, seconds, 1500 + 3 * seconds, command, alone=True, needs=needs, needs_root=True)
+
+
 def campaign(name: str, option: str, seeds: int, seconds: int, sources: tuple[str, ...]) -> list[Part]:
     """A simulator campaign on new seeds: a tenth of them in the quick tier, and `seeds` others in the long tier."""
     run = f'"$BOREALIS" sim {option} --threads 1'
@@ -395,6 +405,9 @@ PARTS = [
     Part("package", CI, 70, 1500,
          f'folder=$BUILD/package; {BUILD_PACKAGE}; Tests/Package/first-hour.sh "$folder"/borealis_*.deb',
          needs=("package", "etcd"), needs_root=True),
+    Part("chart", CI, 5, 300, ".build-schemas/bin/python3 Tests/Containers/chart.py", needs=("helm",)),
+    containers("image", 400, "compose", "mariadb"),
+    containers("kubernetes", 1600, "helm", "kubernetes", "minio", "opentofu"),
     Part("released-client", LONG, 600, 3600, "Tests/Released/client.sh build; Tests/Released/client.sh run",
          sources=("Package.swift", "Tests/Released/client/")),
     Part("mixed-releases", LONG, 900, 3600,
