@@ -50,7 +50,8 @@ class Machines(API):
         self.route()
         self.eventually(self.check_machines)
         profiles = configparser.ConfigParser()
-        profiles.read(self.service.directory / "credentials")
+        path = self.service.directory / "credentials"
+        self.eventually(lambda: require(profiles.read(path), "every machine has the access keys", path))
         keys = profiles["default"]
         self.service.key, self.service.secret = keys["aws_access_key_id"], keys["aws_secret_access_key"]
         self.trust_service()
