@@ -41,7 +41,7 @@ public final class LifecycleService: Sendable {
     ///
     /// Without one, endpoints have only addresses.
     public var hostsFile: String?
-    /// A pattern such as `rds-*.shop.svc` that replaces the names in the form of RDS; it needs `machine` and `hostsFile`.
+    /// A pattern such as `rds-*.shop.svc` for the names of the endpoints; it needs `machine` and `hostsFile`.
     public var endpointNames: String?
     /// The size at which the tables of each cluster stop growing; the tag `borealis:storage-limit` overrides it.
     public var storageLimit: ByteCount?
