@@ -117,8 +117,7 @@ public final class ClusterHost: Sendable {
       region = nil
     }
     secrets = SecretReplica(of: cluster)
-    // The machines of a service watch their etcd members once for all hosts.
-    monitor = FleetMonitor(options.includesController ? nil : options.failover?.store) {
+    monitor = FleetMonitor(options.failover?.store, isShared: options.includesController) {
       cluster.post($0, $1, level: $2)
     }
     var own = HostState(name: name)

@@ -35,16 +35,19 @@ final class FleetMonitor: Sendable {
   private static let (etcdInterval, portInterval, validity): (UInt64, UInt64, UInt64) = (10_000, 5000, 15_000)
 
   private let store: (any ReplicatedClusterStore)?
+  /// Whether the many hosts of a service share etcd, so that it is probed only for a status, and less often.
+  private let isShared: Bool
   private let announce: Announce
   private let state = Guarded(State())
 
-  init(_ store: (any ClusterStore)?, announce: @escaping Announce) {
+  init(_ store: (any ClusterStore)?, isShared: Bool = false, announce: @escaping Announce) {
+    self.isShared = isShared
     (self.store, self.announce) = (store as? any ReplicatedClusterStore, announce)
   }
 
   /// Runs the probes that are due; the caller repeats this once a second.
   func tick(writer: TCPAddress?) async {
-    probeEtcd(ifOlderThan: Self.etcdInterval)
+    if !isShared { probeEtcd(ifOlderThan: Self.etcdInterval) }
     await probePort(writer)
   }
   private static func age(_ time: Instant) -> UInt64 { SystemClock.now.nanoseconds(since: time) / 1_000_000 }
@@ -56,7 +59,8 @@ final class FleetMonitor: Sendable {
   /// While a member times out, the call returns the last result instead of waiting for that member each time, and
   /// probes less often, because the member may be overloaded.
   func etcdMembers() async -> [StoreMemberHealth]? {
-    probeEtcd(ifOlderThan: state.withLock { $0.etcd?.hasTimedOut } == true ? 5000 : 1000)
+    let age: UInt64 = state.withLock { $0.etcd?.hasTimedOut } == true ? 5000 : 1000
+    probeEtcd(ifOlderThan: isShared ? Self.etcdInterval : age)
     let start = SystemClock.now
     while true {
       let (last, isProbing) = state.withLock { ($0.etcd, $0.isProbingEtcd) }
