@@ -45,6 +45,10 @@ class Progress:
         path = self.folder / part.name
         return self.fingerprint is not None and path.is_file() and path.read_text() == self.fingerprint
 
+    def has_outdated_pass(self, part: Part) -> bool:
+        """Whether the part passed before the latest change. Such parts are the least likely to fail, and run last."""
+        return self.fingerprint is not None and (self.folder / part.name).is_file() and not self.has_passed(part)
+
     def record(self, part: Part, has_passed: bool) -> None:
         """Records an outcome. A pass does not count if the tree has changed since the run began."""
         path = self.folder / part.name

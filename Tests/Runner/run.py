@@ -123,7 +123,9 @@ def run(
         show(result, f"[{len(results):2}/{len(parts)}]")
 
     began = time.monotonic()
-    deferred = executor.run_all(parts, report, deadline)
+    repeated = [part for part in parts if progress.has_outdated_pass(part)]
+    deferred = executor.run_all([part for part in parts if part not in repeated], report, deadline)
+    deferred += executor.run_all(repeated, report, deadline)
     show_deferred(deferred)
     skips = [f"{part.name}: {reason}" for part, reason in reasons.items()]
     skips += [f"{result.part.name}: {test}" for result in results for test in unexpected_skips(result)]

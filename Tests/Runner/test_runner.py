@@ -122,6 +122,12 @@ class ResumptionTests(unittest.TestCase):
         os.environ["SIM_MINUTES"] = "123"
         self.assertEqual(self.executed(a="true"), ["a"])
 
+    def test_after_a_change_the_parts_that_have_never_passed_run_first(self) -> None:
+        self.executed(a="true", b="false")
+        self.shell("echo 2 >source")
+        self.assertEqual(self.executed(a="test -e build/b", b="sleep 0.5; touch build/b"), ["a", "b"])
+        self.assertTrue(self.has_passed)
+
     def test_an_ordinary_run_omits_nothing_and_its_failure_cancels_a_pass(self) -> None:
         self.executed(a="true", b="true")
         self.assertEqual(self.executed(resumes=False, a="true", b="false"), ["a", "b"])
