@@ -18,7 +18,8 @@ comma := ,
 
 # With CEPH=1, the tool and its package can also keep volumes in Ceph, and need librados.
 TRAITS := API,Etcd,KeyServices,ModelServices,MySQL,Router,S3$(if $(filter 1,$(CEPH)),$(comma)RADOS)
-BUILD := -c release --traits $(TRAITS) --scratch-path .build
+TOOL_PATH := .build
+BUILD := -c release --traits $(TRAITS) --scratch-path $(TOOL_PATH) $(TOOL_OPTIONS)
 # The tests are built with all traits, in directories of their own.
 TEST_BUILD := --traits API,CommandLine,Etcd,GRDB,KeyServices,ModelServices,MySQL,Observability,RADOS,Router,S3,ServiceLifecycle -debug-info-format none
 # $(call test_build,DIRECTORY) is a debug build that indexes only the test targets; see the end of Package.swift.
@@ -44,7 +45,7 @@ demo: setup
 tool: setup-server $(if $(filter 1,$(CEPH)),setup-rados)
 	$(SWIFT_BUILD) $(BUILD) --product borealis
 	$(SWIFT_BUILD) $(BUILD) --product borealis-lab
-	$(call server_plugin,.build/release)
+	$(call server_plugin,$(TOOL_PATH)/release)
 
 # Builds .build/package/borealis_VERSION_ARCHITECTURE.deb, which includes the Swift runtime.
 package: setup-package tool
@@ -74,12 +75,12 @@ test: test-build
 test-ci: test-build
 	$(RUN) .build-tests/debug ci,changed $(if $(DEADLINE),--deadline $(DEADLINE))
 
-# Runs every part on a release build. `make test-long PART=name` runs one, and SIM_MINUTES=30 extends the campaigns.
+# Runs every part, with a release build of the tool. PART=name runs one, and SIM_MINUTES=30 extends the campaigns.
 # Without PART, it continues where it stopped: parts that have passed for the same commit and tree are not run again.
-test-long: setup-server setup-rados
-	$(SWIFT_BUILD) $(TEST_BUILD) --scratch-path .build-long -c release -Xswiftc -enable-testing --build-tests
-	$(call server_plugin,.build-long/release)
-	SIM_MINUTES=$(SIM_MINUTES) $(RUN) .build-long/release $(or $(PART),quick$(comma)ci$(comma)long --resume)
+test-long: test-build
+	$(MAKE) tool CEPH=1 TOOL_PATH=.build-long TOOL_OPTIONS='-debug-info-format none'
+	SIM_MINUTES=$(SIM_MINUTES) $(RUN) .build-tests/debug \
+	  --tool .build-long/release $(or $(PART),quick$(comma)ci$(comma)long --resume)
 
 test-list:
 	@$(RUN)

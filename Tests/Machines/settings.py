@@ -96,7 +96,8 @@ def hosts(fleet: Fleet) -> None:
 
 def plugins(fleet: Fleet) -> None:
     """The example's command uses its five plugins, also after a restart and in a restore."""
-    stock, fleet.binary = fleet.binary, os.path.join(os.path.dirname(fleet.binary), "CustomCommand")
+    examples = os.environ.get("BUILD", os.path.dirname(fleet.binary))
+    stock, fleet.binary = fleet.binary, os.path.join(examples, "CustomCommand")
     place, backup = fleet.place("shop"), f"mine://{fleet.work}/backup"
     choices = ["--replication", "mine", "--class", "mine", "--backup-to", backup, "--set", "balancing=mine"]
     place.up(*choices, "--readers", "2", "--set", f"backend=mine:{fleet.work}/nodes", "--set", "pageSize=4096")

@@ -72,7 +72,7 @@ WITH_PROXY = ("aws", "postgresql17")
 WITH_CEPH = "Tests/Ceph/cluster.sh run"
 # The tests' packages are hardly compressed, which would take minutes.
 BUILD_PACKAGE = (
-    'rm -rf "$folder"; Modules/Server/Debian/link.sh "$BUILD" "$folder/borealis"; '
+    'rm -rf "$folder"; Modules/Server/Debian/link.sh "$(dirname "$BOREALIS")" "$folder/borealis"; '
     'DPKG_DEB_COMPRESSOR_LEVEL=0 Modules/Server/Debian/make.sh "$folder/borealis" "$folder"'
 )
 SERVICE = ("Modules/Server/API/", "Modules/Server/Lifecycle/")

@@ -57,12 +57,12 @@ def unavailable(parts: list[Part]) -> dict[Part, str]:
     return reasons
 
 
-def environment(build: pathlib.Path, seed: int) -> dict[str, str]:
+def environment(build: pathlib.Path, tool: pathlib.Path, seed: int) -> dict[str, str]:
     """The environment of the parts. It keeps S3 clients away from the user's account and from Amazon's hosts."""
     inherited = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
     return inherited | {
         "BUILD": str(build),
-        "BOREALIS": str(build / "borealis"),
+        "BOREALIS": str(tool / "borealis"),
         "SEED": str(seed),
         "NO_COLOR": "1",
         "PYTHONUNBUFFERED": "1",
@@ -93,10 +93,19 @@ def unexpected_skips(result: Result) -> list[str]:
 
 
 def run(
-    parts: list[Part], build: pathlib.Path, is_strict: bool, resumes: bool = False, deadline: float = math.inf
+    parts: list[Part],
+    build: pathlib.Path,
+    is_strict: bool,
+    resumes: bool = False,
+    deadline: float = math.inf,
+    tool: pathlib.Path | None = None,
 ) -> bool:
-    """Runs the parts and prints a summary. Returns whether the run has passed."""
-    progress = Progress(ROOT, build / "passed-parts", resumes)
+    """Runs the parts and prints a summary. Returns whether the run has passed.
+
+    `tool` is the build directory of `borealis`, if it is not `build`. It also receives the logs and the results.
+    """
+    tool = tool.resolve() if tool else build
+    progress = Progress(ROOT, tool / "passed-parts", resumes)
     earlier = [part for part in parts if progress.has_passed(part)]
     if earlier:
         print(
@@ -108,11 +117,11 @@ def run(
     parts = [part for part in parts if part not in earlier]
     reasons = unavailable(parts)
     parts = [part for part in parts if part not in reasons]
-    logs = build / "test-logs"
+    logs = tool / "test-logs"
     logs.mkdir(exist_ok=True)
     seed = changes.first_seed(ROOT)
     print(f"Running {len(parts)} parts. New simulator seeds start at {seed}; SEED={seed} repeats them.")
-    executor = Executor(ROOT, logs, environment(build, seed))
+    executor = Executor(ROOT, logs, environment(build, tool, seed))
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: executor.interrupted.set())
     results: list[Result] = []
@@ -143,7 +152,8 @@ def run(
         if result.failure:
             print(f"FAILED {result.part.name}: {result.failure}\n{excerpt(result, max(3, 12 // len(failed)))}")
     if failed:
-        print(f"To repeat the failed parts, run: make test PART={','.join(failed)} SEED={seed}")
+        target = "test" if tool == build else "test-long"
+        print(f"To repeat the failed parts, run: make {target} PART={','.join(failed)} SEED={seed}")
     if skips and is_strict:
         print("The run fails, because CI is set and tests were skipped.")
     return not failed and len(results) + len(deferred) == len(parts) and not (skips and is_strict)
@@ -153,9 +163,10 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", type=pathlib.Path, nargs="?", help="the build directory; without it, list the parts")
     parser.add_argument("names", nargs="?", default="quick", help="quick, ci, long, changed or parts, with commas")
+    parser.add_argument("--tool", type=pathlib.Path, help="another build directory, for `borealis` and its package")
     parser.add_argument("--resume", action="store_true", help="omit the parts that passed for this commit and tree")
     parser.add_argument("--deadline", type=float, default=math.inf, help="the Unix time by which optional parts end")
-    options = parser.parse_args()
+    options = parser.parse_intermixed_args()
     sys.stdout.reconfigure(line_buffering=True)
     if options.build is None:
         print(f"{'part':24} {'tier':6} {'usual':>7} {'timeout':>8}")
@@ -163,7 +174,8 @@ def main() -> None:
             print(f"{part.name:24} {part.tier.value:6} {part.seconds:5} s {part.timeout:6} s")
         return
     parts = list(dict.fromkeys(part for name in options.names.split(",") for part in select(name)))
-    has_passed = run(parts, options.build.resolve(), bool(os.environ.get("CI")), options.resume, options.deadline)
+    is_strict = bool(os.environ.get("CI"))
+    has_passed = run(parts, options.build.resolve(), is_strict, options.resume, options.deadline, options.tool)
     sys.exit(0 if has_passed else 1)
 
 

@@ -146,6 +146,13 @@ class ResumptionTests(unittest.TestCase):
         self.shell("rm -rf .git")
         self.assertEqual((self.executed(a="true"), self.executed(a="true")), (["a"], ["a"]))
 
+    def test_the_tool_can_come_from_another_build(self) -> None:
+        tool = self.build.resolve() / "release"
+        tool.mkdir()
+        with contextlib.redirect_stdout(io.StringIO()):
+            run.run([Part("a", Tier.LONG, 1, 300, 'echo "$BUILD $BOREALIS"')], self.build, is_strict=True, tool=tool)
+        self.assertEqual((tool / "test-logs/a.log").read_text(), f"{self.build} {tool}/borealis\n")
+
     def test_only_the_whole_long_run_resumes(self) -> None:
         lines = [line for line in (ROOT / "Makefile").read_text().splitlines() if "--resume" in line]
         self.assertEqual(len(lines), 1)
