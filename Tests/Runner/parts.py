@@ -271,8 +271,11 @@ PARTS = [
          'for kind in volume sqlite postgresql time capacity fleet global encryption; do '
          '"$BOREALIS" bench $kind --trial; done',
          alone=True, needs=("etcd",), sources=("Modules/Testing/Laboratory/",)),
+    # The demo announces three failovers, and all of them must take place.
+    Part("demo", CI, 30, 900,
+         'output=$("$BUILD/ClusterDemo"); echo "$output"; test "$(grep -c "^failover (" <<<"$output")" -ge 3'),
     Part("examples", CI, 130, 900,
-         'for one in $(dirname Examples/*/*.swift | uniq | grep -vE "SemanticSearch|CustomCommand"); '
+         'for one in $(dirname Examples/*/*.swift | uniq | grep -vE "SemanticSearch|CustomCommand|ClusterDemo"); '
          'do echo "== $one"; "$BUILD/$(basename "$one")"; done'),
 
     # Random sequences of all operations.

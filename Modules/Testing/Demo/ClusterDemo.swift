@@ -71,11 +71,13 @@ public struct ClusterDemo {
     await picture.play("zone c recovers", seconds: act)
 
     picture.begin("the writer is killed during a commit")
-    try await cluster.chaos.killWriterDuringNextCommit()
-    await picture.play("the writer was killed during a commit, and a reader was promoted", seconds: act)
+    try await picture.playFailover("the writer is killed during a commit, and a reader is promoted", seconds: act) {
+      try await cluster.chaos.killWriterDuringNextCommit()
+    }
     picture.begin("the writer is unreachable but still running, so it is fenced")
-    if let writer = cluster.writer.members.first?.instance { try await cluster.chaos.isolate(writer) }
-    await picture.play("the new writer is unreachable but still running, so it is fenced", seconds: act + 1)
+    try await picture.playFailover("the new writer is unreachable but still running, so it is fenced", seconds: act) {
+      if let writer = cluster.writer.members.first?.instance { try await cluster.chaos.isolate(writer) }
+    }
     picture.begin("a planned failover")
     try await cluster.failover()
     await picture.play("a planned failover: open transactions finish first", seconds: act)

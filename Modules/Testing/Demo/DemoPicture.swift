@@ -26,14 +26,34 @@ final class DemoPicture {
   func play(_ title: String, seconds: Double) async {
     let frames = max(1, Int(seconds / 0.2))
     for frame in 1...frames {
-      let (writes, reads) = (load.acknowledged, load.now.reads)
-      try? await Task.sleep(for: .milliseconds(200))
-      rates.append(Double(load.acknowledged - writes) * 5)
-      readRates.append(Double(load.now.reads - reads) * 5)
+      await sample()
       if isTerminal || frame == frames { draw(title, await cluster.status()) }
     }
     if isTerminal { print("") }
     drawn = 0
+  }
+
+  /// Injects a fault, and shows the cluster until it has failed over and for some seconds after that.
+  ///
+  /// A fixed duration would not do, because health checks wait longer after a recent failover or on a busy machine.
+  func playFailover(_ title: String, seconds: Double, fault: () async throws -> Void) async throws {
+    let (earlier, deadline) = (await cluster.failoverReports.count, ContinuousClock.now + .seconds(120))
+    try await fault()
+    while await cluster.failoverReports.count == earlier {
+      try Task.checkCancellation()
+      guard ContinuousClock.now < deadline else { throw ClusterError.notFound("a new writer, 120 s after the fault") }
+      await sample()
+      if isTerminal { draw(title, await cluster.status()) }
+    }
+    await play(title, seconds: seconds)
+  }
+
+  /// Waits for the duration of one frame, and records the throughput in it.
+  private func sample() async {
+    let (writes, reads) = (load.acknowledged, load.now.reads)
+    try? await Task.sleep(for: .milliseconds(200))
+    rates.append(Double(load.acknowledged - writes) * 5)
+    readRates.append(Double(load.now.reads - reads) * 5)
   }
 
   private func draw(_ title: String, _ status: ClusterStatus) {
