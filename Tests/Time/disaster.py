@@ -128,6 +128,12 @@ def settings(directory: str) -> dict:
     return json.loads(Path(directory, "cluster.json").read_text())
 
 
+def edit_settings(directory: str, **changes: object) -> None:
+    edited = Path(directory, "cluster.json.edited")
+    edited.write_text(json.dumps(settings(directory) | changes))
+    edited.replace(Path(directory, "cluster.json"))
+
+
 class Drill:
     def __init__(self, work: Workspace, engine: str) -> None:
         self.work, self.engine, self.is_server = work, engine, engine == "postgresql"
@@ -169,7 +175,7 @@ class Drill:
         )
         if self.is_server:
             work.stop("shop")
-            Path("shop/cluster.json").write_text(json.dumps(settings("shop") | {"parameters": PARAMETERS}))
+            edit_settings("shop", parameters=PARAMETERS | {"timezone": "Asia/Tokyo"})
             work.up("shop")
             work.sql("shop", "CREATE ROLE app LOGIN PASSWORD 'app-password'")
             work.sql("shop", "CREATE DATABASE app OWNER app")
@@ -178,6 +184,8 @@ class Drill:
             self.client("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')", "postgres")
         self.client("CREATE TABLE orders (id int); INSERT INTO orders VALUES (1), (2), (3)")
         contains(work.tool("restore", "shop", "second", "--replace", code=1), "it is still running")
+        # A snapshot includes the settings that were edited just before it.
+        edit_settings("shop", backupDays=8, **({"parameters": PARAMETERS} if self.is_server else {}))
         work.tool("snapshot", "shop", "archived")
         self.original = settings("shop")
 

@@ -26,6 +26,8 @@ public actor ManagementService {
     public var onSaveUsage: @Sendable () async throws -> Void = {}
     /// Called on a request to stop the cluster; the service does not stop the cluster itself.
     public var onStop: @Sendable () -> Void = {}
+    /// Called on a request to bring the backup up to date, after the commits have been stored.
+    package var onArchive: @Sendable () async -> Void = {}
     /// Carries out what concerns other hosts of the cluster; it gives nil for this one's own affairs.
     package var forward: @Sendable (ManagementRequest) async throws(ManagementError) -> ManagementReply? = { _ in nil }
     /// The handlers of the operations that this process supports, by the name of the operation.
@@ -105,7 +107,10 @@ public actor ManagementService {
     case .saveUsage:
       try await hooks.onSaveUsage()
       return .done("")
-    case .archive: return .archived(try await cluster.archive())
+    case .archive:
+      let end = try await cluster.archive()
+      await hooks.onArchive()
+      return .archived(end)
     case .backtrack(let point): return .backtrack(try await cluster.backtrack(to: point))
     case .fault(let fault, let target): return .done(try await play(fault, target))
     case .global:

@@ -112,7 +112,8 @@ extension DefinitionService {
     if engine.network == nil { await reviewPassword(engine) }
     await reviewCertificates(engine)
   }
-  private func reviewEdits(_ engine: ServerEngine) async {
+  /// Makes a revision of the edits of parameters in `cluster.json`, if a server starts with them.
+  func reviewEdits(_ engine: ServerEngine) async {
     let changes = await snapshot().parameterChanges
     guard !changes.isEmpty else {
       state.withLock { $0.refused = nil }

@@ -69,6 +69,7 @@ final class DefinitionService: Sendable {
       await apply()
       Task { await backUp() }
     }
+    hooks.onArchive = { [self] in await backUpEdits() }
     addSecretOperations(to: &hooks, passwords)
     addManagedOperations(to: &hooks, passwords)
     if let failover = store.failover { deployment.host?.relocate(failover.store) }
@@ -291,6 +292,18 @@ final class DefinitionService: Sendable {
     } catch {
       if !Task.isCancelled { report("the cluster definition is not in the backup yet: \(error)", of: .backup) }
     }
+  }
+  /// Stores the definition with all valid edits of `cluster.json`, so that a snapshot is restored with them.
+  ///
+  /// The data matters more than the settings, so both steps have a timeout, and the status reports a failure.
+  private func backUpEdits() async {
+    _ = await withTimeLimit(milliseconds: 60_000) { [self] in
+      await apply()
+      if let engine, await !snapshot().parameterChanges.isEmpty {
+        try? await inTurn { [self] in await reviewEdits(engine) }
+      }
+    }
+    _ = await withTimeLimit(milliseconds: 10_000) { [self] in await backUp() }
   }
   /// Stores the definition as soon as a new backup exists, so that its first restorable moment has one.
   private func backUpFirst() async {
