@@ -273,7 +273,7 @@ PARTS = [
          alone=True, needs=("etcd",), sources=("Modules/Testing/Laboratory/",)),
     # The demo announces three failovers, and all of them must take place.
     Part("demo", CI, 30, 900,
-         'output=$("$BUILD/ClusterDemo"); echo "$output"; test "$(grep -c "^failover (" <<<"$output")" -ge 3'),
+         '"$BUILD/ClusterDemo" | tee "$BUILD/demo.txt"; test "$(grep -c "^failover (" "$BUILD/demo.txt")" -ge 3'),
     Part("examples", CI, 130, 900,
          'for one in $(dirname Examples/*/*.swift | uniq | grep -vE "SemanticSearch|CustomCommand|ClusterDemo"); '
          'do echo "== $one"; "$BUILD/$(basename "$one")"; done'),
