@@ -45,11 +45,14 @@ struct FailoverTests {
       "INSERT INTO wide WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 2000) "
         + "SELECT i, hex(zeroblob(1000)) FROM n")
     try await cluster.chaos.killWriter()
+    // This waits for the new writer, and does not read the table, which has more than 500 pages of 8 KiB.
+    try await cluster.writer.execute("INSERT INTO t VALUES (1)")
+    let before = try #require(await cluster.volumeStatistics)
+    #expect(before.cachedPages > 500 && before.cacheMisses + before.pagesAhead < 200, "\(before)")
     #expect(try await cluster.writer.rows("SELECT sum(length(text)) FROM wide")[0][0] == 4_000_000)
-    // Of more than 500 pages of 8 KiB. Asked for ahead are those behind the file's end, too, which nobody has ever
-    // written.
-    let statistics = try #require(await cluster.volumeStatistics)
-    #expect(statistics.cacheMisses + statistics.pagesAhead < 200, "\(statistics)")
+    // The scan also reads ahead beyond the end of the file, and how far depends on the latency of the storage.
+    let after = try #require(await cluster.volumeStatistics)
+    #expect(after.cacheMisses == before.cacheMisses, "\(after)")
     await cluster.stop()
   }
 
