@@ -16,6 +16,15 @@ final class RPCEndpoint: MessageReceiver {
     /// It may have been carried out.
     case lost
   }
+  /// A message with its encoding, so that another attempt to send it does not copy its body again.
+  ///
+  /// A reply is retried for every probe, on the thread of the connection. If each attempt copied a large body, that
+  /// thread would fall behind the probes, and send neither the queued data nor its heartbeats.
+  private struct Encoded: Sendable {
+    let message: RPCMessage
+    let bytes: [UInt8]
+    init(_ message: RPCMessage) { (self.message, bytes) = (message, message.encoded) }
+  }
   private struct Call: Sendable {
     let peer: PeerID
     /// The request without its body.
@@ -29,7 +38,7 @@ final class RPCEndpoint: MessageReceiver {
     var isCancelled = false
     var isSent = false
     /// The request while it waits for room in the outbox, which a large message of somebody else has filled.
-    var unsent: RPCMessage?
+    var unsent: Encoded?
   }
   private struct Key: Hashable {
     let caller: PeerID
@@ -38,7 +47,7 @@ final class RPCEndpoint: MessageReceiver {
   private enum Work: Sendable {
     case running(Task<Void, Never>)
     /// The reply, until when it is kept, and from when on it may be sent again.
-    case done(RPCMessage, until: Instant, again: Instant)
+    case done(Encoded, until: Instant, again: Instant)
   }
   private struct State: Sendable {
     var listeners: [RPCMessage.Topic: Listener] = [:]
@@ -52,8 +61,8 @@ final class RPCEndpoint: MessageReceiver {
   }
   /// The length of a round, and how long an answer is kept that its caller has not taken, in milliseconds.
   private static let (round, kept): (UInt64, UInt64) = (100, 30_000)
-  /// A reply counts as on its way for so many milliseconds: a large one must not be sent again for each probe.
-  private static let underWay: UInt64 = 1000
+  /// The milliseconds after which a reply that was not taken is sent again, and how many more for each MiB of it.
+  private static let (resendDelay, resendDelayPerMebibyte): (UInt64, UInt64) = (1000, 250)
   /// A connection that was cut is back within so many rounds, unless its process is gone.
   private static let reconnection = 3
 
@@ -194,7 +203,7 @@ final class RPCEndpoint: MessageReceiver {
           return !state.isClosed
         }
         guard isOpen else { return end.resume(returning: .failure(.notSent)) }
-        offer(request, to: other)
+        offer(Encoded(request), to: other)
         called.raise()
       }
     } onCancel: {
@@ -217,12 +226,12 @@ final class RPCEndpoint: MessageReceiver {
   }
 
   /// Sends a request, or keeps it for the next round where there is a connection without room.
-  private func offer(_ request: RPCMessage, to other: PeerID) {
-    let isSent = send(request, to: other)
-    guard isSent || transport.isListening(other) else { return finish(request.number, .failure(.notSent)) }
+  private func offer(_ request: Encoded, to other: PeerID) {
+    let (number, isSent) = (request.message.number, send(request, to: other))
+    guard isSent || transport.isListening(other) else { return finish(number, .failure(.notSent)) }
     state.withLock { state in
-      state.calls[request.number]?.isSent = isSent
-      state.calls[request.number]?.unsent = isSent ? nil : request
+      state.calls[number]?.isSent = isSent
+      state.calls[number]?.unsent = isSent ? nil : request
     }
   }
   private func finish(_ number: UInt64, _ result: Result<[UInt8], Failure>) {
@@ -277,12 +286,14 @@ final class RPCEndpoint: MessageReceiver {
   // MARK: Messages
 
   @discardableResult
-  private func send(_ message: RPCMessage, to other: PeerID) -> Bool {
+  private func send(_ message: RPCMessage, to other: PeerID) -> Bool { send(Encoded(message), to: other) }
+  private func send(_ encoded: Encoded, to other: PeerID) -> Bool {
+    let message = encoded.message
     guard message.isAllowed(at: transport.formatLevel) else { return false }
     // Rows and pages must not delay heartbeats. All messages of one call share a lane, and so stay in order.
     let isBulk = message.topic == .sql || message.topic == .replication
     return transport.send(
-      message.encoded, to: other, isBulk: isBulk, mayReachApplications: message.mayReachApplications)
+      encoded.bytes, to: other, isBulk: isBulk, mayReachApplications: message.mayReachApplications)
   }
   func receive(_ bytes: [UInt8]) {
     guard let message = RPCMessage(bytes) else {
@@ -338,17 +349,17 @@ final class RPCEndpoint: MessageReceiver {
         Task { [self] in
           var reply = request.answer(.reply, from: peer)
           reply.body = await server(key.caller, request.body)
-          deliver(reply, key)
+          deliver(Encoded(reply), key)
         })
     }
   }
   /// Sends a reply, and keeps it until its caller has taken it.
-  private func deliver(_ reply: RPCMessage, _ key: Key) {
+  private func deliver(_ reply: Encoded, _ key: Key) {
     let isSent = send(reply, to: key.caller)
     let now = SystemClock.now
+    let delay = Self.resendDelay + Self.resendDelayPerMebibyte * UInt64(reply.bytes.count >> 20)
     let done = Work.done(
-      reply, until: now.advanced(byMilliseconds: Self.kept),
-      again: now.advanced(byMilliseconds: isSent ? Self.underWay : 0))
+      reply, until: now.advanced(byMilliseconds: Self.kept), again: now.advanced(byMilliseconds: isSent ? delay : 0))
     // It may have been taken already.
     state.withLock { if $0.work[key] != nil { $0.work[key] = done } }
   }
