@@ -11,6 +11,7 @@ import os
 import random
 import re
 import shutil
+import signal
 import ssl
 import subprocess
 import time
@@ -75,6 +76,29 @@ def lost_machine(fleet: Fleet) -> None:
             machine.boot()
             settle(fleet)
             report(f"machine {machine.name} back", running)
+
+
+def lost_requests(fleet: Fleet) -> None:
+    """The leader is killed during two requests. The read is answered, and the change has an unknown outcome."""
+    leader = fleet.leader()
+    fleet.route(avoiding=leader.name)
+    login = fleet.create("orders", EnableHttpEndpoint=True)
+    secret = fleet.client("secretsmanager").create_secret(
+        Name="master", SecretString=json.dumps({"username": USER, "password": PASSWORD})
+    )
+    call = {"resourceArn": fleet.cluster("orders")["DBClusterArn"], "secretArn": secret["ARN"], "database": DATABASE}
+    statement, waiter = fleet.client("rds-data").execute_statement, fleet.rds.get_waiter("db_instance_available")
+    with ThreadPoolExecutor() as pool:
+        change = pool.submit(refused, "InternalFailure", statement, sql="SELECT pg_sleep(40)", **call)
+        login.sees("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'", "1")
+        (process,) = (one for one, words in leader.processes().items() if "--lead" in words)
+        fleet.add_instance("orders", "orders-2")
+        # The leader delays its answer to a waiter until the instance is available.
+        read = pool.submit(waiter.wait, DBInstanceIdentifier="orders-2", WaiterConfig={"Delay": 1, "MaxAttempts": 600})
+        time.sleep(0.3)
+        os.kill(process, signal.SIGKILL)
+        read.result()
+        expect("Check whether the request has taken effect" in change.result(), change.result())
 
 
 def maintenance(fleet: Fleet) -> None:
@@ -411,6 +435,6 @@ def many_paused(fleet: Fleet) -> None:
 if __name__ == "__main__":
     isolate()
     run_chosen(
-        lost_machine, maintenance, paused, rebuilt, features, churn, neighbors, many, many_paused,
+        lost_machine, lost_requests, maintenance, paused, rebuilt, features, churn, neighbors, many, many_paused,
         setup=lambda binary: Fleet(binary, "--replace-after", "30s"),
     )  # fmt: skip

@@ -29,8 +29,7 @@
     }
 
     private func add(_ kind: String, _ call: AWSCall, _ error: AWSError? = nil) async {
-      guard call.service != .dataAPI, !["Describe", "Download", "Get", "List"].contains(where: call.name.hasPrefix)
-      else { return }
+      guard call.service != .dataAPI, !AWSOperation.onlyReads(call.name) else { return }
       let text = "\(call.service.rawValue) \(call.name) in \(call.region) \(Self.describe(call.input))"
       // The message of an error may quote a value.
       let record = AuditRecord(kind, caller: call.caller, text, error: error?.code)

@@ -35,12 +35,23 @@
       try await self.init(directory, address, port, certificate) { request in
         var message = ForwardedHTTP(request)
         message.hasRedeemedLink = await ConsoleSite.redeemLink(of: request, in: directory)
-        do {
-          return try JSONDecoder().decode(ForwardedHTTP.self, from: await forward(JSONEncoder().encode(message)))
-            .response
-        } catch { return AWSDispatcher.unavailable(for: request, "\(error)") }
+        var attempts = 0
+        while true {
+          do {
+            return try JSONDecoder().decode(ForwardedHTTP.self, from: await forward(JSONEncoder().encode(message)))
+              .response
+          } catch {
+            let failure = error as? LifecycleError ?? .outcomeUnknown("The leader's response cannot be read.")
+            attempts += 1
+            // Clients repeat no request, so a tool that polls would otherwise fail whenever the leader changes.
+            if failure.isOutcomeUnknown, attempts < Self.readAttempts, request.onlyReads { continue }
+            return AWSDispatcher.response(AWSError(failure), to: request)
+          }
+        }
       }
     }
+    /// How often a request that only reads is forwarded while leaders fail.
+    private static let readAttempts = 3
     private init(
       _ directory: String, _ address: String, _ port: Int, _ certificate: APICertificate?,
       handler: @escaping HTTPServer.Handler

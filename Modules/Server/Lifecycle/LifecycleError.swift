@@ -16,7 +16,7 @@ public struct LifecycleError: Error, Hashable, Sendable, CustomStringConvertible
     case quotaExceeded
     /// The machine lacks the memory for an instance.
     case insufficientCapacity
-    /// The service's own files or programs cannot be used; nothing was changed.
+    /// The service's own files or programs cannot be used; nothing was changed, unless `isOutcomeUnknown` is set.
     case unavailable
   }
   /// The kinds of resources.
@@ -30,8 +30,16 @@ public struct LifecycleError: Error, Hashable, Sendable, CustomStringConvertible
   public let resource: Resource?
   /// What happened and what to do.
   public let description: String
+  /// Whether the request may have taken effect, because the leader of a service was lost while it ran.
+  public private(set) var isOutcomeUnknown = false
 
   package init(_ code: Code, _ resource: Resource? = nil, _ description: String) {
     (self.code, self.resource, self.description) = (code, resource, description)
+  }
+  /// Returns the error for a request whose outcome is unknown; `cause` is a complete sentence.
+  package static func outcomeUnknown(_ cause: String) -> LifecycleError {
+    var error = LifecycleError(.unavailable, nil, "\(cause) Check whether the request has taken effect.")
+    error.isOutcomeUnknown = true
+    return error
   }
 }

@@ -71,9 +71,9 @@
       }
     }
 
-    /// Returns the response to a request that could not be passed to a dispatcher.
-    package static func unavailable(for request: HTTPRequest, _ message: String) -> HTTPResponse {
-      WireProtocol(request.head.headers).response(AWSError("ServiceUnavailable", message, status: 503), of: nil)
+    /// Returns the response to a request that no dispatcher has answered.
+    package static func response(_ error: AWSError, to request: HTTPRequest) -> HTTPResponse {
+      WireProtocol(request.head.headers).response(error, of: nil)
     }
 
     /// Calls an operation for a user whom the caller has authenticated; `input` has the form of the Query protocol.
@@ -205,6 +205,14 @@
       (head.headers.first(name: "user-agent") ?? "").split(separator: " ").contains { word in
         word.hasPrefix("m/") && word.dropFirst(2).split(separator: ",").contains("B")
       }
+    }
+    /// Whether the request calls an operation that changes nothing; its signature is not verified.
+    package var onlyReads: Bool {
+      guard let signature = try? SignatureV4(head.headers, now: Double(SystemClock.wallClock) / 1e9),
+        let service = AWSService(rawValue: signature.service),
+        let name = try? WireProtocol(head.headers).parse(self, for: service).0
+      else { return false }
+      return AWSOperation.onlyReads(name)
     }
   }
 #endif

@@ -54,5 +54,10 @@
       (self.service, self.name, self.members) = (service, name, Set(members))
       (self.isPending, self.handler) = (isPending, handler)
     }
+
+    /// Returns whether the operation with this name changes nothing.
+    package static func onlyReads(_ name: String) -> Bool {
+      ["Describe", "Download", "Get", "List"].contains(where: name.hasPrefix)
+    }
   }
 #endif

@@ -138,7 +138,7 @@
       do {
         let cluster = try await service.modifyCluster(namedCluster(request, "ResourceArn"), settings: settings)
         return ["ResourceArn": .string(cluster.clusterARN), "HttpEndpointEnabled": .bool(isEnabled)]
-      } catch let error as LifecycleError {
+      } catch let error as LifecycleError where error.resource != nil {
         // These operations have codes that name no kind of resource.
         throw LifecycleError(error.code, nil, error.description)
       }

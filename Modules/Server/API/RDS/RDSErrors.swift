@@ -15,7 +15,7 @@
         case .invalidState: codes?.state ?? "InvalidResourceStateFault"
         case .quotaExceeded: codes?.quota ?? "InvalidParameterValue"
         case .insufficientCapacity: "InsufficientDBInstanceCapacity"
-        case .unavailable: "ServiceUnavailable"
+        case .unavailable: error.isOutcomeUnknown ? "InternalFailure" : "ServiceUnavailable"
         }
       self.init(code, error.description)
     }

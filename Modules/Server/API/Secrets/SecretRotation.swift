@@ -38,7 +38,9 @@
       let schedule = try Secret.Schedule(request["RotationRules"])
       let id = request["ClientRequestToken"].string
       if request["RotateImmediately"] != false, !secret.versions.contains(where: { $0.id == id }) {
-        do { try await rotatePassword(of: cluster, versionID: id) } catch let error as LifecycleError {
+        do { try await rotatePassword(of: cluster, versionID: id) } catch let error as LifecycleError
+          where !error.isOutcomeUnknown
+        {
           throw AWSError("InvalidRequestException", error.description)
         }
       }

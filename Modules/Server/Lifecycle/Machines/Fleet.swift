@@ -133,7 +133,7 @@ final class Fleet: Sendable {
       try storeInTwoZones(new, keeping: old?.version)
       guard lease.renew(version: new.version, revision: revision) else {
         lose()
-        throw LifecycleError(.unavailable, nil, "The leader has changed. Check whether the request has taken effect.")
+        throw LifecycleError.outcomeUnknown("The leader has changed.")
       }
       state.withLock { $0.replica = new }
       changed.raise()

@@ -153,7 +153,8 @@
 
     private func answer(_ request: MachineRequest, of peer: PeerID) async -> MachineReply {
       switch request {
-      case .http, .status, .setState: return await forward(request)
+      case .http, .status, .setState:
+        do { return try await forward(request) } catch { return .refused(error.description) }
       case .orders(let term, _, _), .store(let term, _, _):
         let isCurrent = state.withLock { state in
           guard term >= state.term else { return false }
@@ -188,14 +189,14 @@
 
     /// Sends an HTTP request to the leader, and returns its response.
     package func forward(http request: Data) async throws(LifecycleError) -> Data {
-      switch await forward(.http(request)) {
+      switch try await forward(.http(request)) {
       case .http(let response): return response
       case .refused(let reason): throw LifecycleError(.unavailable, nil, reason)
-      default: throw LifecycleError(.unavailable, nil, "The leader has sent an unexpected reply.")
+      default: throw LifecycleError.outcomeUnknown("The leader has sent an unexpected reply.")
       }
     }
     /// Waits for a leader if there is none, and never repeats a request that it may have begun.
-    private func forward(_ request: MachineRequest) async -> MachineReply {
+    private func forward(_ request: MachineRequest) async throws(LifecycleError) -> MachineReply {
       let deadline = ContinuousClock.now + .seconds(20)
       repeat {
         guard let leader = state.withLock({ $0.leader }), reports.link.isConnected(leader) else { continue }
@@ -207,9 +208,7 @@
           let reply: MachineReply = try await reports.link.call(leader, request)
           guard case .notReady = reply else { return reply }
         } catch {
-          if error == .outcomeUnknown {
-            return .refused("The leader has failed. Check whether the request has taken effect.")
-          }
+          if error == .outcomeUnknown { throw LifecycleError.outcomeUnknown("The leader has failed.") }
         }
       } while await Self.sleep(milliseconds: 50, until: deadline)
       return .refused(
