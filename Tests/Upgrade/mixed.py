@@ -203,7 +203,7 @@ def check_global_status(regions: list[Place], new: Build, old: Build, level: int
 
 
 def two_regions(engine: str, new: Build, old: Build, is_upgraded: bool) -> None:
-    """The secondary was upgraded and stays at format level 1, or the new release has created it at level 2."""
+    """The secondary was upgraded and stays at format level 1, or the new release has created it at level 3."""
     with Fleet(new.path, engine) as fleet:
         a, b = regions = [fleet.place(name) for name in "ab"]
         address = {name: f"{host}:7401" for name, host in fleet.network.addresses.items()}
@@ -222,7 +222,7 @@ def two_regions(engine: str, new: Build, old: Build, is_upgraded: bool) -> None:
             primary_is(a)()
         ledger = Ledger(fleet, regions)
         with step(ledger, f"old primary Region, {'upgraded' if is_upgraded else 'new'} secondary", primary_is(a)):
-            check_global_status(regions, new, old, level=1 if is_upgraded else 2)
+            check_global_status(regions, new, old, level=1 if is_upgraded else 3)
         for region, direction in [(b, "old to new"), (a, "new to old")]:
             with step(ledger, f"Region switchover from {direction}", primary_is(region)):
                 run(region.binary, "global", "switchover", region.directory)
