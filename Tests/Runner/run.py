@@ -71,10 +71,11 @@ def environment(build: pathlib.Path, tool: pathlib.Path, seed: int) -> dict[str,
 
 
 def excerpt(result: Result, count: int) -> str:
-    """The first issues of a failed part's Swift tests, or else the last lines of its output."""
+    """The first issues of a failed part's Swift tests, its failed seeds, or else the last lines of its output."""
     lines = result.log.read_text(errors="replace").splitlines()
     first = next((index for index, line in enumerate(lines) if line.startswith("✘")), len(lines))
     issues = [line for line in lines[first:] if line.startswith(("✘", "↳"))][:count]
+    issues = issues or [line for line in lines if line.startswith("seed ") and ": FAILED " in line][:count]
     rest = [line for line in lines if not line.startswith(("↳", "◇", "✔"))][-count:]
     return "\n".join("    " + line[:1000] for line in issues or rest)
 
