@@ -25,6 +25,13 @@ import Testing
     #expect(Simulation.run(options).violations.isEmpty)
   }
 
+  @Test("A recovery that does not know the only node of a new group times out, and the next one succeeds")
+  func nodeAddedDuringRecovery() {
+    var options = SimulationOptions(seed: 244_628_733_370_243)
+    options.isBackedUp = true
+    #expect(Simulation.run(options).violations.isEmpty)
+  }
+
   @Test("I20: a backup whose only commit has no time shows no window")
   func untimedCommit() { #expect(violations(seed: 273_554_634_931_630).isEmpty) }
 

@@ -51,6 +51,8 @@ final class SimulatedWriter {
   var lowestEpoch = VolumeEpoch.zero
   var creation: CreationProcess?
   var recovery: RecoveryProcess?
+  /// When the last recovery began, and how many storage nodes existed then, which are the only ones that it asks.
+  var recoveryStart = (time: Instant.zero, nodeCount: 0)
   var writer: WriterProcess?
   var archiver: SimulatedArchiver?
   /// The name that its first archiver is to have, where a cut has been made around that.

@@ -76,6 +76,7 @@ extension Simulation {
       machine.voidsUnknownWriters = true
       machine.start(now: now, into: &outgoing)
       writer.recovery = RecoveryProcess(machine)
+      writer.recoveryStart = (now, nodes.count)
     } else {
       story.note(now, "\(peer) got epoch \(epoch) and creates the volume")
       do throws(ReplicationPolicyError) {
@@ -125,6 +126,9 @@ extension Simulation {
           _ = machine.trimCache()
           if now >= machine.restsUntil ?? now { machine.tick(now: now, into: &effects) }
         }
+      } else if hasRecoveryTimedOut(writer) {
+        story.note(now, "\(peer) abandons recovery, which has timed out without the nodes that were added since")
+        return end(writer)
       } else {
         writer.recovery?.machine.tick(now: now, into: &outgoing)
         writer.creation?.machine.tick(now: now, into: &outgoing)
@@ -141,6 +145,16 @@ extension Simulation {
       return
     }
     queue.push(.instanceTick(peer), at: now.advanced(byNanoseconds: instanceTickInterval))
+  }
+
+  /// Whether a recovery ends as `Volume.open` does at its timeout, so that the next one asks the current nodes.
+  ///
+  /// The previous writer can place a group on a node that was added after the recovery began. No other recovery times
+  /// out, because a second attempt could hide a protocol bug that stalls the first one.
+  private func hasRecoveryTimedOut(_ writer: SimulatedWriter) -> Bool {
+    guard writer.recovery != nil, phase == .liveness, machines == nil else { return false }
+    let start = writer.recoveryStart
+    return start.nodeCount < nodes.count && now.nanoseconds(since: start.time) > options.livenessTime / 2
   }
 
   /// Looks whether an opening has come to its end.
