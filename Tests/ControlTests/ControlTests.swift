@@ -41,25 +41,14 @@ struct ControlTests {
     server.stop()
     await cluster.stop()
   }
-  /// Asks on a thread that may block.
+  /// Sends requests on one connection.
   func ask(
     _ directory: String, _ requests: [ControlRequest]
   ) async throws -> [(replies: [ControlReply], result: Result<String, ControlError>)] {
-    try await withCheckedThrowingContinuation { continuation in
-      Thread.detachNewThread {
-        continuation.resume(
-          with: Result {
-            let client = try ControlClient(directory: directory)
-            return requests.map { request in
-              var replies: [ControlReply] = []
-              do throws(ControlError) {
-                let text = try client.ask(request) { replies.append($0) }
-                return (replies, .success(text))
-              } catch { return (replies, .failure(error)) }
-            }
-          })
-      }
-    }
+    let client = try await AsyncControlClient.connect(to: directory)
+    var answers: [(replies: [ControlReply], result: Result<String, ControlError>)] = []
+    for request in requests { answers.append(await client.ask(request)) }
+    return answers
   }
   private func ask(_ directory: String, _ request: ControlRequest) async throws -> (
     replies: [ControlReply], result: Result<String, ControlError>
@@ -148,19 +137,13 @@ struct ControlTests {
   func abandonedStatement() async throws {
     try await withServer { cluster, directory in
       try await cluster.writer.execute("CREATE TABLE t (id INTEGER)")
-      // Only `interrupt` is called from here.
-      nonisolated(unsafe) let client = try ControlClient(directory: directory)
+      let client = try await AsyncControlClient.connect(to: directory)
+      _ = try await client.ask(sql("BEGIN IMMEDIATE")).result.get()
       let numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n)"
-      let (begin, endless) = (sql("BEGIN IMMEDIATE"), sql("\(numbers) SELECT count(*) FROM n"))
-      let hasBegun = Mutex(false)
-      Thread.detachNewThread {
-        _ = try? client.ask(begin)
-        hasBegun.withLock { $0 = true }
-        _ = try? client.ask(endless)
-      }
-      while !hasBegun.withLock({ $0 }) { try await Task.sleep(for: .milliseconds(10)) }
-      try await Task.sleep(for: .milliseconds(300))
+      async let endless = client.ask(sql("\(numbers) SELECT count(*) FROM n"))
+      try? await Task.sleep(for: .milliseconds(300))
       client.interrupt()
+      _ = await endless
       let deadline = ContinuousClock.now + .seconds(120)
       var isWritten = false
       while !isWritten, ContinuousClock.now < deadline {

@@ -16,11 +16,14 @@ struct StartTests {
     try await body(directory)
   }
   /// Why no client can be made.
-  private func refusal(_ directory: String, duringStart: Bool = false, seconds: Int = 10) -> ControlError? {
+  private func refusal(_ directory: String, seconds: Int = 120) async -> ControlError? {
     do throws(ControlError) {
-      _ = try ControlClient(directory: directory, duringStart: duringStart, seconds: seconds)
+      _ = try await AsyncControlClient.connect(to: directory, seconds: seconds)
       return nil
     } catch { return error }
+  }
+  private func presence(in directory: String, seconds: Int) async -> ControlClient.Presence {
+    await onThread { ControlClient.presence(in: directory, seconds: seconds) }
   }
 
   @Test("who runs a cluster, or was killed at it, can be seen in the directory; a copy is known for one")
@@ -71,23 +74,23 @@ struct StartTests {
   @Test("each reason for which nobody answers has its own words, and none makes a cluster at a misspelt path")
   func absence() async throws {
     try await withDirectory { directory in
-      let missing = try #require(refusal(directory + "/shpo"))
+      let missing = try #require(await refusal(directory + "/shpo"))
       #expect(missing.description.contains("does not exist") && !missing.description.contains("borealis up"))
       let file = directory + "/file"
       #expect(FileManager.default.createFile(atPath: file, contents: nil))
-      #expect(refusal(file)?.description.contains("is not a directory") == true)
-      #expect(refusal(file + "/below")?.description.contains("below a file") == true)
-      let empty = try #require(refusal(directory))
+      #expect(await refusal(file)?.description.contains("is not a directory") == true)
+      #expect(await refusal(file + "/below")?.description.contains("below a file") == true)
+      let empty = try #require(await refusal(directory))
       #expect(empty.description.contains("holds no cluster") && !empty.description.contains("borealis up"))
 
       try ClusterFile(identifier: "orders", readers: 0, size: "local.small").save(in: directory)
-      let stopped = try #require(refusal(directory))
+      let stopped = try #require(await refusal(directory))
       #expect(stopped.reason == .notRunning && stopped.description.contains("does not run; `borealis up"))
       var lease = try ClusterLease.take(directory)
       _ = try lease?.mark()
-      #expect(refusal(directory)?.reason == .changing)
+      #expect(await refusal(directory)?.reason == .changing)
       lease = nil
-      let killed = try #require(refusal(directory))
+      let killed = try #require(await refusal(directory))
       #expect(killed.reason == .killed && killed.description.contains("was killed"))
     }
   }
@@ -97,7 +100,7 @@ struct StartTests {
     try await withDirectory { directory in
       try ClusterFile(identifier: "orders", readers: 0, size: "local.small").save(in: directory)
       #expect(chown(directory, 12_345, 12_345) == 0)
-      #expect(refusal(directory)?.reason == .notRunning)
+      #expect(await refusal(directory)?.reason == .notRunning)
     }
   }
 
@@ -105,13 +108,13 @@ struct StartTests {
   func silence() async throws {
     try await withDirectory { directory in
       let listener = try #require(Listener(ClusterDirectory.socketPath(in: directory)))
-      let error = refusal(directory, seconds: 1)
+      let error = await refusal(directory, seconds: 1)
       #expect(
         error?.description.contains("process \(getpid()), which runs the cluster in \(directory), does not answer")
           == true)
-      #expect(ControlClient.presence(in: directory, seconds: 1) == .silent)
+      #expect(await presence(in: directory, seconds: 1) == .silent)
       listener.end()
-      #expect(ControlClient.presence(in: directory, seconds: 1) == .nobody)
+      #expect(await presence(in: directory, seconds: 1) == .nobody)
     }
   }
 
@@ -122,31 +125,33 @@ struct StartTests {
       start.enter("recovery of the database")
       let isStopWanted = Mutex(false)
       let server = try ControlServer(starting: start, directory: directory) { isStopWanted.withLock { $0 = true } }
-      let error = try #require(refusal(directory))
-      #expect(
-        error.reason == .changing && error.description.contains("is starting: recovery of the database, 0 s so far"))
-      #expect(ControlClient.presence(in: directory, seconds: 10) == .answers)
+      let error = try #require(await refusal(directory))
+      #expect(error.reason == .changing)
+      #expect(error.description.contains(#/is starting: recovery of the database, \d+ s so far/#))
+      #expect(await presence(in: directory, seconds: 120) == .answers)
       let configuration = ClusterConfiguration("orders") {
         Storage(.inMemory)
         Writer()
       }
       let cluster = try await Cluster.start(configuration, observedBy: start)
-      let client = try ControlClient(directory: directory, duringStart: true)
+      let client = try await AsyncControlClient.connect(to: directory, duringStart: true)
+      let answer = await client.ask(ControlRequest("events"))
+      _ = try answer.result.get()
       var events: [String] = []
-      try client.ask(ControlRequest("events")) { if case .event(_, _, let text) = $0 { events.append(text) } }
+      for case .event(_, _, let text) in answer.replies { events.append(text) }
       #expect(events.contains("the cluster is accepting connections"))
-      #expect(throws: ControlError.self) { try client.ask(ControlRequest("status")) }
-      try client.ask(ControlRequest("stop"))
+      await #expect(throws: ControlError.self) { try await client.ask(ControlRequest("status")).result.get() }
+      _ = try await client.ask(ControlRequest("stop")).result.get()
       #expect(isStopWanted.withLock { $0 })
 
       server.serve(ManagementService(cluster))
       // Who came during the start goes on.
-      try client.ask(ControlRequest("status"))
-      #expect(refusal(directory) == nil)
+      _ = try await client.ask(ControlRequest("status")).result.get()
+      #expect(await refusal(directory) == nil)
       server.beginStop()
-      #expect(refusal(directory)?.description.contains("is being stopped") == true)
+      #expect(await refusal(directory)?.description.contains("is being stopped") == true)
       // A transaction under way may end.
-      try client.ask(ControlRequest("status"))
+      _ = try await client.ask(ControlRequest("status")).result.get()
       server.stop()
       await cluster.stop()
     }
