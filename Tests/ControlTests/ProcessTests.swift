@@ -3,6 +3,7 @@
   import BorealisClusterDirectory
   import BorealisControl
   import BorealisSystem
+  import BorealisTestSupport
   import Foundation
   import Testing
 
@@ -67,27 +68,31 @@
       // Others in this process would be without files, too.
       await #expect(processExitsWith: .success) { try await ProcessTests.useUpFiles() }
     }
+    /// Starts a server with the last free file descriptor, so that `accept` fails until the limit is restored.
+    ///
+    /// The server has no cluster, because Swift's thread pool must be idle. While tasks are queued, libdispatch opens
+    /// files in `/proc` every second, and ends the process if it cannot.
     private static func useUpFiles() async throws {
-      // The end of this process where nobody answers.
-      alarm(60)
-      try await ControlTests().withServer(readers: 0) { _, directory in
-        // Swift's timers open files when one is first waited for, and end the process where there are none.
+      try await withTemporaryPath { directory in
+        try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
+        // libdispatch has finished its initialization when a timer has fired.
         try await Task.sleep(for: .milliseconds(50))
         try await blocking {
+          // This lets the pool become idle.
+          usleep(200_000)
           let next = dup(0)
           close(next)
           var limit = rlimit()
           getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
-          let before = limit.rlim_cur
-          limit.rlim_cur = rlim_t(next) + 1
+          var lowered = rlimit(rlim_cur: rlim_t(next) + 1, rlim_max: limit.rlim_max)
+          setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &lowered)
+          let server = try ControlServer(starting: ClusterStart(), directory: directory) {}
+          defer { server.stop() }
+          usleep(300_000)
+          let isExhausted = dup(0) < 0
           setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
-          // It has the last one: the server finds none for whoever comes next.
-          let first = try ControlClient(directory: directory)
-          usleep(50_000)
-          limit.rlim_cur = before
-          setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
-          try ControlClient(directory: directory).ask(ControlRequest("status"))
-          withExtendedLifetime(first) {}
+          try #require(isExhausted)
+          try #require(ControlClient.presence(in: directory, seconds: 120) == .answers)
         }
       }
     }
