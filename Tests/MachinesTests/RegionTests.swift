@@ -183,6 +183,8 @@ import Testing
         for page in range.map({ PageID(object: object, index: $0) }) {
           let image = try await volume.read(page)
           if image.bytes.contains(where: { $0 != 0 }) { found[page] = image.lsn }
+          // A cached page is read without suspending, and the clusters of other tests need this thread.
+          await Task.yield()
         }
         index = range.upperBound
       }

@@ -44,6 +44,12 @@ SLOW_MODELS = (
     r"^WireTests\.FuzzTests/(?!payloads)|^FileSystemTests\.TreeModelTests"
     r"|^VolumeTests\.(RecoveryModelTests|\w+/modelReadingAhead)"
 )
+# These tests compute for seconds without suspending, which would stall the clusters of their targets' other tests.
+COMPUTING = (
+    r"^ClusterSeamTests\.((EndpointResolver|Scaler)ConformanceTests|PredictiveScalingTests/(?!aRunningCluster))"
+    r"|^ControlTests\.SettingDeclarationTests/aSealedText"
+    r"|^MachinesTests\.(FormatTests|FormatLevelTests/everyVersion)"
+)
 PLANTED_BUGS = r"^SimulationTests\.(PlantedBugTests/isFound|MachineTests/plantedBugsAreFound)"
 SLOW_MOUNT = r"^MountTests\.ScratchTests/contentsAreWhatWasWritten"
 PG = r"^PostgreSQLTests\."
@@ -142,7 +148,7 @@ def campaign(name: str, option: str, seeds: int, seconds: int, sources: tuple[st
 PARTS = [
     # Swift tests.
     Part("state-machines", QUICK, 110, 900, computes=True, width=1, skip=SLOW_MODELS,
-         tests=targets("Core", "Wire", "ReplicationPolicy", "StorageNode", "Volume", "Archive")),
+         tests=targets("Core", "Wire", "ReplicationPolicy", "StorageNode", "Volume", "Archive") + f"|{COMPUTING}"),
     Part("simulation", QUICK, 110, 1200, tests=targets("Simulation"), skip=PLANTED_BUGS, computes=True, width=1),
     Part("planted-bugs", CI, 150, 1200, tests=PLANTED_BUGS, computes=True, width=1),
     Part("tidy", QUICK, 30, 600, tests=targets("Tidy"), computes=True, width=1),
@@ -159,9 +165,10 @@ PARTS = [
     Part("router", QUICK, 30, 900, tests=targets("Router"), width=1),
     Part("backup-sinks", QUICK, 15, 600, tests=targets("BackupSink"), skip=S3_SERVER, width=1),
     Part("s3", QUICK, 15, 600, tests=S3_SERVER, needs=("minio",)),
-    Part("clusters", QUICK, 90, 1200, tests=targets("Cluster", "ClusterSeam", "Observability", "Backup"), width=4),
-    Part("control", QUICK, 80, 1200, tests=targets("Control", "Machines"), width=4),
-    Part("aws-units", QUICK, 10, 900, tests=targets("AWSProtocol", "API", "Metrics", "Lifecycle"), width=4),
+    Part("clusters", QUICK, 90, 1200, tests=targets("Cluster", "ClusterSeam", "Observability", "Backup"), width=4,
+         skip=COMPUTING),
+    Part("control", QUICK, 80, 1200, tests=targets("Control", "Machines"), skip=COMPUTING, width=4),
+    Part("aws-units", QUICK, 90, 900, tests=targets("AWSProtocol", "API", "Metrics", "Lifecycle"), width=1),
     Part("etcd", QUICK, 15, 600, tests=targets("Etcd"), width=4, alone=True,
          needs=("etcd",)),
     Part("postgresql-clusters", QUICK, 140, 1500, tests=PG_CLUSTERS, skip=SLOW_PG, width=4),
