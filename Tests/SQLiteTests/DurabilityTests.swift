@@ -15,6 +15,8 @@ struct DurabilityTests {
     defer { one.fleet.stop() }
     let (session, raw) = (try one.session(), try one.raw())
     try session.execute("CREATE TABLE t (v); INSERT INTO t VALUES (1)")
+    // SQLite's own interface reports "no such table" if it cannot refresh an outdated schema.
+    #expect(try raw.query("SELECT v FROM t") == ["1"])
     let two = try one.successor()
     #expect(codeOf { try raw.execute("INSERT INTO t VALUES (2)") } & 0xFF == SQLITE_IOERR)
     do throws(SQLiteError) {
@@ -28,6 +30,25 @@ struct DurabilityTests {
     #expect(try next.query("SELECT v FROM t").map { $0[0] } == [1])
     try next.execute("INSERT INTO t VALUES (4)")
     #expect(try next.query("SELECT v FROM t").map { $0[0] } == [1, 4])
+  }
+
+  @Test("a session that cannot refresh its schema reports the storage error, and not a missing table")
+  func outdatedSchema() throws {
+    let one = try Instance()
+    defer { one.fleet.stop() }
+    let (session, outdated) = (try one.session(), try one.session())
+    try session.execute("CREATE TABLE t (v)")
+    let two = try one.successor()
+    defer { two.volume.close() }
+    // After this failure, the old writer knows that it is fenced.
+    #expect(throws: SQLiteError.self) { try session.execute("INSERT INTO t VALUES (1)") }
+    let executed = #expect(throws: SQLiteError.self) { try outdated.execute("INSERT INTO t VALUES (2)") }
+    let described = #expect(throws: SQLiteError.self) { try outdated.describe("SELECT v FROM t") }
+    for error in [executed, described] {
+      #expect(error?.code == SQLITE_IOERR && error?.isFenced == true, "\(String(describing: error))")
+      #expect(error?.isOutcomeUnknown == false)
+    }
+    #expect(codeOf { try outdated.execute("SELEC") } == SQLITE_ERROR)
   }
 
   @Test("a volume that was closed answers nobody, from what SQLite has in memory neither")

@@ -147,10 +147,8 @@ public final class SQLiteSession {
     return try prepare(sql).isReadOnly
   }
   private func prepare(_ sql: String) throws(SQLiteError) -> SQLiteStatement {
-    if isAutocommit { scope?.intent = .read }
-    let (code, prepared, _) = SQLiteStatement.prepare(handle, sql[...])
-    guard code == SQLITE_OK else {
-      let failure = error(code, sql)
+    let (failure, prepared, _) = prepareFirst(sql[...], of: sql)
+    if let failure {
       log?.add(sql, nanoseconds: 0, error: failure.message)
       throw failure
     }
@@ -158,6 +156,21 @@ public final class SQLiteSession {
       throw SQLiteError(code: SQLITE_MISUSE, message: "the SQL text contains no statement", sql: sql)
     }
     return prepared
+  }
+  /// Prepares the first statement in a part of `sql`.
+  private func prepareFirst(
+    _ part: Substring, of sql: String
+  ) -> (failure: SQLiteError?, statement: SQLiteStatement?, rest: Substring) {
+    if isAutocommit { scope?.intent = .read }
+    scope?.lastError = nil
+    let (code, statement, rest) = SQLiteStatement.prepare(handle, part)
+    guard code != SQLITE_OK else { return (nil, statement, rest) }
+    guard code == SQLITE_ERROR, let cause = scope?.lastError else { return (error(code, sql), nil, rest) }
+    // SQLite ignores a failure to check its cached schema, and reports a table that was created since as missing.
+    let failure = SQLiteError(
+      code: SQLiteErrorCode.code(for: cause, .read), message: "the database schema could not be read", sql: sql,
+      volumeError: SQLiteError.volumeError(in: cause))
+    return (failure, nil, rest)
   }
   /// - Parameter isStreaming: `body` gives rows out as they come.
   private func run(
@@ -189,9 +202,8 @@ public final class SQLiteSession {
     var isFirst = true
     var hasCommitted = false
     while true {
-      if isAutocommit { scope?.intent = .read }
-      let (code, prepared, after) = SQLiteStatement.prepare(handle, rest)
-      guard code == SQLITE_OK else { throw error(code, sql).after(hasCommitted) }
+      let (failure, prepared, after) = prepareFirst(rest, of: sql)
+      if let failure { throw failure.after(hasCommitted) }
       guard let prepared else { return }
       let isWhole = isFirst && after.allSatisfy(\.isWhitespace)
       do throws(SQLiteError) {
