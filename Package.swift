@@ -460,17 +460,14 @@ let package = Package(
         "BorealisEncryption", "BorealisEtcd", "BorealisMachines", "BorealisMount", "BorealisMySQL", "BorealisParsing",
         "BorealisPostgreSQL", "BorealisRouter", "BorealisService", "BorealisSystem", "CBorealisSystem",
       ], path: "Modules/Server/Lifecycle"),
+    .target(name: "CBorealisConsole", path: "Modules/Server/Console/C"),
     .target(
       name: "BorealisConsole",
       dependencies: [
         "Borealis", "BorealisAWSProtocol", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
         "BorealisLifecycle", "BorealisMachines", "BorealisMetrics", "BorealisMySQL", "BorealisParsing",
-        "BorealisPostgreSQL", "BorealisSQLShell", "BorealisService", "BorealisSystem",
-      ], path: "Modules/Server/Console",
-      resources: [
-        "index.html", "icon.svg", "console.css", "main.js", "dom.js", "server.js", "actions.js", "chart.js",
-        "clusters.js", "overview.js", "performance.js", "backups.js", "query.js", "reports.js", "settings.js",
-      ].map { .embedInCode("Web/" + $0) }),
+        "BorealisPostgreSQL", "BorealisSQLShell", "BorealisService", "BorealisSystem", "CBorealisConsole",
+      ], path: "Modules/Server/Console", exclude: ["C", "Web"]),
     .target(
       name: "BorealisAPI",
       dependencies: [

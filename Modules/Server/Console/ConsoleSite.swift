@@ -3,6 +3,7 @@
   import BorealisClusterDirectory
   import BorealisLifecycle
   import BorealisSystem
+  import CBorealisConsole
   import Foundation
 
   /// Serves the files of the web console, and the calls that its pages make.
@@ -13,16 +14,10 @@
       "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "
       + "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
     private static let types = ["css": "text/css", "js": "text/javascript", "svg": "image/svg+xml"]
-    private static let files = [
-      "": PackageResources.index_html, "icon.svg": PackageResources.icon_svg,
-      "console.css": PackageResources.console_css,
-      "main.js": PackageResources.main_js, "dom.js": PackageResources.dom_js, "server.js": PackageResources.server_js,
-      "actions.js": PackageResources.actions_js, "chart.js": PackageResources.chart_js,
-      "clusters.js": PackageResources.clusters_js, "overview.js": PackageResources.overview_js,
-      "performance.js": PackageResources.performance_js, "backups.js": PackageResources.backups_js,
-      "query.js": PackageResources.query_js, "reports.js": PackageResources.reports_js,
-      "settings.js": PackageResources.settings_js,
-    ]
+    private static let files: [String: [UInt8]] = Dictionary(
+      uniqueKeysWithValues: UnsafeBufferPointer(start: borealis_console_files, count: borealis_console_file_count).map {
+        (String(cString: $0.name), Array(UnsafeBufferPointer(start: $0.bytes, count: $0.count)))
+      })
 
     private let backend: any ConsoleBackend
     /// The directory with the login links.
