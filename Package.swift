@@ -563,10 +563,7 @@ let package = Package(
       ], path: "Tests/BackupSinkTests"),
     .testTarget(
       name: "BackupTests",
-      dependencies: [
-        "Borealis", "BorealisArchive", "BorealisBackup", "BorealisClusterDirectory", "BorealisSystem",
-        "BorealisTestSupport",
-      ],
+      dependencies: ["Borealis", "BorealisArchive", "BorealisBackup", "BorealisSystem", "BorealisTestSupport"],
       path: "Tests/BackupTests"),
     .testTarget(
       name: "ClusterSeamTests",
@@ -649,6 +646,10 @@ let package = Package(
         .product(name: "Logging", package: "swift-log", condition: .when(traits: ["Observability"])),
         .product(name: "MetricsTestKit", package: "swift-metrics", condition: .when(traits: ["Observability"])),
       ], path: "Tests/ObservabilityTests"),
+    .testTarget(
+      name: "PostgreSQLFailoverTests",
+      dependencies: ["Borealis", "BorealisMount", "BorealisPostgreSQL", "BorealisTestSupport"],
+      path: "Tests/PostgreSQLFailoverTests"),
     .testTarget(
       name: "PostgreSQLTests",
       dependencies: [

@@ -1,6 +1,5 @@
 import BorealisTestSupport
 import Borealis
-import BorealisClusterDirectory
 import BorealisSystem
 import Testing
 
@@ -83,19 +82,5 @@ import Testing
     #expect(try await restored.writer.number("SELECT count(*) FROM t") == 5)
     await restored.stop()
     await cluster.stop()
-  }
-
-  @Test func theSpoolStaysInTheClustersFile() async throws {
-    try await withTemporaryPath { directory in
-      try ClusterDirectory.prepare(directory)
-      var file = ClusterFile(identifier: "shop", readers: 0, size: InstanceClass.localSmall.name)
-      (file.backupTo, file.backupSpool) = (directory + "/far", true)
-      try file.save(in: directory)
-      let found = try #require(try ClusterFile.load(from: directory))
-      var configuration = try found.configuration(in: directory)
-      #expect(configuration.backup.place?.sink is DirectoryBackupSink, "other processes keep out of the spool")
-      found.addSpool(to: &configuration, in: directory)
-      #expect(configuration.backup.place?.sink is SpoolingBackupSink)
-    }
   }
 }

@@ -1,6 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisTestSupport
 import Foundation
 import Testing
 
@@ -131,6 +132,20 @@ import Testing
       #expect(aside.reason.contains("'spare'"))
       #expect(try String(contentsOfFile: aside.path, encoding: .utf8) == edited)
       #expect(try ClusterFile.load(from: directory) == now)
+    }
+  }
+
+  @Test func theSpoolStaysInTheClustersFile() async throws {
+    try await withTemporaryPath { directory in
+      try ClusterDirectory.prepare(directory)
+      var file = ClusterFile(identifier: "shop", readers: 0, size: InstanceClass.localSmall.name)
+      (file.backupTo, file.backupSpool) = (directory + "/far", true)
+      try file.save(in: directory)
+      let found = try #require(try ClusterFile.load(from: directory))
+      var configuration = try found.configuration(in: directory)
+      #expect(configuration.backup.place?.sink is DirectoryBackupSink, "other processes keep out of the spool")
+      found.addSpool(to: &configuration, in: directory)
+      #expect(configuration.backup.place?.sink is SpoolingBackupSink)
     }
   }
 }

@@ -12,16 +12,8 @@ import Testing
 @testable import BorealisPostgreSQL
 
 extension PostgreSQLTests {
-  /// Whole clusters: failover under load, readers, and clients of other processes.
+  /// Whole clusters: planned failovers, fencing, readers, and clients of other processes.
   @Suite(.serialized) struct ClusterTests {
-    private static func withDirectory(_ body: (String) async throws -> Void) async throws {
-      let directory = "/tmp/bpg-cluster-\(getpid())-\(UInt32.random(in: 0...UInt32.max))"
-      do { try await body(directory) } catch {
-        await removeWhenUnmounted(directory)
-        throw error
-      }
-      await removeWhenUnmounted(directory)
-    }
     private static func start(_ directory: String, readers: Int) async throws -> (Cluster, PostgreSQLEngine) {
       let engine = try PostgreSQLEngine(at: directory, mounter: FUSEMounter())
       let configuration = ClusterConfiguration("orders") {
@@ -32,109 +24,9 @@ extension PostgreSQLTests {
       return (try await Cluster.start(configuration), engine)
     }
 
-    /// Writes rows through the writer's endpoint until it is told to stop, and keeps what was acknowledged.
-    private final class Load: Sendable {
-      let acknowledged = Mutex<[Int]>([])
-      let unknown = Mutex<Set<Int>>([])
-      let longestPause = Mutex<Double>(0)
-      let isOver = Atomic(false)
-
-      func run(_ cluster: Cluster, client: Int) async {
-        var id = client * 1_000_000
-        var last = Date()
-        // A test that has failed cancels its clients, and waits for them.
-        while !isOver.load(ordering: .relaxed), !Task.isCancelled {
-          id += 1
-          do {
-            try await cluster.writer.execute("INSERT INTO t VALUES ($1)", id)
-            let now = Date()
-            let pause = now.timeIntervalSince(last)
-            last = now
-            acknowledged.withLock { $0.append(id) }
-            longestPause.withLock { $0 = max($0, pause) }
-          } catch {
-            if error.isOutcomeUnknown { _ = unknown.withLock { $0.insert(id) } }
-            try? await Task.sleep(for: .milliseconds(2))
-          }
-        }
-      }
-      /// Waits until every client could have finished its current statement, and 20 more commits are acknowledged.
-      func waitForCommits() async throws {
-        let wanted = acknowledged.withLock { $0.count } + 24
-        try await eventually("commits are acknowledged") { acknowledged.withLock { $0.count } >= wanted }
-      }
-      func check(_ rows: [SQLRow]) {
-        let there = Set(rows.compactMap { row -> Int? in if case .integer(let id) = row[0] { Int(id) } else { nil } })
-        let told = Set(acknowledged.withLock { $0 })
-        #expect(told.subtracting(there) == [], "acknowledged and lost")
-        #expect(there.subtracting(told).subtracting(unknown.withLock { $0 }) == [], "there, and told to have failed")
-      }
-    }
-
-    @Test func aWriterKilledUnderLoadIsReplacedAndNothingAcknowledgedIsLost() async throws {
-      try await Self.withDirectory { directory in
-        let (cluster, _) = try await Self.start(directory, readers: 2)
-        try await cluster.writer.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
-        let load = Load()
-        try await withThrowingTaskGroup(of: Void.self) { group in
-          for client in 1...4 { group.addTask { await load.run(cluster, client: client) } }
-          for round in 1...3 {
-            try await load.waitForCommits()
-            // One after the other: its first process, its mount, all its processes.
-            let writer = try #require(cluster.writer.currentEngine as? PostgreSQLEngineInstance)
-            let before = await cluster.failoverReports.count
-            writer.lose(PostgreSQLEngineInstance.Part.allCases[round - 1])
-            // Who connects now waits for the next one.
-            try await cluster.writer.with(connectTimeoutMilliseconds: 300_000).connect().close()
-            try await eventually("failover \(round) is complete") { await cluster.failoverReports.count > before }
-          }
-          try await load.waitForCommits()
-          load.isOver.store(true, ordering: .relaxed)
-        }
-        load.check(try await cluster.writer.rows("SELECT id FROM t"))
-        // Crashes are recovered from, and no standby is promoted: readers can go on to follow.
-        #expect(try await cluster.writer.rows("SELECT timeline_id FROM pg_control_checkpoint()")[0][0] == 1)
-        let count = load.acknowledged.withLock { $0.count }
-        print("\(count) commits acknowledged, the longest pause of a client was \(load.longestPause.withLock { $0 }) s")
-        for report in await cluster.failoverReports { print(report.timeline) }
-        try await eventually("all instances are there again, and readers show what the writer has", seconds: 300) {
-          let all = try await cluster.writer.rows("SELECT count(*) FROM t")
-          for instance in await cluster.status().instances {
-            guard instance.state == "available" else { return false }
-            let here = try await cluster.instance(InstanceIdentifier(instance.identifier)).rows(
-              "SELECT count(*) FROM t")
-            guard here == all else { return false }
-          }
-          return true
-        }
-        await cluster.stop()
-      }
-    }
-
-    @Test func aPlannedFailoverLosesNothing() async throws {
-      try await Self.withDirectory { directory in
-        let (cluster, _) = try await Self.start(directory, readers: 1)
-        try await cluster.writer.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
-        let load = Load()
-        try await withThrowingTaskGroup(of: Void.self) { group in
-          group.addTask { await load.run(cluster, client: 1) }
-          for _ in 1...2 {
-            try await load.waitForCommits()
-            let report = try await cluster.failover()
-            print(report.timeline)
-          }
-          try await load.waitForCommits()
-          load.isOver.store(true, ordering: .relaxed)
-        }
-        load.check(try await cluster.writer.rows("SELECT id FROM t"))
-        print("the longest pause of a planned failover was \(load.longestPause.withLock { $0 }) s")
-        await cluster.stop()
-      }
-    }
-
     /// The old one writes out what it has in memory; nobody has to read and replay it while clients wait.
     @Test func aPlannedFailoverLeavesNothingToRecover() async throws {
-      try await Self.withDirectory { directory in
+      try await withServerDirectory { directory in
         let lines = Mutex<[(InstanceIdentifier, String)]>([])
         var options = PostgreSQLOptions()
         options.onLog = { instance, line in lines.withLock { $0.append((instance, line)) } }
@@ -177,7 +69,7 @@ extension PostgreSQLTests {
 
     /// `psql` in the middle of a transaction, connected with the file that the status names.
     @Test func aPlannedFailoverWaitsForTransactionsOfOtherProcesses() async throws {
-      try await Self.withDirectory { directory in
+      try await withServerDirectory { directory in
         let engine = try PostgreSQLEngine(at: directory, mounter: FUSEMounter())
         var configuration = ClusterConfiguration("orders") {
           Engine(engine)
@@ -212,7 +104,7 @@ extension PostgreSQLTests {
 
     /// Its server runs on, and a client of another process goes on there.
     @Test func aWriterThatCannotBeReachedAcknowledgesNothingOnceItIsReplaced() async throws {
-      try await Self.withDirectory { directory in
+      try await withServerDirectory { directory in
         let (cluster, engine) = try await Self.start(directory, readers: 1)
         try await cluster.writer.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
         var target = try Self.target(cluster, engine)
@@ -248,7 +140,7 @@ extension PostgreSQLTests {
     }
 
     @Test func clientsThatTakeAllConnectionsEndNoWriter() async throws {
-      try await Self.withDirectory { directory in
+      try await withServerDirectory { directory in
         let (cluster, engine) = try await Self.start(directory, readers: 0)
         let target = try Self.target(cluster, engine)
         var clients = try await allConnections(of: target)
@@ -274,7 +166,7 @@ extension PostgreSQLTests {
 
     /// A standby takes no connections while a transaction with so many parts is open.
     @Test func aReaderWaitsForSavepointsAndNobodyWaitsForIt() async throws {
-      try await Self.withDirectory { directory in
+      try await withServerDirectory { directory in
         var options = PostgreSQLOptions()
         options.startMilliseconds = 15_000
         let engine = try PostgreSQLEngine(at: directory, mounter: FUSEMounter(), options: options)
@@ -325,7 +217,7 @@ extension PostgreSQLTests {
 
     /// `LOCATION ''` makes one within the data directory, and so on the volume.
     @Test func aTablespaceWithinTheDataDirectoryWorksEverywhere() async throws {
-      try await Self.withDirectory { directory in
+      try await withServerDirectory { directory in
         var options = PostgreSQLOptions()
         options.trimMilliseconds = 500
         let engine = try PostgreSQLEngine(at: directory, mounter: FUSEMounter(), options: options)
@@ -368,7 +260,7 @@ extension PostgreSQLTests {
     }
 
     @Test func aReaderIsAddedWithoutACopyAndFollowsClosely() async throws {
-      try await Self.withDirectory { directory in
+      try await withServerDirectory { directory in
         let (cluster, _) = try await Self.start(directory, readers: 0)
         /// What new readers have read until they took connections.
         func copied() -> [UInt64] {
@@ -413,7 +305,7 @@ extension PostgreSQLTests {
 
     /// Two ends of a reader's way: the writer has no longer the log that it needs, and its own changes find no room.
     @Test func aReaderThatCannotGoOnBeginsAgainAtAFreshReadPoint() async throws {
-      try await Self.withDirectory { directory in
+      try await withServerDirectory { directory in
         var options = PostgreSQLOptions()
         options.parameters = ["wal_keep_size": "0"]
         (options.overlayLimit, options.temporaryLimit) = (.mebibytes(96), ByteCount(0))
@@ -478,7 +370,7 @@ extension PostgreSQLTests {
     }
 
     @Test func psqlAndPgbenchRunOnAnInstance() async throws {
-      try await Self.withDirectory { directory in
+      try await withServerDirectory { directory in
         let engine = try PostgreSQLEngine(at: directory, mounter: FUSEMounter())
         let fleet = try StorageFleet.inMemory()
         let volume = try await blocking { try Volume.create(on: fleet) }

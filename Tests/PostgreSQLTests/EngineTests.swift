@@ -6,6 +6,7 @@ import BorealisCore
 import BorealisFileSystem
 import BorealisMount
 import BorealisSystem
+import BorealisTestSupport
 import Foundation
 import Testing
 

@@ -4,6 +4,7 @@ import BorealisComputeEngine
 import BorealisCore
 import BorealisMount
 import BorealisSystem
+import BorealisTestSupport
 import Foundation
 import Testing
 
