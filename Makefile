@@ -6,93 +6,120 @@ BOREALIS_COMMIT ?= $(shell test -e .git && echo $$(git rev-list --count HEAD).$$
 export BOREALIS_COMMIT := $(BOREALIS_COMMIT)
 # SwiftPM passes the traits to the compiler in the order of a set. A new order would recompile every file, so the
 # hashing is fixed.
-SWIFT_BUILD := SWIFT_DETERMINISTIC_HASHING=1 $(SWIFT) build
+SWIFT_BUILD := env SWIFT_DETERMINISTIC_HASHING=1 $(SWIFT) build
 INSTALL := Tests/install-dependencies.sh
-RUN := SWIFT=$(SWIFT) PYTHONDONTWRITEBYTECODE=1 Tests/Runner/run.py
+export PYTHONDONTWRITEBYTECODE := 1
+RUN := SWIFT=$(SWIFT) Tests/Runner/run.py
 SOURCES := Modules Plugins Tests Examples Package.swift
-PACKAGE := Modules/Server/Debian
+DEBIAN := Modules/Server/Debian
 EXAMPLES := $(sort $(notdir $(patsubst %/,%,$(dir $(wildcard Examples/*/*.swift)))))
 IMAGE ?= localhost/borealis
 SEEDS ?= 3000
 comma := ,
+space := $() $()
 
 # With CEPH=1, the tool and its package can also keep volumes in Ceph, and need librados.
 TRAITS := API,Etcd,KeyServices,ModelServices,MySQL,Router,S3$(if $(filter 1,$(CEPH)),$(comma)RADOS)
-TOOL_PATH := .build
-BUILD := -c release --traits $(TRAITS) --scratch-path $(TOOL_PATH) $(TOOL_OPTIONS)
-# The tests are built with all traits, in directories of their own.
+# $(call release_build,TARGETS) builds several targets at once; see the end of Package.swift. Stack traces always have
+# function names, and DEBUG_INFO=1 adds files and lines.
+release_build = BOREALIS_TOOL_BUILD=1 BOREALIS_TARGETS=$(subst $(space),$(comma),$(1)) $(SWIFT_BUILD) -c release \
+  --traits $(TRAITS) $(if $(filter 1,$(DEBUG_INFO)),,-debug-info-format none)
+PACKAGE_FILE = .build/package/borealis_$$(.build/package/borealis --version)_*.deb
+# The tests are always built with all traits, because a change of the traits recompiles every module.
 TEST_BUILD := --traits API,CommandLine,Etcd,GRDB,KeyServices,ModelServices,MySQL,Observability,RADOS,Router,S3,ServiceLifecycle -debug-info-format none
-# $(call test_build,DIRECTORY) is a debug build that indexes only the test targets; see the end of Package.swift.
-test_build = BOREALIS_INDEX_STORE=$(CURDIR)/$(1)/$(shell $(SWIFT) -print-target-info | sed -n 's/.*"unversionedTriple": "\(.*\)".*/\1/p')/debug/index/store \
-  $(SWIFT_BUILD) $(TEST_BUILD) --scratch-path $(1) --disable-index-store
+# $(call test_build,DIRECTORY) is a debug build of the targets in $$targets, or of all. It indexes only the test targets.
+test_build = env BOREALIS_TARGETS=$$targets \
+  BOREALIS_INDEX_STORE=$(CURDIR)/$(1)/$(shell $(SWIFT) -print-target-info | sed -n 's/.*"unversionedTriple": "\(.*\)".*/\1/p')/debug/index/store \
+  $(SWIFT_BUILD) $(TEST_BUILD) --scratch-path $(1) --disable-index-store --build-tests -Xswiftc -use-ld=lld
+# The tiers of the goals on the command line. They share one build and one run, and PART=name,name replaces them.
+tiers.test := core
+tiers.test-product := product
+tiers.test-ci := ci
+tiers.test-release := core product ci long
+tiers.test-long := $(tiers.test-release)
+tiers.soak := soak
+tiers.bench-targets := bench
+PARTS := $(or $(PART),$(strip $(foreach goal,$(MAKECMDGOALS),$(tiers.$(goal)))),$(tiers.test-release))
 # $(call server_plugin,DIRECTORY) builds the library that the database servers load. It must not link Swift's runtime.
 server_plugin = $(or $(shell command -v cc),clang) -O2 -Wall -Werror -shared -fPIC -o $(1)/borealis_access.so \
   Plugins/AccessLibrary/*.c -ldl
 
-.PHONY: demo tool package image examples test test-build test-ci test-long test-list test-only test-package test-hosts \
-  fleet-test mount-stress sim planted-bugs lint format bench bench-ceph bench-mysql bench-postgresql clean \
+.PHONY: demo tool package image examples test test-product test-ci test-release test-long soak test-build test-list \
+  test-only test-times test-baseline test-package test-hosts run-on-test-build run-on-package fleet-test mount-stress \
+  sim planted-bugs lint format bench bench-ceph bench-mysql bench-postgresql bench-targets clean \
   setup setup-server setup-rados setup-ceph setup-etcd setup-image setup-package setup-s3 setup-sysbench
 
 # MARK: Using Borealis
 
 # Shows a cluster that runs SQL while it loses a storage node, a zone and its writer. It fetches no package.
 demo: setup
-	BOREALIS_TEST_BUILD=1 $(SWIFT_BUILD) --disable-default-traits --scratch-path .build-demo -debug-info-format none \
+	BOREALIS_DEMO_BUILD=1 $(SWIFT_BUILD) --disable-default-traits --scratch-path .build-demo -debug-info-format none \
 	  --disable-index-store --product ClusterDemo
 	.build-demo/debug/ClusterDemo
 
 # Builds the command line tool .build/release/borealis, and borealis-lab, which has the simulator and the benchmarks.
 tool: setup-server $(if $(filter 1,$(CEPH)),setup-rados)
-	$(SWIFT_BUILD) $(BUILD) --product borealis
-	$(SWIFT_BUILD) $(BUILD) --product borealis-lab
-	$(call server_plugin,$(TOOL_PATH)/release)
+	$(call release_build,BorealisMain BorealisLaboratory)
+	$(call server_plugin,.build/release)
 
-# Builds .build/package/borealis_VERSION_ARCHITECTURE.deb, which includes the Swift runtime.
+# Builds .build/package/borealis_VERSION_ARCHITECTURE.deb, which includes the Swift runtime. COMPRESSION=xz makes it
+# smaller, and takes longer.
 package: setup-package tool
-	SWIFT=$(SWIFT) $(PACKAGE)/link.sh .build/release .build/package/borealis
-	$(PACKAGE)/make.sh .build/package/borealis .build/package
+	SWIFT=$(SWIFT) $(DEBIAN)/link.sh .build/release .build/package/borealis
+	$(DEBIAN)/make.sh .build/package/borealis .build/package $(COMPRESSION)
 
 # Builds the container image with Podman, from the package and Debian's packages. It needs no registry.
 image: setup-image package
-	Modules/Server/Container/make.sh .build/package/borealis_$$(.build/package/borealis --version)_*.deb '$(IMAGE)'
+	Modules/Server/Container/make.sh $(PACKAGE_FILE) '$(IMAGE)'
 
 # Builds and runs every example. Each one ends by itself, and fails if what it shows is not true.
 examples: setup-server
-	@set -e; for name in $(EXAMPLES); do $(SWIFT_BUILD) $(BUILD) --product $$name; done
+	$(call release_build,$(EXAMPLES))
 	@set -e; for name in $(EXAMPLES); do echo "== $$name"; .build/release/$$name; done
 
 # MARK: Tests
 
-test-build: setup-server setup-rados
-	BOREALIS_TEST_BUILD=1 $(call test_build,.build-tests) --build-tests
-	$(call server_plugin,.build-tests/debug)
+# Tests the storage and its simulator, SQLite, clusters, backups, Regions, the five protocols, and a failover of
+# PostgreSQL. `make test PART=name,name` runs single parts of any tier, and builds only what they need.
+test: run-on-test-build
 
-# Runs the quick tier, which covers every feature. `make test PART=name,name` runs single parts of any tier.
-test: test-build
-	$(RUN) .build-tests/debug $(or $(PART),quick)
+# Tests every other feature at least once.
+test-product: run-on-test-build
 
-# Runs what CI adds to `make test`: the released programs, the package, and the long parts whose sources changed.
-test-ci: test-build
-	$(RUN) .build-tests/debug ci,changed $(if $(DEADLINE),--deadline $(DEADLINE))
+# Tests the released programs, the package and combinations. Long parts use the time until the Unix time DEADLINE.
+test-ci: run-on-test-build
 
-# Runs every part, with a release build of the tool. PART=name runs one, and SIM_MINUTES=30 extends the campaigns.
-# Without PART, it continues where it stopped: parts that have passed for the same commit and tree are not run again.
-test-long: test-build
-	$(MAKE) tool CEPH=1 TOOL_PATH=.build-long TOOL_OPTIONS='-debug-info-format none'
-	SIM_MINUTES=$(SIM_MINUTES) $(RUN) .build-tests/debug \
-	  --tool .build-long/release $(or $(PART),quick$(comma)ci$(comma)long --resume)
+# Runs every test that has a fixed length, on the package. Without PART, it continues where it stopped.
+test-release test-long: run-on-package
 
-test-list:
-	@$(RUN)
+# Runs the campaigns on the package. Each campaign of the simulator takes SIM_MINUTES, which is 5 by default.
+soak: run-on-package
 
-# `make test-only SUITES=VolumeTests [FILTER=name]` builds only these test targets, incrementally and without
+run-on-test-build: test-build
+	$(RUN) run '$(PARTS)' .build-tests/debug $(if $(DEADLINE),--deadline $(DEADLINE))
+
+run-on-package: package test-build
+	$(RUN) run '$(PARTS)' .build-tests/debug --package $(PACKAGE_FILE) $(if $(filter long,$(PARTS)),--resume)
+
+test-build: setup-server $(if $(filter-out core,$(PARTS)),setup-rados)
+	@targets=$$($(RUN) targets '$(PARTS)$(if $(DEADLINE), long)') && echo "Building $${targets:-all targets}." && \
+	  BOREALIS_TEST_BUILD=1 Tests/Runner/measure_build.py .build-history/modules.json $(call test_build,.build-tests)
+	@$(call server_plugin,.build-tests/debug)
+
+# `make test-only SUITES=VolumeTests [FILTER=name]` builds only these test targets, file by file and without
 # optimization, and runs them.
 test-only: export AWS_EC2_METADATA_DISABLED := true
 test-only: setup-server setup-rados $(if $(findstring BackupSinkTests,$(SUITES)),setup-s3) \
   $(if $(findstring RADOSTests,$(SUITES)),setup-ceph) $(if $(findstring EtcdTests,$(SUITES)),setup-etcd)
-	BOREALIS_SUITES=$(SUITES) $(call test_build,.build-quick) --product borealisPackageTests
+	@targets=$(SUITES) && $(call test_build,.build-quick)
 	$(if $(findstring RADOSTests,$(SUITES)),Tests/Ceph/cluster.sh run) .build-quick/debug/borealisPackageTests.xctest \
 	  --testing-library swift-testing $(if $(findstring RADOSTests,$(SUITES)),--no-parallel) $(if $(FILTER),--filter '$(FILTER)')
+
+test-list: ; @$(RUN) list
+# Compares the CPU time of each module's build and of each part with the baseline.
+test-times: ; @$(RUN) times
+# Copies this checkout's times and passes into the baseline, which is committed.
+test-baseline: ; @$(RUN) baseline
 
 # These run one part each, and need root.
 test-package: ; $(MAKE) test PART=package
@@ -125,6 +152,9 @@ bench: tool setup-etcd
 	.build/release/borealis bench capacity
 	.build/release/borealis bench fleet
 	.build/release/borealis bench global
+
+# Measures the API, the proxy, upgrades, monitoring and the optional SQL features at full size.
+bench-targets: run-on-package
 
 # Starts a small Ceph cluster for the measurement.
 bench-ceph: setup-ceph

@@ -734,37 +734,72 @@ let package = Package(
 
 // MARK: - How the targets are built
 
-/// `make test` and `make demo` set this for their debug builds.
+/// The builds of the Makefile, which optimize only the modules that need it, because optimization takes most of a
+/// module's compile time.
 ///
-/// It optimizes the storage path, where the simulator and
-/// the crash tests spend their time, and compiles the other targets in the way that is fastest from scratch.
-let isTestBuild = Context.environment["BOREALIS_TEST_BUILD"] == "1"
-let optimizedFolders = [
-  "Modules/Base/", "Modules/Protocols/", "Modules/Storage/", "Modules/Testing/Simulation", "Plugins/StorageBackend/",
-  "Plugins/ComputeEngine/SQLite", "Plugins/FileSystemMounter/", "Plugins/Transport/", "Plugins/Encryption/",
-  "Plugins/Support/Crypto",
-  // These tests count heap allocations, including their own.
-  "Tests/AllocationTests",
-]
+/// They need unsafe flags, so they never apply to a package that depends on this one.
+enum Profile: String, CaseIterable {
+  /// A debug build that optimizes the checksums and the compression.
+  case demo = "BOREALIS_DEMO_BUILD"
+  /// A debug build that optimizes the storage path, where the simulator and the crash tests spend their time.
+  case test = "BOREALIS_TEST_BUILD"
+  /// A release build that does not optimize the modules that only parse commands and settings, and print results.
+  case tool = "BOREALIS_TOOL_BUILD"
+
+  /// The folders whose optimization differs from that of the build's configuration.
+  var exceptions: [String] {
+    switch self {
+    case .demo: ["Modules/Base/Core", "Modules/Base/Wire"]
+    case .test:
+      [
+        "Modules/Base/", "Modules/Protocols/", "Modules/Storage/", "Modules/Testing/Simulation",
+        "Plugins/StorageBackend/", "Plugins/ComputeEngine/SQLite", "Plugins/FileSystemMounter/", "Plugins/Transport/",
+        "Plugins/Encryption/", "Plugins/Support/Crypto",
+        // The first counts heap allocations, including its own, and the second scans every source file.
+        "Tests/AllocationTests", "Tests/TidyTests",
+      ]
+    case .tool:
+      [
+        "Modules/ControlPlane/Management", "Modules/Library/ClusterDirectory", "Modules/Server/CommandLine",
+        "Modules/Server/Console", "Modules/Testing/Demo",
+      ]
+    }
+  }
+
+  func swiftFlags(forFolder path: String) -> [String] {
+    let isException = exceptions.contains(where: path.hasPrefix)
+    if self == .tool { return isException ? ["-Onone"] : [] }
+    // One job for each module is fastest from scratch. A separate job for the module file would check all declarations
+    // a second time.
+    return ["-whole-module-optimization", "-disable-batch-mode", "-num-threads", "2", "-no-emit-module-separately-wmo"]
+      + (isException ? ["-O"] : [])
+  }
+}
+let profile = Profile.allCases.first { Context.environment[$0.rawValue] == "1" }
 /// The test builds disable indexing to save time, but SwiftPM's test discovery needs an index of the test targets.
 let indexStore = Context.environment["BOREALIS_INDEX_STORE"]
-/// `make test-only SUITES=…` names the test targets to build, separated by commas.
-if let suites = Context.environment["BOREALIS_SUITES"]?.split(separator: ",").map(String.init), !suites.isEmpty {
-  package.targets.removeAll { $0.type == .test && !suites.contains($0.name) }
+
+// `swift build` accepts only one target or product. BOREALIS_TARGETS names several, separated by commas, and removes
+// every target that they do not need. The flags stay the same, so the builds of different selections share their modules.
+if let names = Context.environment["BOREALIS_TARGETS"], !names.isEmpty {
+  var needed: Set<String> = []
+  var pending = names.split(separator: ",").map(String.init)
+  while let name = pending.popLast() {
+    guard needed.insert(name).inserted else { continue }
+    for case .byNameItem(let other, _) in package.targets.first(where: { $0.name == name })?.dependencies ?? [] {
+      pending.append(other)
+    }
+  }
+  package.targets.removeAll { !needed.contains($0.name) }
+  package.products.removeAll { ($0 as? Product.Executable)?.targets.allSatisfy(needed.contains) != true }
 }
 
 for target in package.targets where target.type != .system {
   guard !target.name.hasPrefix("CBorealis") else {
-    if isTestBuild { target.cSettings = (target.cSettings ?? []) + [.unsafeFlags(["-O2"])] }
+    if profile == .demo || profile == .test { target.cSettings = (target.cSettings ?? []) + [.unsafeFlags(["-O2"])] }
     continue
   }
-  var flags: [String] = []
-  if isTestBuild {
-    flags += ["-whole-module-optimization", "-disable-batch-mode", "-num-threads", "2"]
-    // A separate job for the module file would check all declarations a second time.
-    flags.append("-no-emit-module-separately-wmo")
-    if optimizedFolders.contains(where: { target.path?.hasPrefix($0) == true }) { flags.append("-O") }
-  }
+  var flags = profile?.swiftFlags(forFolder: target.path ?? "") ?? []
   if target.type == .test, let indexStore { flags += ["-index-store-path", indexStore] }
   target.swiftSettings =
     [

@@ -1,10 +1,8 @@
 """Runs parts side by side, enforces their timeouts, and measures them."""
 
 import contextlib
-import math
 import os
 import pathlib
-import random
 import re
 import signal
 import subprocess
@@ -17,6 +15,9 @@ from part import Part
 
 # Most parts wait for disks, servers and timeouts, so more of them run at a time than there are cores.
 WAITING_LANES = 3
+COMPUTING_LANES = 2
+# The kernel shares the CPUs equally among sessions, whatever their processes' priority, so the session needs one too.
+LOW_PRIORITY = "{ echo 19 >/proc/self/autogroup; } 2>/dev/null || true; "
 # A part that is stopped has this long to unmount its file systems and stop its servers.
 GRACE_SECONDS = 30
 
@@ -45,49 +46,44 @@ class Executor:
     def __init__(self, root: pathlib.Path, logs: pathlib.Path, environment: dict[str, str]) -> None:
         self.root, self.logs, self.environment = root, logs, environment
         self.interrupted = threading.Event()
+        self.is_crowded = False  # Parts of normal priority are running.
 
-    def run_all(self, parts: list[Part], report: Callable[[Result], None], deadline: float = math.inf) -> list[Part]:
-        """Runs the parts, and returns those left out because they would end after the Unix time `deadline`.
+    def run_all(self, parts: list[Part], report: Callable[[Result], None]) -> None:
+        """Runs the parts of each kind in the given order.
 
-        The longest parts run first, so that the lanes end at about the same time. With a deadline, the required parts
-        run first, and the seed orders the others, so that different ones are left out for each commit.
+        The parts that wait run first, and then those that run alone. The computing parts run beside both.
         """
-        ordered = sorted(parts, key=lambda part: -part.seconds)
-        if deadline < math.inf:
-            random.Random(self.environment.get("SEED")).shuffle(ordered)
-            ordered.sort(key=lambda part: not part.is_required)
-        alone = [part for part in ordered if part.alone]
-        reserved = min(sum(part.seconds for part in alone), max(0, deadline - time.time()) / 3)
-        deferred: list[Part] = []
-        computing = [part for part in ordered if part.computes]
-        waiting = [part for part in ordered if not part.computes and not part.alone]
         lock = threading.Lock()
 
-        def lane(*queues: list[Part]) -> None:
+        def lane(queue: list[Part]) -> None:
             while not self.interrupted.is_set():
                 with lock:
-                    part = next((queue.pop(0) for queue in queues if queue), None)
-                if part is None:
-                    return
-                if not part.is_required and time.time() + part.seconds + reserved * (not part.alone) > deadline:
-                    deferred.append(part)
-                    continue
+                    if not queue:
+                        return
+                    part = queue.pop(0)
                 result = self.run(part)
                 with lock:
                     report(result)
 
-        lanes = [threading.Thread(target=lane, args=(waiting, computing)) for _ in range(WAITING_LANES)]
-        lanes.append(threading.Thread(target=lane, args=(computing,)))
-        for thread in lanes:
-            thread.start()
-        for thread in lanes:
+        def start(count: int, queue: list[Part]) -> list[threading.Thread]:
+            threads = [threading.Thread(target=lane, args=(queue,)) for _ in range(count)]
+            for thread in threads:
+                thread.start()
+            return threads
+
+        self.is_crowded = True
+        computing = start(COMPUTING_LANES, [part for part in parts if part.computes])
+        for thread in start(WAITING_LANES, [part for part in parts if not part.computes and not part.alone]):
             thread.join()
-        lane(alone)
-        return deferred
+        lane([part for part in parts if part.alone])
+        self.is_crowded = False
+        for thread in computing:
+            thread.join()
 
     def run(self, part: Part) -> Result:
         result = Result(part, self.logs / f"{part.name}.log")
-        command = ["nice", "-n", "19"] * part.computes + ["bash", "-euo", "pipefail", "-c", part.shell_command()]
+        script = LOW_PRIORITY * part.computes + part.shell_command()
+        command = ["nice", "-n", "19"] * part.computes + ["bash", "-euo", "pipefail", "-c", script]
         began = time.monotonic()
         with result.log.open("wb") as log:
             process = subprocess.Popen(
@@ -126,6 +122,8 @@ class Executor:
             if pid:
                 break
             now = time.monotonic()
+            if result.part.computes and self.is_crowded:  # The part may be getting almost no CPU time.
+                deadline = now + result.part.timeout
             if stopped_at is None and (now > deadline or self.interrupted.is_set()):
                 stopped_at = now
                 send(signal.SIGTERM)

@@ -5,37 +5,63 @@ import re
 import shlex
 from dataclasses import dataclass
 
+# The targets of `borealis` and `borealis-lab`, and the name that stands for all targets.
+TOOL = ("BorealisMain", "BorealisLaboratory")
+EVERYTHING = "everything"
+
 
 class Tier(enum.Enum):
     """When a part runs."""
 
-    QUICK = "quick"  # In `make test`, and so in every CI run.
-    CI = "ci"  # In CI, after `make test`, as far as the time budget allows.
-    LONG = "long"  # In `make test-long`, and in CI when one of its sources has changed.
+    CORE = "core"  # In `make test`.
+    PRODUCT = "product"  # In `make test-product`.
+    CI = "ci"  # In `make test-ci`. Every run of CI has these three tiers.
+    LONG = "long"  # In `make test-release` with the three above, and in the spare time of CI.
+    SOAK = "soak"  # In `make soak`. These campaigns repeat random tests of the other tiers many more times.
+    BENCH = "bench"  # In `make bench-targets`.
 
 
 @dataclass(frozen=True)
 class Part:
     """A shell command, or a selection of Swift tests, that runs in a process group of its own.
 
-    The command runs in the repository's root. It finds the build directory in $BUILD, the tool in $BOREALIS, and a
-    number that is derived from the commit hash in $SEED.
+    The command runs in the repository's root. It finds the build directory in $BUILD, the tool in $BOREALIS, its
+    Debian package in $PACKAGE, and a number that is derived from the commit hash in $SEED.
     """
 
     name: str
     tier: Tier
-    seconds: int  # The usual wall time on two cores, which orders the parts and plans CI's budget.
+    seconds: int  # An estimate of the wall time on two cores, which is used until the part has been measured.
     timeout: int  # After this many seconds the part is stopped, and fails.
     command: str = ""  # With `tests`, this is a prefix of the command, such as environment variables.
     tests: str = ""  # A regular expression that selects Swift tests.
     skip: str = ""  # A regular expression that excludes Swift tests.
     width: int = 0  # How many Swift tests run at a time; 0 means no limit.
-    computes: bool = False  # The part never waits, so it runs at low priority beside the others.
-    alone: bool = False  # The part runs after all others, because etcd's timeouts expire on a crowded machine.
+    computes: bool = False  # The part never waits, so it gets only the CPU time that the others leave.
+    alone: bool = False  # Only computing parts run beside it, because etcd's timeouts expire on a crowded machine.
     needs: tuple[str, ...] = ()  # Groups of install-dependencies.sh.
     needs_root: bool = False
-    is_required: bool = False  # The part runs even when the time budget of a CI run is used up.
-    sources: tuple[str, ...] = ()  # CI runs a long part when a file below one of these paths has changed.
+    builds: tuple[str, ...] = ()  # The targets that the part needs, although `command` and `tests` do not name them.
+    reads_manual: bool = False  # A change to the manual can change the result.
+    reads_repository: bool = False  # A change to any file can change the result.
+
+    @property
+    def test_targets(self) -> list[str]:
+        """The test targets, with which each alternative of `tests` must begin."""
+        groups = re.findall(r"\^\(?([\w|]+?)\)?Tests\\\.", self.tests)
+        return [f"{name}Tests" for group in groups for name in group.split("|")]
+
+    @property
+    def uses_package(self) -> bool:
+        return '"$PACKAGE"' in self.command
+
+    @property
+    def targets(self) -> set[str]:
+        """The targets of Package.swift that must be built before the part runs."""
+        found = {*self.builds, *self.test_targets, *re.findall(r'"\$BUILD/([A-Z]\w+)"', self.command)}
+        if '"$BOREALIS"' in self.command or self.uses_package:
+            found.update(TOOL)
+        return {EVERYTHING} if '"$BUILD"' in self.command else found
 
     def shell_command(self) -> str:
         if not self.tests:

@@ -1,48 +1,35 @@
 #!/usr/bin/env python3
-"""Runs a tier of the tests, or single parts, with the programs in a build directory. parts.py lists the parts."""
+"""Runs tiers of the tests, or single parts, with the programs in a build directory. parts.py lists the parts."""
 
 import argparse
-import math
+import io
 import os
 import pathlib
+import shutil
 import signal
 import subprocess
 import sys
 import time
 
-import changes
+import times
 from execution import Executor, Result
-from part import Part
-from parts import EXPECTED_SKIPS, LONG_BUDGET_SECONDS, PARTS
-from progress import Progress
+from history import History
+from inputs import Inputs, first_seed
+from part import EVERYTHING, Part, Tier
+from parts import EXPECTED_SKIPS, PARTS
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 # The exit code of install-dependencies.sh for a program that cannot be installed on this machine.
 UNAVAILABLE = 3
 
 
-def select(name: str) -> list[Part]:
-    """The parts of a tier, the long parts whose sources changed, or one part."""
-    if name != "changed":
+def select(names: str) -> list[Part]:
+    """The parts in a list of tiers and parts, which are separated by commas or spaces."""
+    selected: list[Part] = []
+    for name in names.replace(",", " ").split():
         found = [part for part in PARTS if name in (part.name, part.tier.value)]
-        return found or sys.exit(f"There is no tier or part '{name}'. Run 'make test-list' to see them all.")
-    base = changes.base_commit(ROOT)
-    lines = changes.changed_lines(ROOT, base) if base else None
-    parts = [part for part in PARTS if part.sources]
-    if lines is None:
-        print("The base commit is unknown, so every long part counts as changed.")
-    else:
-        parts = changes.affected(parts, lines)
-        print(f"Since {base}, the sources of {len(parts)} long parts have changed.")
-    chosen, deferred = changes.within_budget(parts, LONG_BUDGET_SECONDS)
-    show_deferred(deferred)
-    return chosen
-
-
-def show_deferred(parts: list[Part]) -> None:
-    if parts:
-        names = ",".join(part.name for part in parts)
-        print(f"NOT RUN, because they exceed the time budget. Run them with: make test PART={names}")
+        selected += found or sys.exit(f"There is no tier or part '{name}'. Run 'make test-list' to see them all.")
+    return list(dict.fromkeys(selected))
 
 
 def unavailable(parts: list[Part]) -> dict[Part, str]:
@@ -55,6 +42,16 @@ def unavailable(parts: list[Part]) -> dict[Part, str]:
         elif code != 0:
             sys.exit(code)
     return reasons
+
+
+def build_package(build: pathlib.Path) -> pathlib.Path:
+    """Packages the tool of a test build, without compression."""
+    folder, scripts = build / "package", ROOT / "Modules/Server/Debian"
+    shutil.rmtree(folder, ignore_errors=True)
+    print("Building the Debian package of the test build.")
+    subprocess.run([scripts / "link.sh", build, folder / "borealis"], check=True)
+    subprocess.run([scripts / "make.sh", folder / "borealis", folder, "none"], check=True)
+    return next(folder.glob("*.deb"))
 
 
 def environment(build: pathlib.Path, tool: pathlib.Path, seed: int) -> dict[str, str]:
@@ -93,91 +90,158 @@ def unexpected_skips(result: Result) -> list[str]:
     return [test for test in result.skipped if not any(reason in test for reason in EXPECTED_SKIPS)]
 
 
-def run(
-    parts: list[Part],
-    build: pathlib.Path,
-    is_strict: bool,
-    resumes: bool = False,
-    deadline: float = math.inf,
-    tool: pathlib.Path | None = None,
-) -> bool:
-    """Runs the parts and prints a summary. Returns whether the run has passed.
+class Run:
+    """One run of the tests, with the programs in `build`.
 
-    `tool` is the build directory of `borealis`, if it is not `build`. It also receives the logs and the results.
+    With a `package` from `make package`, the parts use it and the release build of `borealis` that lies beside it.
     """
-    tool = tool.resolve() if tool else build
-    progress = Progress(ROOT, tool / "passed-parts", resumes)
-    earlier = [part for part in parts if progress.has_passed(part)]
-    if earlier:
+
+    def __init__(self, build: pathlib.Path, package: pathlib.Path | None = None) -> None:
+        self.build, self.package = build, package
+        self.history, self.seed, self.began = History(ROOT), first_seed(ROOT), time.monotonic()
+        self.inputs = Inputs(ROOT) if package else None
+        tool = package.parent if package else build
+        (tool / "test-logs").mkdir(exist_ok=True)
+        self.executor = Executor(ROOT, tool / "test-logs", environment(build, tool, self.seed))
+        self.earlier: list[Part] = []
+        self.planned: list[Part] = []
+        self.results: list[Result] = []
+        self.skips: list[str] = []
+
+    def fingerprint(self, part: Part) -> str | None:
+        return self.inputs.fingerprint(part) if self.inputs else None
+
+    def resume(self, parts: list[Part]) -> None:
+        """Runs the parts that have not passed with the present inputs, and first those that are most likely to fail."""
+        self.earlier = [part for part in parts if self.history.has_passed(part, self.fingerprint(part))]
+        if self.earlier:
+            print(
+                f"{len(self.earlier)} parts have passed with the same files, and are not run again: "
+                f"{', '.join(part.name for part in self.earlier)}\nTo run them again, remove {self.history.folder}."
+            )
+        elif not (self.inputs and self.inputs.files):
+            print("This run cannot be continued if it stops, because git cannot list the files.")
+        remaining = [part for part in parts if part not in self.earlier]
+        never = [part for part in remaining if not self.history.last_pass(part)]
+        self.execute(never, [part for part in remaining if part not in never])
+
+    def execute(self, *stages: list[Part]) -> None:
+        """Runs each list of parts to its end before the next."""
+        reasons = unavailable([part for stage in stages for part in stage])
+        self.skips += [f"{part.name}: {reason}" for part, reason in reasons.items()]
+        parts = [part for stage in stages for part in stage if part not in reasons]
+        self.planned += parts
+        if "PACKAGE" not in self.executor.environment and any(part.uses_package for part in parts):
+            self.executor.environment["PACKAGE"] = str(self.package or build_package(self.build))
+        for number in (signal.SIGINT, signal.SIGTERM):
+            signal.signal(number, lambda *_: self.executor.interrupted.set())
+        # Lanes end at about the same time if their longest parts come first. The single lane has no such gain, and
+        # gives most results early with its shortest parts first.
+        parts.sort(key=lambda part: self.history.seconds(part) * (1 if part.alone else -1))
+        for stage in stages:
+            self.executor.run_all([part for part in parts if part in stage], self.report)
+
+    def use_spare_time(self, parts: list[Part], deadline: float) -> None:
+        """Runs the parts that have waited longest, one at a time, while one fits before the Unix time `deadline`."""
+        waiting = [part for part in parts if part not in self.planned]
+        while not self.executor.interrupted.is_set() and not any(result.failure for result in self.results):
+            spare = max(0, deadline - time.time())
+            part = self.history.longest_waiting(waiting, spare, self.seed)
+            if part is None:
+                print(f"No further long part fits into the remaining {spare:.0f} s.")
+                return
+            print(f"{spare:.0f} s remain for {part.name}, which last passed on {self.history.last_pass(part)['date']}.")
+            waiting.remove(part)
+            self.execute([part])
+
+    def report(self, result: Result) -> None:
+        part, skips = result.part, unexpected_skips(result)
+        if result.failure or skips:
+            self.history.record_failure(part)
+        else:
+            # A pass is not reused if the part's files have changed since the run began.
+            fingerprint = self.fingerprint(part)
+            is_current = fingerprint is not None and fingerprint == Inputs(ROOT).fingerprint(part)
+            self.history.record_pass(result, self.package is None, fingerprint if is_current else None)
+        self.skips += [f"{part.name}: {test}" for test in skips]
+        self.results.append(result)
+        show(result, f"[{len(self.results):2}/{len(self.planned)}]")
+
+    def summarize(self, is_strict: bool) -> bool:
+        """Prints the summary, and returns whether the run has passed."""
+        for skip in self.skips:
+            print(f"SKIPPED {skip}")
+        failed = [result for result in self.results if result.failure]
+        earlier, passed = len(self.earlier), len(self.results) - len(failed)
+        shares = f", {earlier} in earlier runs and {passed}" if earlier else ""
         print(
-            f"{len(earlier)} parts have passed for this commit and tree, and are not run again: "
-            f"{', '.join(part.name for part in earlier)}\nTo run them again, remove {progress.folder}."
+            f"{earlier + passed} of {earlier + len(self.planned)} parts passed{shares} "
+            f"in {time.monotonic() - self.began:.0f} s, with {sum(result.cpu for result in self.results):.0f} s "
+            f"of CPU time. Their output is in {self.executor.logs}."
         )
-    elif resumes and progress.fingerprint is None:
-        print("This run cannot be continued if it stops, because git cannot identify the commit.")
-    parts = [part for part in parts if part not in earlier]
-    reasons = unavailable(parts)
-    parts = [part for part in parts if part not in reasons]
-    logs = tool / "test-logs"
-    logs.mkdir(exist_ok=True)
-    seed = changes.first_seed(ROOT)
-    print(f"Running {len(parts)} parts. New simulator seeds start at {seed}; SEED={seed} repeats them.")
-    executor = Executor(ROOT, logs, environment(build, tool, seed))
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda *_: executor.interrupted.set())
-    results: list[Result] = []
-
-    def report(result: Result) -> None:
-        results.append(result)
-        progress.record(result.part, has_passed=not result.failure and not unexpected_skips(result))
-        show(result, f"[{len(results):2}/{len(parts)}]")
-
-    began = time.monotonic()
-    repeated = [part for part in parts if progress.has_outdated_pass(part)]
-    deferred = executor.run_all([part for part in parts if part not in repeated], report, deadline)
-    deferred += executor.run_all(repeated, report, deadline)
-    show_deferred(deferred)
-    skips = [f"{part.name}: {reason}" for part, reason in reasons.items()]
-    skips += [f"{result.part.name}: {test}" for result in results for test in unexpected_skips(result)]
-    for skip in skips:
-        print(f"SKIPPED {skip}")
-    failed = [result.part.name for result in results if result.failure]
-    shares = f", {len(earlier)} in earlier runs and {len(results) - len(failed)}" if earlier else ""
-    print(
-        f"{len(earlier) + len(results) - len(failed)} of {len(earlier) + len(parts)} parts passed{shares} "
-        f"in {time.monotonic() - began:.0f} s, "
-        f"with {sum(result.cpu for result in results):.0f} s of CPU time. Their output is in {logs}."
-    )
-    # The causes are repeated here, because a long log is often read only at its end.
-    for result in results:
-        if result.failure:
+        # The causes are repeated here, because a long log is often read only at its end.
+        for result in failed:
             print(f"FAILED {result.part.name}: {result.failure}\n{excerpt(result, max(3, 12 // len(failed)))}")
-    if failed:
-        target = "test" if tool == build else "test-long"
-        print(f"To repeat the failed parts, run: make {target} PART={','.join(failed)} SEED={seed}")
-    if skips and is_strict:
-        print("The run fails, because CI is set and tests were skipped.")
-    return not failed and len(results) + len(deferred) == len(parts) and not (skips and is_strict)
+        if failed:
+            target, names = "test-release" if self.package else "test", ",".join(one.part.name for one in failed)
+            print(f"To repeat the failed parts, run: make {target} PART={names} SEED={self.seed}")
+        if self.skips and is_strict:
+            print("The run fails, because CI is set and tests were skipped.")
+        return passed == len(self.planned) and not (self.skips and is_strict)
+
+
+def run(options: argparse.Namespace) -> bool:
+    current = Run(options.build.resolve(), options.package and options.package.resolve())
+    print(f"Running {len(options.parts)} parts. New seeds start at {current.seed}; SEED={current.seed} repeats them.")
+    if options.resume:
+        current.resume(options.parts)
+    else:
+        current.execute(options.parts)
+    if options.deadline:
+        current.use_spare_time(select(Tier.LONG.value), options.deadline)
+    return current.summarize(is_strict=bool(os.environ.get("CI")))
+
+
+def list_parts(history: History) -> None:
+    print(f"{'part':26} {'tier':7} {'usual':>7} {'timeout':>8}  last pass")
+    for part in PARTS:
+        date = history.last_pass(part).get("date", "none")
+        print(f"{part.name:26} {part.tier.value:7} {history.seconds(part):5} s {part.timeout:6} s  {date}")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("build", type=pathlib.Path, nargs="?", help="the build directory; without it, list the parts")
-    parser.add_argument("names", nargs="?", default="quick", help="quick, ci, long, changed or parts, with commas")
-    parser.add_argument("--tool", type=pathlib.Path, help="another build directory, for `borealis` and its package")
-    parser.add_argument("--resume", action="store_true", help="omit the parts that passed for this commit and tree")
-    parser.add_argument("--deadline", type=float, default=math.inf, help="the Unix time by which optional parts end")
-    options = parser.parse_intermixed_args()
-    sys.stdout.reconfigure(line_buffering=True)
-    if options.build is None:
-        print(f"{'part':24} {'tier':6} {'usual':>7} {'timeout':>8}")
-        for part in PARTS:
-            print(f"{part.name:24} {part.tier.value:6} {part.seconds:5} s {part.timeout:6} s")
-        return
-    parts = list(dict.fromkeys(part for name in options.names.split(",") for part in select(name)))
-    is_strict = bool(os.environ.get("CI"))
-    has_passed = run(parts, options.build.resolve(), is_strict, options.resume, options.deadline, options.tool)
-    sys.exit(0 if has_passed else 1)
+    selection = argparse.ArgumentParser(add_help=False)
+    selection.add_argument("parts", type=select, help="tiers or parts, with commas")
+    commands = parser.add_subparsers(dest="command", required=True)
+    runs = commands.add_parser("run", parents=[selection], help="run the parts")
+    runs.add_argument("build", type=pathlib.Path, help="the directory of the test build")
+    runs.add_argument("--package", type=pathlib.Path, help="the result of `make package`, to test instead of the tool")
+    runs.add_argument("--resume", action="store_true", help="omit the parts that have passed with the same files")
+    runs.add_argument("--deadline", type=float, help="add long parts that end by this Unix time")
+    commands.add_parser("targets", parents=[selection], help="print the targets to build, or nothing for all targets")
+    commands.add_parser("install", parents=[selection], help="install the programs that the parts need")
+    commands.add_parser("list", help="list the parts")
+    commands.add_parser("times", help="compare the CPU times of this checkout with the baseline")
+    commands.add_parser("baseline", help="copy the results of this checkout into the baseline")
+    options = parser.parse_args()
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(line_buffering=True)
+    match options.command:
+        case "run":
+            sys.exit(0 if run(options) else 1)
+        case "targets":
+            # The smallest target stands in where the parts need none.
+            targets = {target for part in options.parts for target in part.targets} or {"CBorealisCommit"}
+            print("" if EVERYTHING in targets else ",".join(sorted(targets)))
+        case "install":
+            unavailable(options.parts)
+        case "list":
+            list_parts(History(ROOT))
+        case "times":
+            print(times.report(History(ROOT)))
+        case "baseline":
+            History(ROOT).update_baseline(PARTS)
 
 
 if __name__ == "__main__":

@@ -1,29 +1,37 @@
 """Tests of the runner, and of its table: no Swift test and no script may be left out of the tiers."""
 
 import contextlib
+import dataclasses
 import io
+import json
 import os
 import pathlib
 import re
 import subprocess
 import tempfile
+import time
 import unittest
 from unittest import mock
 
-import changes
+import history
 import run
+import times
 from execution import Executor, Result
-from part import Part, Tier
+from inputs import MANUAL, Inputs
+from part import EVERYTHING, Part, Tier
 from parts import PARTS
 from run import ROOT
 
 
 class TableTests(unittest.TestCase):
-    def test_every_swift_test_is_in_a_part_and_every_target_in_the_quick_tier(self) -> None:
+    def test_every_swift_test_is_in_a_part_and_every_target_in_every_run(self) -> None:
         command = [f"{os.environ['BUILD']}/borealisPackageTests.xctest", "--testing-library", "swift-testing"]
         tests = subprocess.run([*command, "--list-tests"], check=True, capture_output=True, text=True).stdout.split()
-        self.assertEqual([test for test in tests if not any(part.selects(test) for part in PARTS)], [])
-        quick = [part for part in PARTS if part.tier is Tier.QUICK]
+        release = run.select("core,product,ci,long")
+        self.assertEqual([test for test in tests if not any(part.selects(test) for part in release)], [])
+        for part in PARTS:
+            self.assertEqual({test.split(".")[0] for test in tests if part.selects(test)}, set(part.test_targets))
+        quick = [part for part in PARTS if part.tier in (Tier.CORE, Tier.PRODUCT)]
         covered = {test.split(".")[0] for test in tests if any(part.selects(test) for part in quick)}
         self.assertEqual({folder.name for folder in ROOT.glob("Tests/*Tests")}, covered)
 
@@ -31,23 +39,33 @@ class TableTests(unittest.TestCase):
         files = [path for pattern in ("*.sh", "*/*.sh", "*/*.py") for path in (ROOT / "Tests").glob(pattern)]
         tools = {ROOT / "Tests/Runner/run.py", ROOT / "Tests/Capacity/office_trace.py"}
         unreached = {path for path in files if os.access(path, os.X_OK)} - tools
-        text = " ".join(part.command for part in PARTS) + " install-dependencies.sh lint-scripts.sh"
+        text = " ".join(part.command for part in PARTS) + " install-dependencies.sh lint-scripts.sh measure_build.py"
         while reached := {path for path in unreached if re.search(rf"\b{re.escape(path.name)}", text)}:
             unreached -= reached
             text = " ".join(path.read_text() for path in reached)
         self.assertEqual(unreached, set())
 
-    def test_names_are_unique_and_sources_exist(self) -> None:
-        self.assertEqual(len({part.name for part in PARTS}), len(PARTS))
-        for part in PARTS:
-            self.assertTrue(part.tier is Tier.LONG or not part.sources, part.name)
-            self.assertEqual([source for source in part.sources if not (ROOT / source).exists()], [], part.name)
+    def test_names_are_unique(self) -> None:
+        self.assertEqual(len({part.name for part in PARTS} | {tier.value for tier in Tier}), len(PARTS) + len(Tier))
+
+    def test_the_core_tier_needs_no_further_program_and_does_not_build_the_tool(self) -> None:
+        needs = json.loads(pathlib.Path(os.environ["BUILD"], "description.json").read_text())["targetDependencyMap"]
+        self.assertLessEqual({target for part in PARTS for target in part.targets}, {EVERYTHING, *needs})
+        for part in run.select("core"):
+            self.assertEqual((part.needs, part.needs_root), ((), False), part.name)
+            modules = {module for target in part.targets for module in needs[target]}
+            self.assertEqual(modules & {"BorealisRADOS", "BorealisService", "GRDB"}, set(), part.name)
+
+    def test_the_inputs_of_a_part_include_the_scripts_that_it_imports(self) -> None:
+        groups = Inputs(ROOT).groups(*run.select("killed-writers"))
+        self.assertLessEqual({"Features", "Operations", "Security", "API", "Machines"}, groups)
+        self.assertEqual(groups & {MANUAL, "VolumeTests"}, set())
 
 
 class ExecutionTests(unittest.TestCase):
     def execute(self, command: str, timeout: int = 300, tests: str = "") -> Result:
         with tempfile.TemporaryDirectory() as logs:
-            part = Part("trial", Tier.QUICK, 1, timeout, command, tests=tests)
+            part = Part("trial", Tier.CORE, 1, timeout, command, tests=tests)
             return Executor(ROOT, pathlib.Path(logs), dict(os.environ)).run(part)
 
     def test_a_failure_in_the_middle_of_a_command_fails_the_part(self) -> None:
@@ -57,14 +75,12 @@ class ExecutionTests(unittest.TestCase):
     def test_a_hanging_part_is_stopped(self) -> None:
         self.assertIn("timed out after 1 s", self.execute("exec sleep 600", timeout=1).failure)
 
-    def test_after_the_deadline_only_required_parts_run(self) -> None:
-        required, optional = (Part(name, Tier.CI, 1, 300, "true", is_required=name == "a") for name in "ab")
-        for deadline, expected in ((0, ([optional], ["a"])), (1e12, ([], ["a", "b"]))):
-            results: list[Result] = []
-            with tempfile.TemporaryDirectory() as logs:
-                executor = Executor(ROOT, pathlib.Path(logs), dict(os.environ))
-                deferred = executor.run_all([required, optional], results.append, deadline)
-            self.assertEqual((deferred, sorted(result.part.name for result in results)), expected)
+    def test_the_timeout_of_a_computing_part_begins_when_the_other_parts_have_ended(self) -> None:
+        parts = [Part("a", Tier.CI, 1, 1, "exec sleep 600", computes=True), Part("b", Tier.CI, 1, 300, "sleep 2")]
+        results: list[Result] = []
+        with tempfile.TemporaryDirectory() as logs:
+            Executor(ROOT, pathlib.Path(logs), dict(os.environ)).run_all(parts, results.append)
+        self.assertEqual([result.failure for result in results], ["", "timed out after 1 s"])
 
     def test_a_filter_that_selects_nothing_fails(self) -> None:
         self.assertNotEqual(self.execute("", tests="^NoSuchTests").failure, "")
@@ -74,7 +90,7 @@ class ExecutionTests(unittest.TestCase):
         self.assertEqual((result.failure, len(result.skipped)), ("", 1))
 
 
-class ResumptionTests(unittest.TestCase):
+class HistoryTests(unittest.TestCase):
     """Runs parts in a repository of their own. Each part appends its name to a file in the build directory."""
 
     def setUp(self) -> None:
@@ -89,7 +105,7 @@ class ResumptionTests(unittest.TestCase):
         stack.enter_context(mock.patch("run.ROOT", self.root))
         stack.enter_context(mock.patch("signal.signal"))
         self.shell("git init -q; git config user.name Test; git config user.email test@example.com")
-        self.shell("echo build >.gitignore; echo 1 >source; git add .; git commit -qm First")
+        self.shell("echo '*build*' >.gitignore; echo 1 >source; git add .; git commit -qm First")
 
     def shell(self, command: str) -> None:
         subprocess.run(["sh", "-ec", command], cwd=self.root, check=True)
@@ -99,8 +115,11 @@ class ResumptionTests(unittest.TestCase):
         trace = self.build / "trace"
         trace.write_text("")
         parts = [Part(name, Tier.LONG, 1, 300, f"echo {name} >>build/trace; {text}") for name, text in commands.items()]
+        parts = [dataclasses.replace(part, reads_manual=part.name == "manual") for part in parts]
         with contextlib.redirect_stdout(io.StringIO()) as output:
-            self.has_passed = run.run(parts, self.build, is_strict=True, resumes=resumes)
+            current = run.Run(self.build, self.build / "borealis.deb" if resumes else None)
+            (current.resume if resumes else current.execute)(parts)
+            self.has_passed = current.summarize(is_strict=True)
         self.output = output.getvalue()
         return sorted(trace.read_text().split())
 
@@ -113,14 +132,28 @@ class ResumptionTests(unittest.TestCase):
         self.assertIn("3 of 3 parts passed, 1 in earlier runs and 2 in", self.output)
         self.assertEqual((self.executed(a="true", b="true", c="true"), self.has_passed), ([], True))
 
-    def test_any_change_of_the_commit_the_tree_or_the_settings_repeats_a_part(self) -> None:
+    def test_any_change_of_the_product_the_command_or_the_settings_repeats_a_part(self) -> None:
         self.executed(a="true")
         edits = ["echo 2 >source", "echo 3 >source", "chmod +x source", "rm source", "mkdir d; echo 1 >'d/a b'"]
-        for command in ["git commit -qm Second --allow-empty", *edits, "echo 2 >'d/a b'"]:
+        for command in [*edits, "echo 2 >'d/a b'"]:
             self.shell(command)
             self.assertEqual((self.executed(a="true"), self.executed(a="true")), (["a"], []), command)
-        os.environ["SIM_MINUTES"] = "123"
-        self.assertEqual(self.executed(a="true"), ["a"])
+        os.environ["GIBIBYTES"] = "123"
+        self.assertEqual((self.executed(a="true"), self.executed(a="true; true")), (["a"], ["a"]))
+
+    def test_a_commit_the_manual_and_other_tests_do_not_repeat_a_part(self) -> None:
+        self.shell("mkdir -p Documentation Tests/Aa Tests/Bb Tests/Cc; echo '. ../Bb/b.sh' >Tests/Aa/a.sh")
+        commands = {"a": "true Tests/Aa/a.sh", "manual": "true"}
+        self.executed(**commands)
+        os.environ["BOREALIS_COMMIT"] = "another"
+        for change, expected in [
+            ("git add .; git commit -qm Second", []),
+            ("echo 1 >README.md; echo 1 >Documentation/console.png", ["manual"]),
+            ("echo 1 >Tests/Cc/c.sh", []),
+            ("echo 1 >Tests/Bb/b.sh", ["a"]),
+        ]:
+            self.shell(change)
+            self.assertEqual(self.executed(**commands), expected, change)
 
     def test_after_a_change_the_parts_that_have_never_passed_run_first(self) -> None:
         self.executed(a="true", b="false")
@@ -146,24 +179,34 @@ class ResumptionTests(unittest.TestCase):
         self.shell("rm -rf .git")
         self.assertEqual((self.executed(a="true"), self.executed(a="true")), (["a"], ["a"]))
 
-    def test_the_tool_can_come_from_another_build(self) -> None:
-        tool = self.build.resolve() / "release"
+    def test_the_tool_comes_from_the_folder_of_the_package(self) -> None:
+        tool = self.build.resolve() / "package"
         tool.mkdir()
+        part = Part("a", Tier.LONG, 1, 300, 'echo $BUILD $BOREALIS "$PACKAGE"')
         with contextlib.redirect_stdout(io.StringIO()):
-            run.run([Part("a", Tier.LONG, 1, 300, 'echo "$BUILD $BOREALIS"')], self.build, is_strict=True, tool=tool)
-        self.assertEqual((tool / "test-logs/a.log").read_text(), f"{self.build} {tool}/borealis\n")
+            run.Run(self.build, tool / "a.deb").execute([part])
+        self.assertEqual((tool / "test-logs/a.log").read_text(), f"{self.build} {tool}/borealis {tool}/a.deb\n")
 
-    def test_only_the_whole_long_run_resumes(self) -> None:
-        lines = [line for line in (ROOT / "Makefile").read_text().splitlines() if "--resume" in line]
-        self.assertEqual(len(lines), 1)
-        self.assertRegex(lines[0], r"\.build-long/release \$\(or \$\(PART\),\S+ --resume\)$")
+    def test_spare_time_goes_to_the_parts_that_have_waited_longest_and_fit(self) -> None:
+        passes = {"recent": (3, 1), "old": (2, 1), "too-long": (1, 9000)}
+        table = {name: {"date": f"2020-01-0{day}", "wall": wall} for name, (day, wall) in passes.items()}
+        history.write(self.root / "Tests/Runner/Baseline/parts.json", table)
+        parts = [Part(name, Tier.LONG, 1, 300, "true") for name in [*passes, "unmeasured"]]
+        for spare, expected in ((0, []), (3600, ["old", "recent"])):
+            with contextlib.redirect_stdout(io.StringIO()):
+                current = run.Run(self.build)
+                current.use_spare_time(parts, time.time() + spare)
+            self.assertEqual([result.part.name for result in current.results], expected)
+        current.history.update_baseline(parts)
+        self.shell("rm -r .build-history")
+        dates = {name: entry["date"] for name, entry in history.History(self.root).baseline.items()}
+        self.assertEqual([name for name, date in dates.items() if date.startswith("2020")], ["too-long"])
 
 
-class SelectionTests(unittest.TestCase):
-    def test_changed_parts_are_chosen_until_the_budget_is_used(self) -> None:
-        a, b, c = (Part(name, Tier.LONG, 60, 600, sources=(f"Modules/{name}/",)) for name in "abc")
-        affected = changes.affected(
-            [a, b, c], {"Modules/a/x.swift": 1, "Modules/b/x.swift": 50, "Modules/c/y.swift": 0}
-        )
-        self.assertEqual(affected, [b, a])
-        self.assertEqual(changes.within_budget(affected, 100), ([b], [a]))
+class TimesTests(unittest.TestCase):
+    def test_growth_is_named_and_a_slower_machine_is_not(self) -> None:
+        baseline = dict.fromkeys("abcdef", 50.0) | {"tiny": 1.0}
+        slower = {name: 2 * seconds for name, seconds in baseline.items()} | {"tiny": 4.0, "new": 70.0}
+        self.assertEqual(times.comparison("part", slower, baseline)[-1], "No part has grown by a fifth.")
+        grown = times.comparison("part", slower | {"a": 121.0, "b": 119.0}, baseline)
+        self.assertTrue(grown[-1].endswith(": a (121 s instead of 100 s)"), grown[-1])

@@ -54,7 +54,7 @@ struct SourceText {
     var state = State.code
     var i = 0
     func at(_ k: Int) -> UInt8 { k < source.count ? source[k] : 0 }
-    func starts(_ word: String, at k: Int) -> Bool { Array(word.utf8).enumerated().allSatisfy { at(k + $0) == $1 } }
+    func starts(_ word: String, at k: Int) -> Bool { word.utf8.enumerated().allSatisfy { at(k + $0) == $1 } }
     var literals: [(line: Int, text: String)] = []
     var (literal, line, parentheses) = ([UInt8](), 1, 0)
     func endLiteral() {

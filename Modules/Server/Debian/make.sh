@@ -1,5 +1,5 @@
 #!/bin/bash
-# make.sh BINARY FOLDER: puts the tool into a Debian package, FOLDER/borealis_VERSION_ARCHITECTURE.deb.
+# make.sh BINARY FOLDER [zstd|xz|none]: puts the tool into a Debian package, FOLDER/borealis_VERSION_ARCHITECTURE.deb.
 #
 # BINARY has the runtime of Swift in it (link.sh), so that it runs where no toolchain is. Needs dpkg-dev.
 # The package also contains borealis-lab and borealis_access.so, which must be in the same directory as BINARY.
@@ -62,4 +62,4 @@ Description: self-hosted PostgreSQL, MySQL and SQLite clusters
  This package contains the borealis command, its systemd units, and
  borealis-lab, which implements the demos, benchmarks and fault tests.
 CONTROL
-dpkg-deb --root-owner-group --build -Zxz "$root" "$folder/borealis_${version}_$architecture.deb"
+dpkg-deb --root-owner-group --build -Z"${3:-zstd}" "$root" "$folder/borealis_${version}_$architecture.deb"

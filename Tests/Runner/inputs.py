@@ -1,0 +1,81 @@
+"""Finds what the result of a part depends on: the simulator's seeds, the settings and the files of the repository."""
+
+import hashlib
+import os
+import pathlib
+import re
+import secrets
+import subprocess
+from collections import defaultdict
+
+from part import Part
+
+# These variables change what the parts do. A part that passed with other values has to run again.
+SETTINGS = re.compile(r"SEED|GIBIBYTES|CEPH|BOREALIS_(?!COMMIT$|RELEASE_CACHE$)\w+")
+# The two groups of files that are not a folder of Tests.
+PRODUCT, MANUAL = "the product", "the manual"
+# A component of a path, or a quoted word. Tests refer to other folders of Tests in these ways.
+FOLDER_NAME = re.compile(rb"""(?<=[/"'])[A-Z]\w+(?=[/"' ]|$)""")
+
+
+def git(root: pathlib.Path, *arguments: str) -> str | None:
+    """The output of a git command, or None if it fails."""
+    try:
+        done = subprocess.run(["git", *arguments], cwd=root, capture_output=True, text=True, check=False)
+    except FileNotFoundError:
+        return None
+    return done.stdout.strip() if done.returncode == 0 else None
+
+
+def first_seed(root: pathlib.Path) -> int:
+    """$SEED, or else the first 48 bits of the commit hash. Outside a repository the seed is random."""
+    if os.environ.get("SEED"):
+        return int(os.environ["SEED"])
+    return int((git(root, "rev-parse", "HEAD") or secrets.token_hex(6))[:12], 16)
+
+
+def group_of(path: str) -> str:
+    if path.startswith("Documentation/") or path.endswith(".md"):
+        return MANUAL
+    components = path.split("/")
+    return components[1] if components[0] == "Tests" and len(components) > 2 else PRODUCT
+
+
+class Inputs:
+    """The contents of the files that git does not ignore, at one moment. Commits themselves do not matter."""
+
+    def __init__(self, root: pathlib.Path) -> None:
+        self.files: dict[str, list[tuple[str, bool, str]]] = defaultdict(list)
+        self.references: dict[str, set[str]] = defaultdict(set)
+        listed = git(root, "ls-files", "-z", "--cached", "--others", "--exclude-standard") or ""
+        for name in sorted(filter(None, listed.split("\0"))):
+            try:
+                content = (root / name).read_bytes()
+            except OSError:  # The file was deleted, or is not readable.
+                continue
+            group = group_of(name)
+            self.files[group].append((name, os.access(root / name, os.X_OK), hashlib.sha256(content).hexdigest()))
+            if group not in (PRODUCT, MANUAL) and name.endswith((".py", ".sh", ".swift")):
+                self.references[group] |= {word.decode() for word in FOLDER_NAME.findall(content)}
+
+    def groups(self, part: Part) -> set[str]:
+        """The product, the part's folders of Tests, and every folder that those name, directly or not."""
+        if part.reads_repository:
+            return set(self.files)
+        pending = [PRODUCT, *(word.decode() for word in FOLDER_NAME.findall(part.command.encode()))]
+        if part.tests:
+            pending += [*part.test_targets, "Support", "AllocationCounter", "MountProbe"]
+        found = {MANUAL} if part.reads_manual else set()
+        while pending:
+            if (group := pending.pop()) in self.files and group not in found:
+                found.add(group)
+                pending += self.references[group]
+        return found
+
+    def fingerprint(self, part: Part) -> str | None:
+        """A digest of everything that can change the part's result, or None outside a repository."""
+        if not self.files:
+            return None
+        settings = sorted(item for item in os.environ.items() if item[1] and SETTINGS.fullmatch(item[0]))
+        files = [self.files.get(group) for group in sorted(self.groups(part))]
+        return hashlib.sha256(repr((part.shell_command(), settings, files)).encode()).hexdigest()
