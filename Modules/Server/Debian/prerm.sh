@@ -10,6 +10,7 @@ if [ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.3.0; then
   install -D /usr/bin/borealis /usr/lib/borealis/borealis
   echo "borealis: to restart the services with release $2, run '/usr/lib/borealis/borealis upgrade DIRECTORY'"
 fi
+# Release 0.3.0 has the version 0.3.0+914. Release 0.4.0, which supports level 3, has the version 0.3.0+1104.
 if [ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.3.0+915 &&
   grep -qsE '"format": ?([3-9]|1[0-9])' /var/lib/borealis/*.node/node.json; then
   echo "borealis: release $2 cannot run this machine's storage nodes, because their format level is above 2" >&2
