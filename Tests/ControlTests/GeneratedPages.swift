@@ -27,6 +27,20 @@ import Testing
     }
     return table(["Setting", "Default", "A change applies", "Shared by", "Kept by", "Meaning"], rows)
   }
+  /// The settings that each release has added since 0.2.0, which is the earliest target of a downgrade.
+  static func downgrades(_ all: [ClusterSetting]) -> String {
+    func numbers(_ release: String) -> [Int] { release.split(separator: ".").compactMap { Int($0) } }
+    func precedes(_ one: String, _ other: String) -> Bool { numbers(one).lexicographicallyPrecedes(numbers(other)) }
+    func canChange(_ setting: ClusterSetting) -> Bool { setting.effect == .live || setting.effect == .restart }
+    func cell(_ settings: [ClusterSetting]) -> String { settings.map { "`\($0.name)`" }.joined(separator: ", ") }
+    let releases: [String] = Set(all.map(\.firstRelease)).sorted(by: precedes)
+    var rows: [[String]] = []
+    for release in releases where precedes("0.2.0", release) {
+      let added = all.filter { $0.firstRelease == release }
+      rows.append([release, cell(added.filter(canChange)), cell(added.filter { !canChange($0) })])
+    }
+    return table(["Added in", "Settings to reset", "Settings that `borealis set` cannot reset"], rows)
+  }
   private static func list(_ words: [String], _ last: String) -> String {
     words.dropLast().map { "`\($0)`" }.joined(separator: ", ") + " \(last) `\(words.last ?? "")`."
   }
@@ -78,6 +92,19 @@ import Testing
   }
   @Test func theReferenceHasEverySetting() throws {
     try expect("Reference/ClusterFile.md", has: Self.settings(ClusterSetting.builtIn))
+  }
+  @Test func theStepsOfADowngradeHaveEveryLaterSetting() throws {
+    try expect("Operating/Upgrades.md", has: Self.downgrades(ClusterSetting.builtIn))
+  }
+  /// A release gains no settings, so a new setting must name the version of this build.
+  @Test func newSettingsNameTheNextRelease() {
+    let next = String(ProcessStatus.currentRelease.prefix { $0 != "+" })
+    var counts: [String: Int] = [:]
+    for setting in ClusterSetting.builtIn where setting.firstRelease != next {
+      counts[setting.firstRelease, default: 0] += 1
+    }
+    let released: [String: Int] = ["0.1.0": 11, "0.2.0": 11, "0.3.0": 16, "0.4.0": 9]
+    #expect(counts == released)
   }
   @Test func theManualHasEveryCombination() throws {
     try expect("Concepts/ChoosingADeployment.md", has: Self.combinations())

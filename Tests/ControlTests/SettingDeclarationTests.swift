@@ -12,7 +12,8 @@ import Testing
 
   @Test func oneDeclarationReachesEverything() async throws {
     let setting = ClusterSetting(
-      "spareLimit", nil, .region, .restart, copy: .restore, default: "0", "An example.", values: .range(1...9),
+      "spareLimit", nil, .region, .restart, copy: .restore, since: "0.10.0", default: "0", "An example.",
+      values: .range(1...9),
       apply: { (limit: Int?, cluster) in if let limit { cluster.storage.spares = limit } })
     PluginRegistry.state.withLock { $0.settings = [setting] }
     var file = Self.plain
@@ -42,6 +43,7 @@ import Testing
     let differences = backup.differences(of: Self.plain, isReplacement: false)
     #expect(differences.contains("The setting spareLimit has the default; the original had 7."))
     #expect(GeneratedPages.settings(ClusterSetting.all).contains("| `spareLimit` | 0 | At a restart | All hosts |"))
+    #expect(GeneratedPages.downgrades(ClusterSetting.all).hasSuffix("| 0.10.0 | `spareLimit` |  |\n"))
   }
 
   @Test(arguments: [

@@ -7,91 +7,104 @@ extension ClusterSetting {
   static let builtIn = general + storage + scaling + backup + security + machines
 
   private static let general = [
-    Self("format", \.format.required, .file, .bookkeeping, copy: .clone, default: "1", "The version of the format."),
-    Self("identifier", \.identifier.required, .file, .creation, copy: .restore, default: "demo", "The cluster's name."),
     Self(
-      "engine", \.engine.required, .file, .creation, copy: .clone, default: "sqlite", "The database engine.",
-      values: .words { EngineKind.all.map(\.name) }),
+      "format", \.format.required, .file, .bookkeeping, copy: .clone, since: "0.1.0", default: "1",
+      "The version of the format."),
     Self(
-      "initialVersion", \.initialVersion, .file, .bookkeeping, copy: .restore, default: "the newest",
+      "identifier", \.identifier.required, .file, .creation, copy: .restore, since: "0.1.0", default: "demo",
+      "The cluster's name."),
+    Self(
+      "engine", \.engine.required, .file, .creation, copy: .clone, since: "0.1.0", default: "sqlite",
+      "The database engine.", values: .words { EngineKind.all.map(\.name) }),
+    Self(
+      "initialVersion", \.initialVersion, .file, .bookkeeping, copy: .restore, since: "0.3.0", default: "the newest",
       "The major version of PostgreSQL with which the database is created."),
     Self(
-      "superuser", \.superuser, .file, .creation, copy: .clone, default: "postgres or admin",
+      "superuser", \.superuser, .file, .creation, copy: .clone, since: "0.3.0", default: "postgres or admin",
       "The name of PostgreSQL's superuser, or of the master user of MySQL and MariaDB.", needs: .passwords),
     Self(
-      "database", \.database, .file, .creation, copy: .clone, default: "main",
+      "database", \.database, .file, .creation, copy: .clone, since: "0.3.0", default: "main",
       "The first database of MySQL and MariaDB, which `borealis sql` uses by default."),
     Self(
-      "instances", \.instances.required, .host, .command("borealis modify"), copy: .restore,
+      "instances", \.instances.required, .host, .command("borealis modify"), copy: .restore, since: "0.1.0",
       default: "a writer and a reader", "The instances.",
       values: .members(["identifier", "role", "size", "tier", "zone"])),
     Self(
-      "endpoints", \.endpoints.required, .host, .command("borealis endpoint"), copy: .restore, "The custom endpoints.",
-      values: .members(["name", "kind", "only", "allExcept"])),
+      "endpoints", \.endpoints.required, .host, .command("borealis endpoint"), copy: .restore, since: "0.1.0",
+      "The custom endpoints.", values: .members(["name", "kind", "only", "allExcept"])),
     Self(
-      "listen", \.listen, .host, .restart, copy: .never, default: "127.0.0.1",
+      "listen", \.listen, .host, .restart, copy: .never, since: "0.4.0", default: "127.0.0.1",
       "The IP address of the endpoints and the proxy, or 0.0.0.0 for all addresses.", needs: .remoteClients,
       apply: { address, _ in try address.map(ClusterFile.check(listen:)) }),
     Self(
-      "ports", \.ports, .host, .restart, copy: .replacement, default: "free ports",
+      "ports", \.ports, .host, .restart, copy: .replacement, since: "0.1.0", default: "free ports",
       "The ports of `cluster`, `reader`, each custom endpoint and `name server`.", needs: .remoteClients),
     Self(
-      "proxy", \.proxy, .region, .live, copy: .replacement, "The connection proxy.",
+      "proxy", \.proxy, .region, .live, copy: .replacement, since: "0.3.0", "The connection proxy.",
       values: .members(ProxySettings.keys), needs: .proxy, formatLevel: 2, apply: { proxy, _ in try proxy?.validate() }),
     Self(
-      "balancing", nil, .region, .restart, copy: .restore, default: "round-robin",
+      "balancing", nil, .region, .restart, copy: .restore, since: "0.4.0", default: "round-robin",
       "How an endpoint chooses among its instances.", values: .words { PluginRegistry.resolverNames }, formatLevel: 3,
       apply: { (name: String?, cluster) in cluster.balancing = try PluginRegistry.resolver(name ?? "round-robin") }),
     Self(
-      "maxReaderLag", \.maxReaderLag, .region, .live, copy: .restore, default: "10",
+      "maxReaderLag", \.maxReaderLag, .region, .live, copy: .restore, since: "0.4.0", default: "10",
       "The replica lag in seconds above which the reader endpoint avoids a reader.", formatLevel: 3,
       parse: { text, _ in try seconds(text) }, apply: { $1.maxReaderLag = try duration($0 ?? 10) }),
     Self(
-      "healthChecks", nil, .region, .restart, copy: .restore, default: "100 ms, 500 ms, 3, 1000 ms",
+      "healthChecks", nil, .region, .restart, copy: .restore, since: "0.4.0", default: "100 ms, 500 ms, 3, 1000 ms",
       "How failed instances are detected, and how long a planned failover waits for transactions.",
       values: .members(HealthChecks().members.map(\.key)), formatLevel: 3,
       apply: { (values: [String: UInt32]?, cluster) in cluster.healthChecks = HealthChecks(values ?? [:]) }),
-    Self("parameters", \.parameters, .database, .live, copy: .clone, "The server parameters.", needs: .parameters),
     Self(
-      "localParameters", \.localParameters, .host, .live, copy: .replacement,
+      "parameters", \.parameters, .database, .live, copy: .clone, since: "0.1.0", "The server parameters.",
+      needs: .parameters),
+    Self(
+      "localParameters", \.localParameters, .host, .live, copy: .replacement, since: "0.3.0",
       "Parameters that override `parameters` on this host or in this Region.", needs: .parameters),
     Self(
-      "multipleWriters", \.multipleWriters, .region, .restart, copy: .restore, default: "false",
+      "multipleWriters", \.multipleWriters, .region, .restart, copy: .restore, since: "0.3.0", default: "false",
       "Whether write transactions run on the nearest instance.", needs: .multipleWriters, formatLevel: 3,
       apply: { $1.multipleWriters = $0 == true ? $1.multipleWriters ?? MultipleWriters() : nil }),
     Self(
-      "parallelQuery", \.parallelQuery, .region, .restart, copy: .restore, default: "false",
+      "parallelQuery", \.parallelQuery, .region, .restart, copy: .restore, since: "0.3.0", default: "false",
       "Whether large scans run in parallel.", needs: .parallelQuery, formatLevel: 3,
       apply: { if $0 == true { ParallelQuery().add(to: &$1) } else { $1.features.hasParallelQuery = false } }),
     // The addresses that receive data come from the operator, and never from a backup.
     Self(
-      "models", \.models, .region, .restart, copy: .never,
+      "models", \.models, .region, .restart, copy: .never, since: "0.3.0",
       "The models that SQL can call, each as `KIND:URL,OPTION=VALUE,…`.", needs: .models, formatLevel: 3,
       apply: { $1.features.models = try ModelDescription.models($0 ?? [:]) }),
-    Self("isBegun", \.isBegun, .file, .bookkeeping, copy: .never, "It is true until the first start has completed."),
     Self(
-      "program", \.program, .file, .bookkeeping, copy: .never,
+      "isBegun", \.isBegun, .file, .bookkeeping, copy: .never, since: "0.1.0",
+      "It is true until the first start has completed."),
+    Self(
+      "program", \.program, .file, .bookkeeping, copy: .never, since: "0.4.0",
       "The settings whose values only the Swift program that runs the cluster can supply."),
   ]
   private static let storage = [
     Self(
-      "replication", \.replication.required, .file, .creation, copy: .restore, default: "full-and-tail",
+      "replication", \.replication.required, .file, .creation, copy: .restore, since: "0.1.0", default: "full-and-tail",
       "The replication policy.", values: .words { PluginRegistry.policies.map(\.name) }),
-    Self("zones", \.zones.required, .file, .creation, copy: .restore, default: "a,b,c", "The names of the zones."),
     Self(
-      "spares", \.spares.required, .file, .restart, copy: .restore, default: "0", "The number of spare storage nodes.",
-      values: .range(0...100)),
-    Self("pageSize", \.pageSize, .file, .creation, copy: .clone, default: "8192", "The size of the volume's pages."),
+      "zones", \.zones.required, .file, .creation, copy: .restore, since: "0.1.0", default: "a,b,c",
+      "The names of the zones."),
     Self(
-      "storage", \.storage, .file, .command("borealis up --storage"), copy: .never,
+      "spares", \.spares.required, .file, .restart, copy: .restore, since: "0.1.0", default: "0",
+      "The number of spare storage nodes.", values: .range(0...100)),
+    Self(
+      "pageSize", \.pageSize, .file, .creation, copy: .clone, since: "0.4.0", default: "8192",
+      "The size of the volume's pages."),
+    Self(
+      "storage", \.storage, .file, .command("borealis up --storage"), copy: .never, since: "0.2.0",
       "The volume's location in Ceph, `rados:POOL` or `rados:POOL/NAME`."),
     Self(
-      "backend", \.backend, .file, .creation, copy: .never,
+      "backend", \.backend, .file, .creation, copy: .never, since: "0.4.0",
       "A registered storage backend, as `NAME` or `NAME:ARGUMENT`, which stores the volume instead of local files."),
   ]
   private static let scaling = [
     Self(
-      "readerScaling", \.readerScaling, .host, .live, copy: .restore, "The reader scaler, such as `1-8 cpu 0.6`.",
+      "readerScaling", \.readerScaling, .host, .live, copy: .restore, since: "0.2.0",
+      "The reader scaler, such as `1-8 cpu 0.6`.",
       parse: { text, _ in BuiltInScalers.name(of: try BuiltInScalers.readerScaler(named: text)) ?? text },
       apply: { text, cluster in
         guard let scaler = try text.map(BuiltInScalers.readerScaler(named:)) else { return cluster.readerScaling = nil }
@@ -99,85 +112,88 @@ extension ClusterSetting {
         cluster.readerScaling?.scaler = scaler
       }),
     Self(
-      "readerClass", nil, .host, .live, copy: .restore, default: "the writer's",
+      "readerClass", nil, .host, .live, copy: .restore, since: "0.4.0", default: "the writer's",
       "The class or capacity range of the readers that the reader scaler adds.",
       apply: { (text: String?, cluster) in
         let capacity = try text.map(BuiltInScalers.capacity(named:))
         cluster.readerScaling?.capacity = capacity
       }),
     Self(
-      "storageTier", \.storageTier, .region, .live, copy: .restore, default: "standard",
+      "storageTier", \.storageTier, .region, .live, copy: .restore, since: "0.2.0", default: "standard",
       "The storage tier for cost estimates.", values: .words { ClusterFile.storageTiers },
       apply: { $1.storage.tier = $0 == "io-optimized" ? .ioOptimized : .standard }),
   ]
   private static let backup = [
     Self(
-      "backupTo", \.backupTo, .region, .restart, copy: .replacement, default: "DIR/backup",
+      "backupTo", \.backupTo, .region, .restart, copy: .replacement, since: "0.2.0", default: "DIR/backup",
       "The backup destination: a directory, `s3://bucket/prefix` or `none`.",
       parse: { try $1.backupLocation(for: $0) }),
     Self(
-      "backupDays", \.backupDays, .region, .live, copy: .restore, default: "1", "The retention period in days.",
-      values: .range(1...35),
+      "backupDays", \.backupDays, .region, .live, copy: .restore, since: "0.2.0", default: "1",
+      "The retention period in days.", values: .range(1...35),
       parse: { text, _ in
         let days = Double(text) ?? PointInTimeParser.span(text).map { $0 / .days(1) }
         if let whole = days.flatMap({ Int(exactly: $0) }), (1...35).contains(whole) { return whole }
         throw ControlError("specify 1 to 35 whole days, such as 7d")
       }, apply: { $1.backup.window = .days($0 ?? 1) }),
     Self(
-      "backupInterval", nil, .region, .restart, copy: .restore, default: "5",
+      "backupInterval", nil, .region, .restart, copy: .restore, since: "0.4.0", default: "5",
       "The longest time in seconds that a commit waits before it is sent to the backup.", formatLevel: 3,
       parse: { text, _ in try seconds(text) }, apply: { $1.backup.interval = try duration($0 ?? 5) }),
     Self(
-      "backupSpool", \.backupSpool, .host, .restart, copy: .replacement, default: "false",
+      "backupSpool", \.backupSpool, .host, .restart, copy: .replacement, since: "0.2.0", default: "false",
       "Whether the backup is buffered in `DIR/spool`."),
     Self(
-      "backupSources", \.backupSources, .file, .bookkeeping, copy: .restore,
+      "backupSources", \.backupSources, .file, .bookkeeping, copy: .restore, since: "0.3.0",
       "The destinations to which the source backup of a clone or a restore has moved (`--backup-source`)."),
   ]
   private static let security = [
     // Keys come from the operator, and never from a backup.
-    Self("key", \.key, .file, .command("borealis key rotate"), copy: .never, "The key of an encrypted cluster."),
     Self(
-      "otherKeys", \.otherKeys, .file, .bookkeeping, copy: .never,
+      "key", \.key, .file, .command("borealis key rotate"), copy: .never, since: "0.3.0",
+      "The key of an encrypted cluster."),
+    Self(
+      "otherKeys", \.otherKeys, .file, .bookkeeping, copy: .never, since: "0.3.0",
       "Former keys and those of source backups, which are only used for reading and may be missing (`--other-key`)."),
     Self(
-      "serverNames", \.serverNames, .host, .live, copy: .restore,
+      "serverNames", \.serverNames, .host, .live, copy: .restore, since: "0.3.0",
       "Further host names and IP addresses for the servers' certificates.",
       parse: { text, _ in listed(text.lowercased()) },
       apply: { names, _ in try ClusterFile.check(serverNames: names ?? []) }
     ),
     Self(
-      "allow", \.allow, .region, .live, copy: .restore, default: "all",
+      "allow", \.allow, .region, .live, copy: .restore, since: "0.3.0", default: "all",
       "The networks from which clients may connect besides the cluster's own machines, or `none`.", needs: .allowList,
       formatLevel: 2,
       parse: { text, _ in text == "none" ? [] : try ClusterFile.networks(listed(text)).map { "\($0)" } },
       apply: { list, _ in _ = try ClusterFile.networks(list ?? []) }),
     Self(
-      "iamCredentials", \.iamCredentials, .region, .live, copy: .restore,
+      "iamCredentials", \.iamCredentials, .region, .live, copy: .restore, since: "0.3.0",
       "The AWS credentials file with the keys for IAM database authentication.", needs: .iamTokens, formatLevel: 2,
       parse: { path, _ in URL(fileURLWithPath: path).standardized.path }),
     Self(
-      "auditSQL", \.auditSQL, .region, .restart, copy: .restore, default: "false",
+      "auditSQL", \.auditSQL, .region, .restart, copy: .restore, since: "0.3.0", default: "false",
       "Whether statements that change data are audited; for a server, this sets `parameters`.", formatLevel: 3),
     Self(
-      "auditDays", \.auditDays, .region, .restart, copy: .restore, default: "90",
+      "auditDays", \.auditDays, .region, .restart, copy: .restore, since: "0.3.0", default: "90",
       "For how many days audit records are kept.", values: .range(1...3650), formatLevel: 3),
   ]
   private static let machines = [
     Self(
-      "nodes", \.nodes, .file, .command("borealis up --nodes"), copy: .never,
+      "nodes", \.nodes, .file, .command("borealis up --nodes"), copy: .never, since: "0.2.0",
       "The `host:port` addresses of remote storage machines."),
     Self(
-      "bundle", \.bundle, .file, .bookkeeping, copy: .never,
+      "bundle", \.bundle, .file, .bookkeeping, copy: .never, since: "0.2.0",
       "The key and certificates for connections to other machines (`--bundle`)."),
     Self(
-      "insecure", \.insecure, .file, .bookkeeping, copy: .never, default: "false",
+      "insecure", \.insecure, .file, .bookkeeping, copy: .never, since: "0.2.0", default: "false",
       "Whether connections to other machines use no TLS (`--insecure`)."),
     Self(
-      "host", \.host, .file, .command("borealis host"), copy: .never, "This host of a multi-host cluster.",
-      values: .members(["name", "listen", "etcd"])),
+      "host", \.host, .file, .command("borealis host"), copy: .never, since: "0.2.0",
+      "This host of a multi-host cluster.", values: .members(["name", "listen", "etcd"])),
     Self(
-      "region", \.region, .file, .command("borealis up --region"), copy: .never, "This Region of a global database.",
+      "region", \.region, .file, .command("borealis up --region"), copy: .never, since: "0.2.0",
+      "This Region of a global database.",
       values: .members(["name", "listen", "follow", "bundle", "waitsForSecondary"])),
   ]
 

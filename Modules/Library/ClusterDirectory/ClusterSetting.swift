@@ -59,6 +59,8 @@ package struct ClusterSetting: Sendable {
   package let scope: Scope
   package let effect: Effect
   package let copy: Copy
+  /// The first release that accepts the key, as the changelog numbers it; 0.1.0 stands for the first release.
+  package let firstRelease: String
   /// The text that stands for the default.
   package let unset: String
   package let help: String
@@ -82,8 +84,8 @@ package struct ClusterSetting: Sendable {
   /// Declares a setting; without `property`, the file stores the value under `name` by itself.
   package init<Value: Codable & Sendable>(
     _ name: String, _ property: WritableKeyPath<ClusterFile, Value?>?, _ scope: Scope,
-    _ effect: Effect, copy: Copy, default unset: String = "none", _ help: String, values: Values = .any,
-    needs feature: Feature? = nil, formatLevel: Int = 1,
+    _ effect: Effect, copy: Copy, since firstRelease: String, default unset: String = "none", _ help: String,
+    values: Values = .any, needs feature: Feature? = nil, formatLevel: Int = 1,
     parse: (@Sendable (String, ClusterFile) throws -> Value)? = nil,
     apply: @escaping @Sendable (Value?, inout ClusterConfiguration) throws -> Void = { _, _ in }
   ) {
@@ -95,6 +97,7 @@ package struct ClusterSetting: Sendable {
     self.scope = scope
     self.effect = effect
     self.copy = copy
+    self.firstRelease = firstRelease
     self.unset = unset
     self.help = help
     self.values = values
