@@ -5,7 +5,7 @@
 #   server    the headers for the command line tool, PostgreSQL, and the programs that the tests call
 #   rados     the librados header
 #   ceph      the Ceph daemons            etcd       the etcd server and client
-#   minio     an S3 server                linters    ruff, shellcheck and Biome
+#   minio     an S3 server                linters    ruff, mypy, shellcheck and Biome
 #   package   the Debian package tools    hosts      the tools that boot containers with systemd
 #   nftables  the packet filter           stress     fio and stress-ng
 #   mysql     MySQL 8.4                   mysql80    MySQL 8.0
@@ -30,7 +30,7 @@
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 PATH=$PATH:/usr/sbin:/sbin
-ruff_version=0.17.8
+python_linters=(ruff==0.17.8 mypy==2.5.0)
 biome_version=2.4.10
 aws_clients=(awscli==1.45.11 boto3==1.43.11 'psycopg[binary]==3.2.10' asyncpg==0.30.0 PyMySQL==1.1.2)
 moto='moto[server]==5.2.7'
@@ -156,12 +156,14 @@ install_postgresql() { # install_postgresql VERSION
   fi
 }
 
-install_ruff() {
-  if [ "$("$root/.build-tools/bin/ruff" --version 2>/dev/null)" = "ruff $ruff_version" ]; then return; fi
+install_python_linters() {
+  local prefix=$root/.build-tools
+  if [ "$(cat "$prefix/installed" 2>/dev/null)" = "${python_linters[*]}" ]; then return; fi
   python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
   install_packages
-  python3 -m venv "$root/.build-tools"
-  "$root/.build-tools/bin/pip" install -q --disable-pip-version-check "ruff==$ruff_version"
+  python3 -m venv --clear "$prefix"
+  "$prefix/bin/pip" install -q --disable-pip-version-check "${python_linters[@]}"
+  echo "${python_linters[*]}" >"$prefix/installed"
 }
 
 install_biome() {
@@ -293,7 +295,10 @@ for group in "$@"; do
     [ -e /usr/share/java/postgresql.jar ] || packages+=(libpostgresql-jdbc-java)
     program javac default-jdk-headless
     ;;
-  linters) program python3 python3; program shellcheck shellcheck; install_packages; install_ruff; install_biome ;;
+  linters)
+    program python3 python3; program shellcheck shellcheck
+    install_packages; install_python_linters; install_biome
+    ;;
   chromium) program chromium chromium; [ -d /usr/share/fonts/truetype/dejavu ] || packages+=(fonts-dejavu-core) ;;
   prometheus) program prometheus prometheus ;;
   package) program dpkg-shlibdeps dpkg-dev; program systemd-analyze systemd ;;

@@ -1,5 +1,6 @@
 #!/bin/bash
 # lint-scripts.sh [--format]: checks Python with ruff, shell scripts with shellcheck, and the console's files with Biome.
+# It also checks the types of the container image's Python and of the test runner with mypy.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 Tests/install-dependencies.sh linters
@@ -23,6 +24,8 @@ scripts() {
 mapfile -t python < <(scripts '*.py')
 mapfile -t shell < <(scripts '*.sh')
 ruff() { .build-tools/bin/ruff "$@" --isolated --no-cache --line-length 120 --target-version py310 "${python[@]}"; }
+# The image has the Python of Debian 12.
+mypy() { .build-tools/bin/python -m mypy --strict --config-file= --python-version 3.11 --cache-dir .build-tools/cache "$@"; }
 biome() { .build-biome/bin/biome "$@" --config-path Tests/biome.json Modules/Server/Console/Web/*.{js,css}; }
 
 if [ "${1:-}" = --format ]; then
@@ -34,3 +37,5 @@ ruff check --select E,F,W,B,UP,ANN001,ANN2 --ignore E402
 ruff format --check
 biome check --error-on-warnings
 shellcheck .ci/run "${shell[@]}"
+mypy Modules/Server/Container/entrypoint
+mypy Tests/Runner --exclude '/test_[^/]*\.py$'

@@ -69,11 +69,11 @@ class Machine:
     def status(self) -> tuple[Object, list[str]]:
         """Returns the leader's view of this machine, and the clusters that lack a copy."""
         status = json.loads(run("borealis", "machine", "list", DIRECTORY, "--json"))
-        own = next((one for one in status["machines"] if one["record"]["name"] == self.release.pod), {})
+        own: Object = next((one for one in status["machines"] if one["record"]["name"] == self.release.pod), {})
         return own, status["degraded"]
 
     def is_leader(self) -> bool:
-        return self.status()[0].get("isLeader", False)
+        return bool(self.status()[0].get("isLeader"))
 
     def become_ready(self) -> bool:
         """A pod stays ready from then on, because the loss of another pod must not remove it from the Services."""

@@ -54,7 +54,7 @@ def apply_access(release: Release, api: rds.API, networks: list[str]) -> None:
     secret = Secret(release, f"{release.name}--api", networks)
     if not secret.is_applied:
         group, wanted = {"DBSecurityGroupName": "default"}, {str(ipaddress.ip_network(one)) for one in networks}
-        present = {one.text for one in api.call("DescribeDBSecurityGroups", **group).iter("CIDRIP")}
+        present = {one.text for one in api.call("DescribeDBSecurityGroups", **group).iter("CIDRIP") if one.text}
         for network in wanted - present:
             api.call("AuthorizeDBSecurityGroupIngress", CIDRIP=network, **group)
         for network in present - wanted:

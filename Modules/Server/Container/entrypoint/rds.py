@@ -99,7 +99,8 @@ class API:
     def describe(self, kind: str, cluster: str = "") -> list[Element]:
         """Returns every `DBCluster` or `DBInstance`, or those of one cluster."""
         selection = {"Filters.Filter.1.Name": "db-cluster-id", "Filters.Filter.1.Values.Value.1": cluster}
-        parameters, found = selection if cluster else {}, []
+        parameters = selection if cluster else {}
+        found: list[Element] = []
         while True:
             page = self.call(f"Describe{kind}s", **parameters)
             found += page.iter(kind)
@@ -112,4 +113,5 @@ class API:
         status, text = self.post("secretsmanager", headers, json.dumps({"SecretId": secret}))
         if status != 200:
             raise Problem(f"GetSecretValue failed: {text}")
-        return json.loads(json.loads(text)["SecretString"])["password"]
+        password: str = json.loads(json.loads(text)["SecretString"])["password"]
+        return password

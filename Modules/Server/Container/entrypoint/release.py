@@ -59,7 +59,8 @@ class Release:
         if response.status >= 300:
             reason = json.loads(text).get("message") if text.startswith("{") else text
             raise {404: Missing, 409: Conflict}.get(response.status, Problem)(f"Kubernetes answered: {reason}")
-        return json.loads(text)
+        answer: Object = json.loads(text)
+        return answer
 
     def find(self, path: str) -> Object:
         """Returns an object, which is empty if it does not exist."""
@@ -81,7 +82,8 @@ class Release:
         return self.request("GET", f"/apis/apps/v1/namespaces/{self.namespace}/statefulsets/{self.name}")
 
     def settings(self) -> Object:
-        return json.loads(self.request("GET", f"configmaps/{self.name}")["data"]["settings.json"])
+        settings: Object = json.loads(self.request("GET", f"configmaps/{self.name}")["data"]["settings.json"])
+        return settings
 
     @functools.cached_property
     def owner(self) -> Object:
