@@ -71,7 +71,7 @@ struct ApplicationAccess: Sendable {
 }
 
 extension RPCMessage {
-  /// Whether this message may be sent to an application, which gets the reports that it needs and is never called.
+  /// Whether this message may be sent to an application, which receives only replies and the reports that it needs.
   var mayReachApplications: Bool {
     switch kind {
     case .notice: topic == .machineState || topic == .hostReport

@@ -4,10 +4,10 @@ import BorealisLeadership
 import BorealisSystem
 import BorealisTCP
 
-// The transport of the cluster definition between hosts and between Regions. The definition is a text here, and the
-// server layer merges it.
+// Exchanges the cluster definition between hosts and between Regions. This module treats the definition as opaque text;
+// the server layer merges it.
 
-/// Answers the peers that send their cluster definition.
+/// Handles the requests in which peers send their cluster definition.
 package final class DefinitionReceiver: Sendable {
   private let handler = Callback<@Sendable (String) async -> String>()
 

@@ -16,7 +16,7 @@ public struct Deployment: Sendable {
     case region(RegionHost)
     case global(GlobalDatabase)
   }
-  /// The service that runs the cluster in a directory, and that has to stop it.
+  /// The service that runs the cluster in a directory and is responsible for stopping it.
   package struct Owner: Sendable {
     package let directory: String
     package let management: ManagementService
@@ -124,7 +124,7 @@ public struct Deployment: Sendable {
   }
 }
 
-/// A part that takes over the start of a deployment.
+/// A configuration part that replaces the default way of starting a deployment.
 package protocol DeploymentStarter: ClusterPart {
   func start(_ configuration: ClusterConfiguration) async throws(ClusterError) -> Deployment
 }

@@ -1,3 +1,3 @@
-// `import BorealisMachines` gives all that a program needs for a cluster on several machines.
+// `import BorealisMachines` is the only import that a program needs for a multi-host deployment.
 @_exported public import Borealis
 @_exported public import BorealisTCP

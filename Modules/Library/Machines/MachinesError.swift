@@ -40,7 +40,7 @@ extension StorageBackendError {
 }
 
 extension RPCEndpoint {
-  /// Opens the connections of a process of a cluster; blocks while its own name is looked up.
+  /// Creates the TCP endpoint of a cluster's process; blocks while the listening address is resolved.
   convenience init(
     cluster: String, _ security: TCPOptions.Security, listening: String?, allowsApplicationBundle: Bool = false
   ) throws(MachinesError) {

@@ -8,7 +8,7 @@ struct ProcessReport: Hashable, Sendable, Codable {
   /// The messages of one connected peer that the process could not read.
   struct Dropped: Hashable, Sendable, Codable {
     var peer: UInt64
-    /// The release in the peer's greeting.
+    /// The release that the peer named in the handshake.
     @Defaulted var release = ""
     @Defaulted var count: UInt64 = 0
   }

@@ -1,19 +1,21 @@
 import Borealis
 import BorealisTCP
 
-/// What carries a desk's messages: TCP, or the lines between Regions of one process.
+/// The transport of an `RPCEndpoint`: TCP, or a simulated network between the Regions of one process.
 protocol RPCChannel: Transport {
-  /// Where it listens; nil where it does not.
+  /// The listening address, or nil if the channel does not listen.
   var address: TCPAddress? { get }
-  /// Keeps a connection to an address from now on.
+  /// Connects to an address, and reconnects whenever the connection is lost.
   func dial(_ other: TCPAddress)
-  /// Stops keeping a connection to an address.
+  /// Stops maintaining the connection to an address.
   func hangUp(_ other: TCPAddress)
-  /// Why there is no connection to an address that it dials.
+  /// Returns why there is no connection to an address that was passed to `dial`.
   func trouble(with address: TCPAddress) -> TCPError?
-  /// The peers of all processes that it is connected to, or of the one at an address.
+  /// Returns the peers of the process at an address, or of all connected processes if the address is nil.
   func peers(at address: TCPAddress?) -> [PeerID]
-  /// Sends in order with the other messages of its lane; false where it is certain not to arrive.
+  /// Sends a message, and returns false if it will certainly not arrive.
+  ///
+  /// Messages to one peer with the same value of `isBulk` stay in order.
   @discardableResult
   func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool, mayReachApplications: Bool) -> Bool
   /// Accepts the connections of applications from now on, which are refused by default.
@@ -22,17 +24,17 @@ protocol RPCChannel: Transport {
   var isApplication: Bool { get }
   /// The time at which this process's bundle expires, in seconds since 1970; nil without TLS.
   var bundleExpiry: Int64? { get }
-  /// Belongs to a cluster from now on.
+  /// Sets the name of the cluster to which this process belongs.
   func adopt(cluster: String)
   /// The active format level.
   var formatLevel: Int { get }
   /// Raises the active format level; a lower level is ignored.
   func raiseFormatLevel(to level: Int)
-  /// The process behind each peer of another process.
+  /// The process to which each remote peer belongs.
   var remoteProcesses: [PeerID: RemoteProcess] { get }
-  /// Has the thread that receives records flush them.
+  /// Lets the thread that receives log records also flush them on the storage nodes.
   func flush(through nodes: any Transport)
-  /// Ends all connections.
+  /// Closes all connections.
   func stop()
 }
 

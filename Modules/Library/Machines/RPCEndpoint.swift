@@ -2,18 +2,19 @@ import Borealis
 import BorealisSystem
 import BorealisTCP
 
-/// What the processes of a cluster say to each other besides the volume's own messages: notices to all, and calls.
+/// Provides broadcasts and remote procedure calls between processes, alongside the messages of the volume protocol.
 ///
-/// A request is sent once, and so carried out once at most. The caller asks after it until the answer has come: a lost
-/// answer is sent again, and a process that has gone holds nobody for longer than the caller's patience.
+/// A request is sent only once, so it is executed at most once. The caller sends probes until the reply arrives, and
+/// the server answers a probe by repeating a lost reply. A call fails if the server stops responding for the duration
+/// of the call's timeout. A one-way message, which may be lost, is called a *notice*.
 final class RPCEndpoint: MessageReceiver {
   typealias Listener = @Sendable (_ sender: PeerID, _ body: [UInt8]) -> Void
   typealias Server = @Sendable (_ caller: PeerID, _ body: [UInt8]) async -> [UInt8]
-  /// Why a call has no answer.
+  /// The reason why a call has no reply.
   enum Failure: Error {
-    /// The other process has heard nothing of it.
+    /// The other process has not received the request.
     case notSent
-    /// It may have been carried out.
+    /// The request may have been executed.
     case lost
   }
   /// A message with its encoding, so that another attempt to send it does not copy its body again.
@@ -31,13 +32,14 @@ final class RPCEndpoint: MessageReceiver {
     let head: RPCMessage
     let isWanted: @Sendable () -> Bool
     let end: CheckedContinuation<Result<[UInt8], Failure>, Never>
-    /// Rounds that are left without a sign of life, how many there are after one, and rounds without a connection.
+    /// The probe rounds left until the timeout, the value to which a response resets them, and the number of
+    /// consecutive rounds without a connection.
     var rounds = 0
     var patience = 0
     var unconnected = 0
     var isCancelled = false
     var isSent = false
-    /// The request while it waits for room in the outbox, which a large message of somebody else has filled.
+    /// The request, while it cannot be sent because another large message fills the send queue.
     var unsent: Encoded?
   }
   private struct Key: Hashable {
@@ -46,7 +48,7 @@ final class RPCEndpoint: MessageReceiver {
   }
   private enum Work: Sendable {
     case running(Task<Void, Never>)
-    /// The reply, until when it is kept, and from when on it may be sent again.
+    /// The reply, the time at which it is discarded, and the earliest time at which it is sent again.
     case done(Encoded, until: Instant, again: Instant)
   }
   private struct State: Sendable {
@@ -59,27 +61,27 @@ final class RPCEndpoint: MessageReceiver {
     var dropped: [PeerID: UInt64] = [:]
     var isClosed = false
   }
-  /// The length of a round, and how long an answer is kept that its caller has not taken, in milliseconds.
+  /// The length of a probe round, and the time for which an unacknowledged reply is kept, in milliseconds.
   private static let (round, kept): (UInt64, UInt64) = (100, 30_000)
-  /// The milliseconds after which a reply that was not taken is sent again, and how many more for each MiB of it.
+  /// The delay before an unacknowledged reply is sent again, and the additional delay per MiB, in milliseconds.
   private static let (resendDelay, resendDelayPerMebibyte): (UInt64, UInt64) = (1000, 250)
-  /// A connection that was cut is back within so many rounds, unless its process is gone.
+  /// The number of probe rounds within which a broken connection is restored if the peer is still running.
   private static let reconnection = 3
 
-  /// Drawn anew by each process, so that nobody takes one that was started again for the one before.
+  /// This endpoint's ID, which is random so that a restarted process is not mistaken for its predecessor.
   let peer = PeerID(rawValue: .random(in: 3 << 62 ... .max))
   let transport: any RPCChannel
   private let state = Guarded(State())
   /// Raised when a call begins, and when the endpoint is closed.
   private let called = ThreadSignal()
 
-  /// Takes the transport over, which ends with `close`.
+  /// Creates an endpoint that owns `transport` and stops it in `close`.
   init(_ transport: any RPCChannel) {
     self.transport = transport
     transport.register(peer, self)
     _ = WorkerThread("rpc") { [self] in
       while !isClosed {
-        // Without calls only the replies that were kept have to expire.
+        // Without calls, the thread only has to discard expired replies, so it wakes less often.
         if state.withLock({ $0.calls.isEmpty }) { called.wait(milliseconds: 1000) }
         if !state.withLock({ $0.calls.isEmpty }) { ThreadSignal().wait(milliseconds: Self.round) }
         askAfterCalls()
@@ -87,7 +89,7 @@ final class RPCEndpoint: MessageReceiver {
     }
   }
   var isClosed: Bool { state.withLock { $0.isClosed } }
-  /// Ends the connections, the calls that wait, and those that are being served.
+  /// Closes the connections, fails the outgoing calls, and cancels the calls that are being served.
   func close() {
     let last = state.withLock { state in
       defer { state = State(isClosed: true) }
@@ -100,7 +102,7 @@ final class RPCEndpoint: MessageReceiver {
     for case .running(let task) in last.work.values { task.cancel() }
   }
 
-  /// The desks of the processes that it is connected to, or that of the one that it has dialled at an address.
+  /// Returns the RPC endpoints of all connected processes, or only that of the process at `address`.
   func others(at address: TCPAddress? = nil) -> [PeerID] { transport.peers(at: address).filter { $0.value >> 62 == 3 } }
 
   // MARK: Releases
@@ -129,7 +131,7 @@ final class RPCEndpoint: MessageReceiver {
 
   // MARK: Notices
 
-  /// Has `listener` called with each notice of a topic, on a connection's thread; it must not block.
+  /// Registers a listener for the JSON notices of a topic; it runs on a connection's thread and must not block.
   func listen<Notice: Decodable>(to topic: RPCMessage.Topic, _ listener: @escaping @Sendable (PeerID, Notice) -> Void)
   where Notice: SendableMetatype {
     state.withLock { state in
@@ -138,28 +140,28 @@ final class RPCEndpoint: MessageReceiver {
       }
     }
   }
-  /// Tells all processes that it is connected to; a notice may be lost.
+  /// Broadcasts a notice to all connected processes, without a guarantee of delivery.
   func tell(_ topic: RPCMessage.Topic, _ notice: some Encodable) {
     let message = RPCMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: notice.json)
     for other in others() { send(message, to: other) }
   }
 
-  /// The same for notices that are bytes.
+  /// Registers a listener for the binary notices of a topic; it runs on a connection's thread and must not block.
   func listen(to topic: RPCMessage.Topic, bytes listener: @escaping Listener) {
     state.withLock { $0.listeners[topic] = listener }
   }
-  /// Tells one process.
+  /// Sends a binary notice to one process.
   func tell(_ other: PeerID, _ topic: RPCMessage.Topic, bytes: [UInt8]) {
     send(RPCMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: bytes), to: other)
   }
 
   // MARK: Calls
 
-  /// Has `server` answer the calls of a topic; its task is cancelled with the caller's.
+  /// Registers the handler for the calls of a topic; its task is canceled if the caller's task is.
   func serve(_ topic: RPCMessage.Topic, bytes server: @escaping Server) {
     state.withLock { $0.servers[topic] = server }
   }
-  /// The same for calls and answers in JSON; one that is not understood gets an empty answer.
+  /// Registers a handler for JSON calls; a request that cannot be decoded gets an empty reply.
   func serve<Request: Decodable & Sendable, Reply: Encodable & Sendable>(
     _ topic: RPCMessage.Topic, _ server: @escaping @Sendable (Request) async -> Reply
   ) {
@@ -177,11 +179,11 @@ final class RPCEndpoint: MessageReceiver {
     transport.remoteProcesses[peer]?.certificateName.map { "certificate '\($0)'" } ?? "a peer without a certificate"
   }
 
-  /// Calls another process, and waits for as long as that says that it is at work.
+  /// Calls another process, and waits for as long as it reports that the call is in progress.
   ///
   /// - Parameters:
-  ///   - patience: milliseconds for which it may give no sign of life.
-  ///   - isWanted: asked ten times a second; where it says no, the call is given up.
+  ///   - patience: The longest time without a response from the other process, in milliseconds.
+  ///   - isWanted: Polled ten times a second. If it returns false, the call is abandoned.
   func call(
     _ other: PeerID, _ topic: RPCMessage.Topic, bytes: [UInt8], patience: UInt64 = 5000,
     while isWanted: @escaping @Sendable () -> Bool = { true }
@@ -211,7 +213,7 @@ final class RPCEndpoint: MessageReceiver {
     }
     return try result.get()
   }
-  /// The same in JSON; nil where no answer comes that is understood.
+  /// Makes a JSON call, and returns nil if the call fails or its reply cannot be decoded.
   func call<Reply: Decodable>(
     _ other: PeerID, _ topic: RPCMessage.Topic, _ request: some Encodable, patience: UInt64 = 5000,
     while isWanted: @escaping @Sendable () -> Bool = { true }
@@ -225,7 +227,7 @@ final class RPCEndpoint: MessageReceiver {
     return reply
   }
 
-  /// Sends a request, or keeps it for the next round where there is a connection without room.
+  /// Sends a request, or keeps it for the next round if the connection's send queue is full.
   private func offer(_ request: Encoded, to other: PeerID) {
     let (number, isSent) = (request.message.number, send(request, to: other))
     guard isSent || transport.isListening(other) else { return finish(number, .failure(.notSent)) }
@@ -237,7 +239,9 @@ final class RPCEndpoint: MessageReceiver {
   private func finish(_ number: UInt64, _ result: Result<[UInt8], Failure>) {
     state.withLock { $0.calls.removeValue(forKey: number) }?.end.resume(returning: result)
   }
-  /// Rounds are counted and not time: a process that did not run has heard nothing by its own fault.
+  /// Runs one probe round: discards expired replies, retries unsent requests, and probes or fails the other calls.
+  ///
+  /// Timeouts count rounds instead of elapsed time, so that a suspension of this process does not expire its calls.
   private func askAfterCalls() {
     let now = SystemClock.now
     let calls = state.withLock { state in
@@ -290,7 +294,8 @@ final class RPCEndpoint: MessageReceiver {
   private func send(_ encoded: Encoded, to other: PeerID) -> Bool {
     let message = encoded.message
     guard message.isAllowed(at: transport.formatLevel) else { return false }
-    // Rows and pages must not delay heartbeats. All messages of one call share a lane, and so stay in order.
+    // Rows and pages must not delay heartbeats. All messages of one call use the same connection, so they stay in
+    // order.
     let isBulk = message.topic == .sql || message.topic == .replication
     return transport.send(
       encoded.bytes, to: other, isBulk: isBulk, mayReachApplications: message.mayReachApplications)
@@ -307,7 +312,7 @@ final class RPCEndpoint: MessageReceiver {
     switch message.kind {
     case .notice:
       state.withLock { state in
-        // Probes of SQL stand behind large messages, and notices do not.
+        // Probes of SQL calls can queue behind large messages, so a notice from the peer also resets their timeout.
         for (number, call) in state.calls where call.peer == message.sender && call.head.topic == .sql {
           state.calls[number]?.rounds = call.patience
         }
@@ -353,14 +358,14 @@ final class RPCEndpoint: MessageReceiver {
         })
     }
   }
-  /// Sends a reply, and keeps it until its caller has taken it.
+  /// Sends a reply, and keeps it until the caller acknowledges it.
   private func deliver(_ reply: Encoded, _ key: Key) {
     let isSent = send(reply, to: key.caller)
     let now = SystemClock.now
     let delay = Self.resendDelay + Self.resendDelayPerMebibyte * UInt64(reply.bytes.count >> 20)
     let done = Work.done(
       reply, until: now.advanced(byMilliseconds: Self.kept), again: now.advanced(byMilliseconds: isSent ? delay : 0))
-    // It may have been taken already.
+    // The caller may already have acknowledged the reply.
     state.withLock { if $0.work[key] != nil { $0.work[key] = done } }
   }
 }

@@ -1,17 +1,18 @@
 import Borealis
 import Foundation
 
-/// One message between two desks; `Documentation/Internals/Network.md` has the bytes.
+/// A message between two RPC endpoints; `Documentation/Internals/Network.md` describes its encoding.
 struct RPCMessage: Hashable, Sendable {
   enum Kind: UInt8, Sendable {
     case notice = 1
     case request, reply
-    /// The caller asks after a call, or wants it ended soon; it is told `working` or `unknown`, or gets the reply.
+    /// The caller polls a call with `probe` or cancels it with `cancel`, and receives `working`, `unknown` or the
+    /// reply.
     case probe, cancel, working, unknown
-    /// The caller has the reply, which need not be kept any longer.
+    /// The caller acknowledges the reply, so that the server can discard it.
     case taken
   }
-  /// What a message is about, and so what its body is.
+  /// The subject of a message, which determines the type of its body.
   enum Topic: UInt8, Sendable {
     /// Notices: a `MachineState`, a `HostReport`, the address at which a host listens, a `ControlReport`.
     case machineState = 1
@@ -23,7 +24,7 @@ struct RPCMessage: Hashable, Sendable {
   }
   static let version: UInt8 = 1
   private static let headerBytes = 19
-  /// Bytes of a body, at most: what a frame takes, with some room to spare.
+  /// The maximum size of a body in bytes, which is the maximum size of a frame minus a margin.
   static let bodyMax = 63 << 20
 
   var kind: Kind
@@ -69,7 +70,7 @@ extension RPCMessage {
   private static func number(in bytes: [UInt8], at offset: Int) -> UInt64 {
     UInt64(littleEndian: bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self) })
   }
-  /// Reads a message; nil where it is of a later version, or is none.
+  /// Decodes a message, or returns nil if it is malformed or has an unknown version, kind or topic.
   init?(_ bytes: [UInt8]) {
     guard let sender = Self.sender(of: bytes), bytes[0] == Self.version, let kind = Kind(rawValue: bytes[1]),
       let topic = Topic(rawValue: bytes[2])
@@ -81,7 +82,7 @@ extension RPCMessage {
 }
 
 extension Encodable {
-  /// As JSON with sorted keys, so that equal values have equal bytes.
+  /// The JSON encoding with sorted keys, so that equal values have equal bytes.
   var json: [UInt8] {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
@@ -90,7 +91,7 @@ extension Encodable {
 }
 
 extension Decodable {
-  /// Reads JSON; nil where it is no such value.
+  /// Decodes JSON, or returns nil if it is not a valid value of this type.
   init?(json: [UInt8]) {
     guard let value = try? JSONDecoder().decode(Self.self, from: Data(json)) else { return nil }
     self = value

@@ -2,9 +2,9 @@ import Borealis
 import BorealisSystem
 import BorealisTCP
 
-/// The connections between the machines of a service, its leader and its commands, with mutual TLS.
+/// The mutual TLS connections between the machines of the API service, its leader and the command-line tool.
 ///
-/// The greeting names the service, so these messages never reach a process of a cluster.
+/// The handshake names the service, so these messages never reach a process of a cluster.
 package final class ServiceLink: Sendable {
   /// Why a call has no reply.
   package enum Failure: Error {

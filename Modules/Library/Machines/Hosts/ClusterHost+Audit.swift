@@ -2,7 +2,7 @@ import Borealis
 import BorealisSystem
 import BorealisTCP
 
-// The requests of other processes in this host's audit trail.
+// Records the requests of other processes in this host's audit trail.
 extension ClusterHost {
   private var audit: ManagementAudit { desk.withLock { $0 }?.hooks.audit ?? ManagementAudit() }
 

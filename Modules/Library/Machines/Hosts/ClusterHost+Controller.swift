@@ -2,9 +2,11 @@ import Borealis
 import BorealisLeadership
 import BorealisSystem
 
-// The failover controller inside a host of a service, which shares the host's connections and threads.
+// The failover controller that is embedded in a host of the API service. It shares the host's connections and threads.
 extension ClusterHost {
-  /// Runs the failover policy on what this host has heard; the caller repeats this ten times a second.
+  /// Runs the failover policy on the received reports, and returns whether it proposes a new writer assignment.
+  ///
+  /// The caller repeats this ten times a second.
   func decideFailover(now: Instant) -> Bool {
     state.withLock { state in
       guard var policy = state.policy else { return false }
@@ -16,7 +18,7 @@ extension ClusterHost {
     }
   }
 
-  /// Stores the assignment that the policy has proposed, if it knew what the store has; blocks.
+  /// Stores the proposed writer assignment, provided that the proposal was based on the stored one; blocks.
   func proposeAssignment(after stored: (value: WriterAssignment?, text: String?), _ keys: ClusterKeys)
     throws(MetadataStoreError)
   {
@@ -37,7 +39,7 @@ extension ClusterHost {
     cluster.tell("the writer is assigned to host \(proposal.appointment.host): \(proposal.reason.message)", .info)
   }
 
-  /// Forgets the disconnected hosts that are not among `names`, because the service has moved their instances.
+  /// Forgets the disconnected hosts that are not among `names`, because the API service has moved their instances.
   package func forgetHosts(besides names: [String]) {
     state.withLock { watch.forget(&$0.roll) { !names.contains($0) } }
   }

@@ -3,7 +3,7 @@ import BorealisLeadership
 import BorealisSystem
 import BorealisTCP
 
-// What a host knows about the machines of its cluster, for the status.
+// Collects the state of the cluster's machines for the status.
 extension ClusterHost {
   /// Probes etcd and the writer's port until the host stops.
   func startMonitoring() {
@@ -44,7 +44,7 @@ extension ClusterHost {
     return "host \(name) cannot connect to the database server on host \(assigned)"
   }
 
-  /// This host's probe of the writer's port, which its reply to another host's request for the status contains.
+  /// The result of this host's probe of the writer's port, which is included in its status replies to other hosts.
   var ownProbes: FleetStatus {
     var host = FleetStatus.Host(name: name, machine: "")
     (host.reachesWriterPort, host.writerPortProblem) = monitor.writerPort

@@ -28,7 +28,8 @@ extension ClusterHost {
     get async { await cluster.standing.writer != nil || state.withLock { $0.report.state.duty == .writes } }
   }
 
-  /// What `status` and the event say while this host is cut off.
+  /// The text for the status and the event log while this host is cut off, which means that its `WriterLease` has
+  /// expired.
   var cutOffMessage: String {
     let assigned = assignment?.host ?? name
     let reason =
@@ -38,7 +39,9 @@ extension ClusterHost {
     return "host \(name) is cut off, and refuses clients of the writer endpoint: \(reason)"
   }
 
-  /// Assigns the writer to another host and waits until it runs there; nil if the successor is a local instance.
+  /// Assigns the writer to another host, and waits until it runs there.
+  ///
+  /// - Returns: The failover's report, or nil if there is no successor on another host or if `isStopping` is set.
   func handOver(to target: String?, isStopping: Bool = false) async throws(ManagementError) -> FailoverReport? {
     guard let keys, let next = try successor(target) else { return nil }
     guard await holdsVolume, let current = assignment,
@@ -75,7 +78,7 @@ extension ClusterHost {
       do throws(MetadataStoreError) {
         let stored = try keys.appointment()
         if stored.value.map({ $0 <= current }) ?? true, try keys.appoint(new, after: stored.text) { return }
-        // A swap whose answer was lost may have happened.
+        // The compare-and-swap may have succeeded in an attempt whose reply was lost.
         if try keys.appointment().value == new { return }
       } catch { throw ManagementError(.refused, "\(error.detail); a failover needs the cluster store") }
       throw ManagementError(.refused, "the writer was assigned to another host in the meantime")

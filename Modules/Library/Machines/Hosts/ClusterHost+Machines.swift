@@ -4,7 +4,7 @@ import BorealisLeadership
 import BorealisSystem
 import BorealisTCP
 
-// What the process of a host needs to know about the other machines.
+// Information about the other machines for the `borealis host` process.
 extension ClusterHost {
   /// The host names and addresses of all machines, and of all hosts that can run the writer.
   package var machineNames: [String] {
@@ -23,7 +23,7 @@ extension ClusterHost {
       }
     }
   }
-  /// Has another client of the cluster store follow etcd members that move.
+  /// Keeps the endpoints of an additional cluster store client up to date when etcd members move.
   package func relocate(_ store: any ClusterStore) { link.relocate(store) }
 
   /// Copies the writer's secrets without waiting for the next regular copy.
@@ -49,7 +49,7 @@ extension RegionHost {
 }
 
 extension NodeLink {
-  /// Whether an address with any port is on a machine that has been removed, and on no member.
+  /// Whether an address, ignoring its port, belongs to a removed machine and to no current member of the roster.
   func hasRemoved(_ address: String?) -> Bool {
     guard let machines = reportedRoster?.machines, machines.contains(where: { $0.state == .removed }),
       let host = address.flatMap({ try? TCPAddress($0).host })

@@ -2,9 +2,9 @@ public import Borealis
 import BorealisLeadership
 import BorealisSystem
 
-// What operators ask of the whole cluster, on whatever host.
+// Management requests that concern the whole cluster. Any host accepts them, and forwards them if necessary.
 extension ClusterHost {
-  /// After so many milliseconds without a word of any control, the status says so.
+  /// The time without a report from any failover controller after which the status shows a problem, in milliseconds.
   private static let controlSilence: UInt64 = 3000
 
   /// Returns the status of the whole cluster.
@@ -55,7 +55,7 @@ extension ClusterHost {
         theirs.epoch, theirs.vdl, theirs.groups, theirs.backup
       )
       (status.dataBytes, status.freeDataBytes) = (theirs.dataBytes, theirs.freeDataBytes)
-      // Only the writer knows which copies count.
+      // Only the writer knows which segments count toward the quorums.
       status.redundancy = theirs.redundancy
       for i in status.nodes.indices {
         guard let node = theirs.nodes.first(where: { $0.identifier == status.nodes[i].identifier }) else { continue }
@@ -77,7 +77,8 @@ extension ClusterHost {
     return status
   }
   private static func writerFailurePrefix(of host: String) -> String { "host \(host) could not start the writer: " }
-  /// The reason why this host could not start the writer, for as long as no host has.
+  /// The reasons why this host has no writer: it is cut off, or it failed to start one and no host has started one
+  /// since.
   private var writerFailures: [String] {
     (cluster.isCutOff ? [cutOffMessage] : [])
       + (state.withLock { $0.writerFailure }.map { [Self.writerFailurePrefix(of: name) + $0] } ?? [])
@@ -121,7 +122,7 @@ extension ClusterHost {
     return report
   }
 
-  /// Carries out a request that concerns another host, or all; nil where it is this one's own affair.
+  /// Performs a request that concerns another host or the whole cluster, and returns nil for a purely local request.
   package func forward(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply? {
     switch request {
     case .status: return .status(await status())
@@ -163,7 +164,7 @@ extension ClusterHost {
     }
   }
 
-  // MARK: This host's part
+  // MARK: Local requests
 
   func answer(_ request: HostRequest) async -> HostReply {
     switch request {
@@ -182,7 +183,7 @@ extension ClusterHost {
       do { return .managed(try await carryOut(request)) } catch { return .failed(error) }
     }
   }
-  /// Has requests of other hosts go to the desk that keeps this one's files, from now on.
+  /// Sets the management service that handles the requests of other hosts and updates this host's cluster directory.
   package func use(_ desk: ManagementService) { self.desk.withLock { $0 = desk } }
 
   private func carryOut(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {

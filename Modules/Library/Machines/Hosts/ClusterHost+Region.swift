@@ -10,9 +10,9 @@ extension ClusterHost {
     let all = [own] + watch.hosts.filter { $0.report.state.name != name }.map(\.report.region)
     return Set(all.compactMap { $0?.name == own?.name ? $0?.address : nil }).sorted()
   }
-  /// Why this host must not open the volume: another host is part of a Region that this one does not know.
+  /// The reason not to open the volume if another host belongs to a Region but this one was started without one.
   ///
-  /// Its commits would be neither replicated nor subject to the recovery point objective.
+  /// This host's commits would be neither replicated nor subject to the recovery point objective.
   var regionMismatch: String? {
     let other = watch.hosts.first { $0.report.region != nil && link.desk.transport.isListening($0.peer) }?.report
     guard region == nil, let other, let name = other.region?.name else { return nil }

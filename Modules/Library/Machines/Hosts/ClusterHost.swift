@@ -78,7 +78,7 @@ public final class ClusterHost: Sendable {
     /// Whether the storage nodes confirm the lease, so that it does not depend on the store.
     var nodesAgree = false
   }
-  /// Time between two reports, and between two reads of the store, in milliseconds.
+  /// The intervals between reports and between reads of the cluster store, in milliseconds.
   private static let (reporting, reading): (UInt64, UInt64) = (100, 1000)
 
   /// The instances of this host, and the endpoints of the whole cluster.
@@ -93,14 +93,16 @@ public final class ClusterHost: Sendable {
   let keys: ClusterKeys?
   let secrets: SecretReplica?
   let monitor: FleetMonitor
-  /// Answers the peers that send their cluster definition.
+  /// Handles the requests in which peers send their cluster definition.
   package let definitionReceiver = DefinitionReceiver()
   let state: Guarded<State>
-  /// Has the next report go out at once.
+  /// Raised to send the next report immediately.
   let changed = ThreadSignal()
-  /// Has the cluster store read at once.
+  /// Raised to read the cluster store immediately.
   private let storeWanted = ThreadSignal()
-  /// Carries out what other hosts ask of this one; nil: a desk without surroundings.
+  /// The management service that handles the requests of other hosts.
+  ///
+  /// If it is nil, a service with the default hooks is used.
   let desk = Guarded<ManagementService?>(nil)
   private let sql: SQLService
 
@@ -162,7 +164,7 @@ public final class ClusterHost: Sendable {
       throw .refused("a host of a Region must be able to run the writer; set its failover options")
     }
     let identifier = configuration.identifier
-    // The readers of a server need its secrets, which an application does not get.
+    // The readers of a server engine need its secrets, which an application does not receive.
     let needsSecrets = configuration.engine is any SecretKeepingEngine
     let link = try await onThread(throwing: { () throws(ClusterError) in
       do throws(MachinesError) {
@@ -213,7 +215,7 @@ public final class ClusterHost: Sendable {
     desk.serve(.host) { [self] (request: HostRequest) in await audited(request) }
     desk.listen(to: .controlReport) { [self] (sender, report: ControlReport) in hear(report, from: sender) }
     desk.acceptApplications(with: .host(cluster, sql) { [self] in await auditRefusal(of: $0, from: $1) })
-    // Those who run tell of themselves within a moment, and the name must not be one of theirs.
+    // Wait briefly for the reports of running hosts, in order to detect a duplicate name.
     for _ in 0..<(link.hosts.isEmpty ? 1 : 10) {
       state.withLock { watch.feed(&$0.roll, except: name, now: SystemClock.now) }
       try? await Task.sleep(for: .milliseconds(30))
@@ -248,7 +250,7 @@ public final class ClusterHost: Sendable {
 
   /// The highest writer assignment that this host knows.
   var assignment: WriterAssignment? { state.withLock { $0.roll.appointment } }
-  /// Whether a process of the same name runs that has begun earlier.
+  /// Whether a reachable host process has the same name and started earlier.
   var hasTwin: Bool {
     let (now, own) = (SystemClock.now, state.withLock { $0.report.startedAt })
     return watch.hosts.contains {
@@ -278,7 +280,9 @@ public final class ClusterHost: Sendable {
     cluster.tell("\(text): \(reason)", appointment.term > 1 ? .warning : .info)
   }
 
-  /// Reports have a thread of their own: a host whose tasks are busy must not pass for a lost one.
+  /// Sends reports and renews the writer lease until the host stops.
+  ///
+  /// This runs on its own thread, so that a host with a busy task pool is not mistaken for a failed one.
   private func sendReports() {
     var (next, rounds, awaitedEvidence, seen) = (Instant.zero, 0, false, [UInt64]())
     while !link.desk.isClosed {
@@ -294,7 +298,7 @@ public final class ClusterHost: Sendable {
         state.report.state.reachesQuorum = reachesQuorum
         state.roll.hear(state.report.state, now: now)
         state.report.state.hearsWriter = state.roll.hearsWriter(now: now)
-        // What it says of the writer's host is of this appointment; its duty follows within a moment.
+        // `hearsWriter` refers to this assignment. The role driver updates `duty` shortly afterwards.
         state.report.state.appointment = state.roll.appointment
         state.report.sessions = state.remotes.flatMap(\.sessions)
         state.nodesAgree = nodesAgree
@@ -326,7 +330,7 @@ public final class ClusterHost: Sendable {
     let policy = cluster.configuration.storage.replication
     guard let group = try? policy.firstConfiguration(group: ProtectionGroupID(0), over: topology, proposedBy: .zero)
     else { return false }
-    // A spare may have taken a member's place: what counts is how many of each zone run.
+    // A spare may have replaced a member, so running nodes are matched to members by zone.
     var running = topology.filter { nodes[$0.node]?.running.map { $0.promisedEpoch <= epoch } ?? false }.map(\.zone)
     let up = MemberSet.first(group.members.count).filter(group.members) { member in
       running.firstIndex(of: member.zone).map { running.remove(at: $0) } != nil
@@ -334,7 +338,8 @@ public final class ClusterHost: Sendable {
     return group.isWriteQuorum(up)
   }
 
-  /// Takes in the store's appointment; blocks, and says why that could not be read.
+  /// Reads the writer assignment from the cluster store, and returns a description of the problem if that fails;
+  /// blocks.
   @discardableResult
   func readAppointment(_ keys: ClusterKeys, thenWait: Bool = false) -> String? {
     var trouble: String?
@@ -361,7 +366,9 @@ public final class ClusterHost: Sendable {
     if thenWait { waitForNextRead() }
     return trouble
   }
-  /// The many hosts of a service share one etcd, so they read it less often while their cluster is healthy.
+  /// Waits until the next read of the cluster store is due.
+  ///
+  /// The many hosts of the API service share one etcd, so they read it less often while their cluster is healthy.
   private func waitForNextRead() {
     for _ in 0..<5 {
       guard !storeWanted.wait(milliseconds: Self.reading),

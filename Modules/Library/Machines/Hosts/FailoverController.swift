@@ -14,11 +14,11 @@ public final class FailoverController: Sendable {
   private struct State: Sendable {
     var arbiter = FailoverPolicy(now: SystemClock.now)
     var proposal: FailoverPolicy.Proposal?
-    /// The last appointment that this control has made.
+    /// The last proposal that this controller has stored successfully.
     var made: FailoverPolicy.Proposal?
     var reachesStore = false
   }
-  /// Time between two decisions, two reports, and two reads of the store, in milliseconds.
+  /// The intervals between decisions, between reports, and between reads of the cluster store, in milliseconds.
   private static let (deciding, reporting, reading): (UInt64, UInt64, UInt64) = (25, 500, 1000)
 
   private let link: NodeLink
@@ -95,7 +95,9 @@ public final class FailoverController: Sendable {
     return String(decoding: name.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
   }()
 
-  /// The store has a thread of its own, since it may not answer for seconds.
+  /// Reads the writer assignment and stores proposals until the controller stops.
+  ///
+  /// This runs on its own thread, because a call to the store can block for seconds.
   private func useStore() {
     var isAway = false
     while !link.desk.isClosed {
@@ -103,7 +105,7 @@ public final class FailoverController: Sendable {
         let stored = try keys.appointment()
         if isAway { onEvent(.info, "the cluster store is reachable again") }
         isAway = false
-        // A proposal counts only where it was made in the knowledge of what the store has.
+        // A proposal is valid only if it was based on the assignment that is currently stored.
         let proposal = state.withLock { state in
           state.arbiter.read(stored.value, now: SystemClock.now)
           return state.proposal.take()

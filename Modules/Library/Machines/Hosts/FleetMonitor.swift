@@ -2,7 +2,7 @@ import Borealis
 import BorealisSystem
 import BorealisTCP
 
-/// Probes what does not report by itself: each member of etcd, and the port of the writer's database server.
+/// Probes the components that send no reports: each member of etcd, and the port of the writer's database server.
 ///
 /// Its results appear in the status and as events. No decision about roles depends on them.
 final class FleetMonitor: Sendable {
@@ -12,7 +12,7 @@ final class FleetMonitor: Sendable {
   private struct EtcdProbe: Sendable {
     let members: [StoreMemberHealth]
     let finishedAt: Instant
-    /// Whether a member kept the probe waiting, so that the next one is likely to take long as well.
+    /// Whether a member timed out, in which case the next probe is likely to be slow as well.
     let hasTimedOut: Bool
   }
   private struct PortProbe: Sendable {
@@ -35,7 +35,7 @@ final class FleetMonitor: Sendable {
   private static let (etcdInterval, portInterval, validity): (UInt64, UInt64, UInt64) = (10_000, 5000, 15_000)
 
   private let store: (any ReplicatedClusterStore)?
-  /// Whether the many hosts of a service share etcd, so that it is probed only for a status, and less often.
+  /// Whether the many hosts of the API service share etcd, in which case it is probed only on request, and less often.
   private let isShared: Bool
   private let announce: Announce
   private let state = Guarded(State())
@@ -89,7 +89,10 @@ final class FleetMonitor: Sendable {
       state.withLock { ($0.etcd, $0.isProbingEtcd) = (probe, false) }
     }
   }
-  /// Announces a member after two consecutive failures, because one also occurs during an election.
+  /// Posts events for changes in the health and the alarms of etcd members.
+  ///
+  /// A member counts as failed after two consecutive failed probes, because a single one also occurs during an
+  /// election.
   private func announceChanges(_ members: [StoreMemberHealth]) {
     var (before, failed, alarms) = state.withLock { ($0.etcd?.members ?? [], $0.announcedMembers, $0.announcedAlarms) }
     before.removeAll { $0.isHealthy != false }

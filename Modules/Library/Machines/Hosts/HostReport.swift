@@ -1,7 +1,7 @@
 import Borealis
 import BorealisLeadership
 
-/// What a host tells all other hosts and the controls, ten times a second and whenever it changes.
+/// The heartbeat that a host broadcasts to other hosts and failover controllers, ten times a second and on each change.
 struct HostReport: Hashable, Sendable, Codable {
   struct Address: Hashable, Sendable, Codable {
     var host: String
@@ -22,7 +22,7 @@ struct HostReport: Hashable, Sendable, Codable {
     /// True for a reader that lags too much for the reader endpoint, and otherwise nil.
     var isStale: Bool?
   }
-  /// Its writer, while that takes connections.
+  /// The epoch, VDL and address of a writer that accepts connections.
   struct Writer: Hashable, Sendable, Codable {
     var epoch: UInt32
     @Defaulted var vdl: UInt64
@@ -36,21 +36,24 @@ struct HostReport: Hashable, Sendable, Codable {
     var address: String
   }
   var state: HostState
-  /// Counted up, since reports may overtake each other.
+  /// A sequence number, because reports can arrive out of order.
   var number: UInt64 = 0
-  /// When its process began, in nanoseconds since 1970: of two with one name the later one gives way.
+  /// The start time of the process, in nanoseconds since 1970.
+  ///
+  /// If two processes have the same name, only the older one may run the writer.
   var startedAt: UInt64
-  /// Where it listens; nil for an application that only dials.
+  /// The listening address, or nil for an application that only makes outgoing connections.
   var address: String?
   /// An instance with a role that this release does not know is left out, so no endpoint routes to it.
   @TolerantList var instances: [Instance] = []
   var writer: Writer?
   var region: Region?
-  /// What readers may follow while the host holds the volume of a secondary Region; the address is the primary's.
+  /// The stream that readers may follow while the host has a secondary Region's volume open; the address is the
+  /// primary's.
   var replica: Writer?
   /// See `Replicator.View.history`; set while the host holds the volume of a Region.
   var history: UInt64?
-  /// Its connections to instances of others, which those close when nobody names them any more.
+  /// The host's open SQL sessions on other hosts, which close a session when it is no longer listed here.
   @Defaulted var sessions: [UInt64] = []
   var process: ProcessReport?
 }
@@ -88,10 +91,10 @@ extension HostReport.Instance {
   }
 }
 
-/// What a control tells all hosts, twice a second and with each appointment.
+/// The report that a failover controller broadcasts to all hosts, twice a second and after each writer assignment.
 struct ControlReport: Sendable, Codable {
   var appointment: WriterAssignment?
-  /// Why this control has made the appointment; nil where it has not.
+  /// The reason for the assignment, or nil if this controller did not make it.
   var reason: String?
   /// The name of the machine that the failover controller runs on.
   var machine: String?
@@ -100,13 +103,13 @@ struct ControlReport: Sendable, Codable {
   var process: ProcessReport?
 }
 
-/// What a host asks of another one.
+/// A request from one host to another.
 enum HostRequest: Sendable, Codable {
-  /// The secrets of its servers.
+  /// Requests the secrets of the receiver's database servers.
   case secrets
-  /// The report of the failover that has brought the writer there.
+  /// Requests the report of the failover that moved the writer to the receiver.
   case lastFailover
-  /// What its own desk answers.
+  /// A request for the receiver's management service.
   case manage(ManagementRequest)
   /// An operation for its management service. A release without operations sends an empty reply.
   case perform(ManagementOperation)
@@ -116,7 +119,7 @@ enum HostRequest: Sendable, Codable {
   case definition(String)
 }
 
-/// Its answer.
+/// The reply to a `HostRequest` or a `RegionRequest`.
 enum HostReply: Sendable, Codable {
   case secrets([String: String])
   case managed(ManagementReply)
@@ -125,7 +128,7 @@ enum HostReply: Sendable, Codable {
   case performed([String: String])
 }
 
-/// The keys of one cluster in its store; all calls block.
+/// Reads and writes the keys of one cluster in the cluster store; all calls block.
 struct ClusterKeys: Sendable {
   private let store: any ClusterStore
   private let prefix: String
@@ -144,12 +147,14 @@ struct ClusterKeys: Sendable {
     }
     throw ManagementError(.failed, "other hosts keep changing it")
   }
-  /// The appointment and its text; what is none counts as forgotten, and is replaced by the next one.
+  /// Returns the stored writer assignment and its raw text.
+  ///
+  /// Text that cannot be decoded is treated as a missing assignment, and the next assignment overwrites it.
   func appointment() throws(MetadataStoreError) -> (value: WriterAssignment?, text: String?) {
     let text = try store.value(of: prefix + "writer")
     return (text.flatMap { WriterAssignment(json: Array($0.utf8)) }, text)
   }
-  /// Whether the store has taken the appointment in place of that text.
+  /// Stores an assignment by compare-and-swap, and returns false if the stored value is no longer `text`.
   func appoint(_ new: WriterAssignment, after text: String?) throws(MetadataStoreError) -> Bool {
     try store.replace(prefix + "writer", expecting: text, with: String(decoding: new.json, as: UTF8.self))
   }

@@ -3,16 +3,18 @@ import BorealisLeadership
 import BorealisSystem
 import BorealisTCP
 
-/// What the hosts of a cluster have told last; it finds them through the machines of the storage nodes, and dials them.
+/// Keeps the latest report of each host of a cluster.
+///
+/// It learns the hosts' addresses from the storage machines, and connects to them.
 final class HostWatch: Sendable {
   struct Heard: Sendable {
     let peer: PeerID
     let report: HostReport
     let at: Instant
-    /// Whether the roll has it.
+    /// Whether the report has been passed to the failure detector.
     fileprivate var isFed = false
   }
-  /// A host that is not appointed is forgotten after so many milliseconds of silence.
+  /// The time without a report after which a host is forgotten unless it is assigned the writer, in milliseconds.
   private static let memory: UInt64 = 600_000
   private static let hostsMax = 1024
 
@@ -36,7 +38,9 @@ final class HostWatch: Sendable {
     }
   }
 
-  /// The last report of each host, by name: of the oldest process of that name that is not silent, or else the latest.
+  /// The last report of each host, sorted by name.
+  ///
+  /// If several processes have the same name, the oldest reachable one is chosen, or else the one that reported last.
   var hosts: [Heard] {
     let now = SystemClock.now
     func rank(_ one: Heard) -> (Int, UInt64) {
@@ -48,7 +52,7 @@ final class HostWatch: Sendable {
       .compactMap { $0.min { rank($0) < rank($1) } }.sorted { $0.report.state.name < $1.report.state.name }
   }
 
-  /// The same without the hosts that have stopped because their machine was removed.
+  /// The entries of `hosts`, except for hosts that have stopped because their machine was removed.
   var expectedHosts: [Heard] {
     hosts.filter { !link.hasRemoved($0.report.address) || link.desk.transport.isListening($0.peer) }
   }
@@ -71,7 +75,7 @@ final class HostWatch: Sendable {
     }
   }
 
-  /// Dials hosts that are new, and gives a roll what has come since the last call.
+  /// Connects to new hosts, and passes the reports received since the last call to a failure detector.
   func feed(_ roll: inout FailureDetector, except own: String? = nil, now: Instant) {
     let addresses = link.hosts
     dialed.withLock { $0.formUnion(addresses) }

@@ -11,14 +11,15 @@ package final class FleetEditor: Sendable {
   /// A machine of the volume.
   package struct Machine: Sendable {
     package let index: Int
-    /// The name of an added machine, or the zone of the only founder in its zone; otherwise its address.
+    /// The name of an added machine, or the zone of an original machine that is alone in its zone; otherwise its
+    /// address.
     package let name: String
     package let address: String
     package let zone: String
     package let nodes: [String]
     package let isDraining: Bool
     package let isRemoved: Bool
-    /// Nil unless the machine responds with its current disk.
+    /// The disk usage, or nil unless the machine responds and its disk has not been replaced.
     package let disk: (segments: Int, usedBytes: UInt64, freeBytes: UInt64?)?
   }
   /// How long a step waits for the machines, in milliseconds.
@@ -59,7 +60,7 @@ package final class FleetEditor: Sendable {
     guard let roster = link.roster else { preconditionFailure("the initializer adopts a roster") }
     return roster
   }
-  /// The members that respond with their current disks, by index.
+  /// Returns the members that respond and whose disks have not been replaced, by their index in the roster.
   private func voters(of roster: Roster) -> [Int: (address: TCPAddress, heard: NodeLink.Heard)] {
     var voters: [Int: (address: TCPAddress, heard: NodeLink.Heard)] = [:]
     for (address, heard) in link.heard() {
@@ -70,7 +71,7 @@ package final class FleetEditor: Sendable {
     }
     return voters
   }
-  /// Repeats a step for as long as it fails for lack of responses.
+  /// Repeats a step while it fails with a network error, until the timeout expires.
   private func retrying<T>(_ step: () throws(MachinesError) -> T) throws(MachinesError) -> T {
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.patience)
     while true {
@@ -170,9 +171,9 @@ package final class FleetEditor: Sendable {
     }
     _ = try directory.format(membership)
   }
-  /// Tells the machines of the nodes in a directory.
+  /// Announces the new nodes in a directory to the other machines.
   ///
-  /// The majority is that of the other machines, because the new one does not run yet and another may be lost.
+  /// A majority of the other machines suffices, because the new one does not run yet and another may be lost.
   package func announce(_ path: String) throws(MachinesError) {
     guard let own = try NodeDirectory.load(from: path) else { return }
     try retrying { () throws(MachinesError) in try store(own.roster, ignoring: own.machine) }
@@ -207,7 +208,7 @@ package final class FleetEditor: Sendable {
       "machine \(machine.name) holds \(ByteCount(used)), and the other machines of zone \(machine.zone) have only "
         + "\(ByteCount(free.reduce(0, &+))) of free space", advice: "add a machine to that zone first")
   }
-  /// Has the writer move a machine's segments to the other machines of its zone, or stop doing so.
+  /// Starts or cancels a drain, in which the writer moves a machine's segments to the other machines of its zone.
   package func setDraining(_ isDraining: Bool, _ machine: Machine) throws(MachinesError) {
     try change {
       if ($0.machines[machine.index].state == .draining) != isDraining {
@@ -239,7 +240,7 @@ package final class FleetEditor: Sendable {
       return named.contains { roster.machine(of: NodeID($0)) == machine.index }
     }
   }
-  /// Removes a drained machine for good.
+  /// Removes a drained machine permanently.
   package func remove(_ machine: Machine) throws(MachinesError) { try change { $0.set(.removed, of: machine.index) } }
   /// Tells all hosts and failover controllers where the etcd members are.
   package func setEtcdEndpoints(_ endpoints: [String]) throws(MachinesError) {

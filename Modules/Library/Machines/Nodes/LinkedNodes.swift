@@ -1,7 +1,7 @@
 import Borealis
 import BorealisTCP
 
-/// The storage nodes behind a link, for the `StorageFleet` that stands for them.
+/// Presents the remote storage nodes of a `NodeLink` to a `StorageFleet`.
 struct LinkedNodes: RemoteNodes, ProcessReporting {
   let link: NodeLink
   private(set) var access: VolumeAccess
@@ -74,7 +74,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
 }
 
 extension NodeLink {
-  /// Why a node is not heard, or does not run; nil where it runs, or was stopped.
+  /// Returns why a node is unreachable or has failed, or nil if it is running or was stopped on request.
   fileprivate func whyDown(_ node: NodeID) -> String? {
     if let told = nodes()[node] { return told.trouble }
     guard let roster else { return nil }

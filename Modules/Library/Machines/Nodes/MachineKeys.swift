@@ -103,9 +103,9 @@ extension NodeLink {
     for address in addresses { try check(key, at: address) }
     return [key]
   }
-  /// Refuses a process whose key does not fit the volume, and passes a new key on to the machines.
+  /// Checks this process's key against the volume's keys, and distributes it to the machines if it is new.
   ///
-  /// A process that only reads pages needs no key, because it keeps nothing but temporary files.
+  /// A process that only reads pages needs no key, because it stores only temporary files.
   func checkKey(of storage: Storage, against roster: Roster, isOnlyReading: Bool) throws(MachinesError) {
     let keyring = storage.encryption as? Keyring
     guard let keys = roster.keys, let current = keys.last else {

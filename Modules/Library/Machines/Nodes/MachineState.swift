@@ -1,14 +1,14 @@
 import Borealis
 
-/// What a machine is to a volume; the file `node.json` in its directory.
+/// A storage machine's identity within a volume, which is stored in `node.json` in its directory.
 struct Membership: Hashable, Sendable, Codable {
   /// The active format level.
   var format = 1
   var roster: Roster
-  /// Its place among the roster's machines, and the generation that its disk is of.
+  /// The machine's index in the roster, and the generation of this disk, which increases with each replacement.
   var machine: Int
   var generation: Int
-  /// Whether its nodes were formatted: from then on they must not be found empty.
+  /// Whether the nodes have been formatted, after which an empty node directory means data loss.
   var isFormatted = false
 
   var isSound: Bool {
@@ -16,15 +16,15 @@ struct Membership: Hashable, Sendable, Codable {
       && (0...roster.machines[machine].generation).contains(generation)
   }
   var isRemoved: Bool { roster.machines[machine].state == .removed }
-  /// Whether another disk has taken this one's place.
+  /// Whether this disk has been replaced by one of a later generation.
   var isReplaced: Bool { generation < roster.machines[machine].generation }
 }
 
-/// What the process of a machine's storage nodes tells all others five times a second.
+/// The report that a storage machine broadcasts to all connected processes, by default five times a second.
 struct MachineState: Sendable, Codable {
   struct Node: Sendable, Codable {
     var number: UInt32
-    /// Nil where it does not run.
+    /// The node's statistics, or nil if it is not running.
     var running: Running?
     var trouble: String?
   }
@@ -52,15 +52,15 @@ struct MachineState: Sendable, Codable {
     @Defaulted var usedBytes: UInt64
   }
   var zone: String
-  /// Nil while it is empty.
+  /// Nil until the machine has been assigned to a volume.
   var membership: Membership?
   @Defaulted var nodes: [Node] = []
-  /// Bytes of its disk, and those that are free; nil where that is not known.
+  /// The size of the disk and its free space, or nil if they are unknown.
   var totalBytes: UInt64?
   var freeBytes: UInt64?
   /// Whether a writer of the volume is connected.
   @Defaulted var hasWriter = false
-  /// Where the hosts listen that it has heard lately.
+  /// The listening addresses of the hosts that have recently reported to this machine.
   @Defaulted var hosts: [String] = []
   var process: ProcessReport?
   var alerts: [StorageAlert]?
@@ -69,25 +69,35 @@ struct MachineState: Sendable, Codable {
   var keyProblem: String?
 }
 
-/// What the process of a machine's storage nodes is asked for.
+/// A request to the process that runs a machine's storage nodes.
 enum MachineRequest: Sendable, Codable {
-  /// An empty machine becomes one of a new volume; one that is not empty stays what it is.
+  /// Assigns an empty machine to a new volume.
+  ///
+  /// A machine that already belongs to a volume is unchanged.
   case assign(Roster, machine: Int)
-  /// It keeps what this copy of the roster knows.
+  /// Merges this roster into the machine's own copy.
   case learn(Roster)
-  /// It grants another machine a generation, which it does once for each.
+  /// Grants a generation to the replacement disk of another machine.
+  ///
+  /// Each generation is granted only once.
   case grant(volume: String, machine: Int, generation: Int)
-  /// It lists the members of the protection groups of its nodes. Release 0.2.0 sends an empty reply.
+  /// Lists the group configurations of the machine's nodes.
+  ///
+  /// Release 0.2.0 sends an empty reply.
   case listGroups
-  /// It starts a node, or stops it as kill -9 would.
+  /// Starts a node, or stops it as `kill -9` would.
   case run(node: UInt32, isRunning: Bool)
-  /// It raises the active format level of its volume. Release 0.2.0 sends an empty reply.
+  /// Raises the active format level of the volume.
+  ///
+  /// Release 0.2.0 sends an empty reply.
   case raiseFormatLevel(Int, volume: String)
-  /// It checks that it has a key, and changes nothing. Release 0.2.0 sends an empty reply.
+  /// Checks that the machine can use a key, and changes nothing.
+  ///
+  /// Release 0.2.0 sends an empty reply.
   case checkKey(VolumeKey)
 }
 
-/// Its state afterwards, which is durable.
+/// The reply to a `MachineRequest`, with the machine's state after the change has become durable.
 struct MachineReply: Sendable, Codable {
   /// The configuration of a protection group, as one node has it.
   struct Group: Sendable, Codable {

@@ -1,8 +1,8 @@
 import Borealis
 
-/// A store of a volume's metadata that may forget: the machines of the storage nodes fill it again.
+/// Wraps a metadata store that may lose its contents, and restores them from the storage machines.
 ///
-/// They keep the volume's shape from its creation on, and tell the epochs that they have promised.
+/// The machines store the metadata with which the volume was created, and report the epochs that they have promised.
 struct NodeBackedMetadataStore: MetadataStore {
   private let store: any MetadataStore
   private let link: NodeLink
@@ -25,11 +25,13 @@ struct NodeBackedMetadataStore: MetadataStore {
     )
   }
   func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) {
-    // Where the volume exists, this has the store say so.
+    // If the volume exists, loading restores its metadata, so that the creation fails with a conflict.
     _ = try load()
     try store.create(metadata)
   }
-  /// Has all machines keep the shape first: from then on none of them is taken for new when it is empty.
+  /// Stores the metadata on all machines before it marks the volume as created.
+  ///
+  /// From then on, an empty machine is recognized as one that has lost its disk, and is not mistaken for a new one.
   func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) {
     if var created = try store.load(), created.isBeingCreated, created.epoch == epoch, var roster = link.roster {
       created.isBeingCreated = false
@@ -45,7 +47,9 @@ struct NodeBackedMetadataStore: MetadataStore {
   func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     try advanceEpoch(from: from, atLeast: .zero)
   }
-  /// A writer's number on the network is its epoch, so one that the nodes have promised is not even tried.
+  /// Advances the epoch beyond all epochs that the nodes report as promised.
+  ///
+  /// A writer's peer ID is derived from its epoch, so a promised epoch must not be used even for an attempt.
   func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     let promised = link.nodes().values.compactMap { $0.running?.promisedEpoch }.max() ?? 0
     return try store.advanceEpoch(from: from, atLeast: max(atLeast, VolumeEpoch(promised).next))

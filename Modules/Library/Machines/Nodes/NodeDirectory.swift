@@ -2,16 +2,16 @@ import BorealisEncryption
 import Borealis
 import BorealisSystem
 
-/// The directory of a machine's storage nodes, which one process has at a time: `node.json`, and `node-N` for each.
+/// The data directory of a storage machine, which contains `node.json` and a subdirectory `node-N` for each node.
 ///
-/// All calls block.
+/// A file lock restricts it to one process at a time. All calls block.
 final class NodeDirectory: Sendable {
   let path: String
   let keys: NodeKeys
   private let lock: Guarded<Int32?>
   private var file: String { path + "/node.json" }
 
-  /// Makes the directory where there is none, and takes it.
+  /// Creates the directory if necessary, and locks it.
   init(_ path: String, keyProvider: @escaping NodeKeys.Resolver = { FileKey.named($0) }) throws(MachinesError) {
     (self.path, keys) = (path, NodeKeys(keyProvider))
     do throws(SystemError) {
@@ -33,12 +33,12 @@ final class NodeDirectory: Sendable {
     lock = Guarded(descriptor)
   }
   deinit { release() }
-  /// Lets another process have it.
+  /// Unlocks the directory.
   func release() { if let descriptor = lock.withLock({ $0.take() }) { Files.closeLocked(descriptor) } }
 
-  /// What the machine is; nil where it is empty.
+  /// Returns the stored membership, or nil if the directory has no storage nodes.
   func load() throws(MachinesError) -> Membership? { try Self.load(from: path) }
-  /// The same for a directory that another process may have taken.
+  /// Reads the membership without the lock, which another process may hold.
   static func load(from path: String) throws(MachinesError) -> Membership? {
     let file = path + "/node.json"
     struct Head: Decodable { var format: Int }
@@ -63,13 +63,13 @@ final class NodeDirectory: Sendable {
     }
     return membership
   }
-  /// Durable on return.
+  /// Writes `node.json` durably.
   func save(_ membership: Membership) throws(MachinesError) {
     do throws(SystemError) {
       try Files.write(String(decoding: membership.json, as: UTF8.self) + "\n", to: file, mode: 0o644)
     } catch { throw MachinesError(.directory, "\(error)") }
   }
-  /// Whether somebody has deleted `node.json` alone.
+  /// Whether `node.json` is missing although node directories exist.
   var hasLostFile: Bool { !Files.exists(file) && Files.names(in: path).contains { $0.hasPrefix("node-") } }
 
   /// Saves a membership and formats its nodes, unless that was done before; durable on return.
@@ -78,7 +78,7 @@ final class NodeDirectory: Sendable {
     var formatted = membership
     _ = try keys.open(membership.roster)
     try save(membership)
-    // A node must not answer anything while the next start would format it again.
+    // Format on a private transport: a node must not acknowledge anything while a restart could format it again.
     try start(membership, on: InProcessTransport()).stop()
     formatted.isFormatted = true
     try save(formatted)
@@ -89,7 +89,7 @@ final class NodeDirectory: Sendable {
     -> StorageFleet
   {
     let (roster, isFormatted) = (membership.roster, membership.isFormatted)
-    // By its metadata the fleet knows that empty nodes have lost something.
+    // If metadata exists, the fleet treats an empty node as one that has lost its data.
     let known = InMemoryMetadataStore()
     if isFormatted {
       try? known.create(

@@ -2,7 +2,7 @@ import Borealis
 import BorealisEncryption
 import BorealisSystem
 
-/// The keys with which one machine encrypts its storage nodes, which follow the roster; all calls block.
+/// Keeps the encryption keys of one machine's storage nodes in step with the roster; all calls block.
 final class NodeKeys: Sendable {
   typealias Resolver = @Sendable (_ name: String) -> (any KeyProvider)?
   private struct State: Sendable {

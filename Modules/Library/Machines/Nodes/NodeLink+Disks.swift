@@ -20,12 +20,14 @@ extension NodeLink {
       return StorageMachine(
         nodes: roster.nodes(of: machine), capacity: state?.totalBytes ?? 0,
         isDraining: roster.machines[machine].state == .draining,
-        // Several segments can be on their way to one machine.
+        // Leave space for four segments, because several can be copied to one machine at the same time.
         hasFreeSpace: !isFull && (state?.freeBytes ?? 0) / 4 > largest ?? 0)
     }
   }
 
-  /// The space for one copy in the median zone, of which as much is free as on the zone's fullest machine.
+  /// Returns the total and the free space for one copy of the volume, in the zone with the median free space.
+  ///
+  /// The free fraction of a zone is that of its fullest machine.
   static func room(of roster: Roster, _ heard: [TCPAddress: Heard]) -> (total: ByteCount, free: ByteCount)? {
     let serving = roster.members.filter { roster.machines[$0].state == nil }
     let zones = Dictionary(grouping: serving) { roster.machines[$0].zone }

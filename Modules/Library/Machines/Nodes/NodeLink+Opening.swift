@@ -2,19 +2,20 @@ import Borealis
 import BorealisSystem
 import BorealisTCP
 
-// Finding a volume on its machines, or giving empty ones a new one. All of it blocks.
+// Finds an existing volume on the storage machines, or assigns a new one to empty machines. All calls block.
 extension NodeLink {
-  /// How long machines are waited for, and how long for all of them where some have answered, in milliseconds.
+  /// The timeout for finding the volume, and the wait for the remaining machines if some have reported, in
+  /// milliseconds.
   private static let (patience, lateness): (UInt64, UInt64) = (20_000, 1000)
-  /// A writer's connection ends within so many milliseconds of its machine.
+  /// The longest time for which a writer appears connected after its machine has failed, in milliseconds.
   private static let writerMilliseconds: UInt64 = 7500
 
-  /// Finds the volume, or prepares the machines for it where all are empty, and gives its fleet.
+  /// Finds the volume, or assigns a new one if all machines are empty, and returns its storage nodes.
   ///
   /// - Parameters:
-  ///   - store: keeps the volume's metadata; what it lacks is taken from the machines.
-  ///   - mayCreate: whether empty machines are given a volume.
-  ///   - isOnlyReading: whether the process never runs the writer.
+  ///   - store: The store of the volume's metadata. Missing metadata is restored from the machines.
+  ///   - mayCreate: Whether a new volume may be assigned to empty machines.
+  ///   - isOnlyReading: Whether the process never runs the writer.
   func open(_ storage: Storage, _ store: any MetadataStore, mayCreate: Bool, isOnlyReading: Bool = false)
     throws(MachinesError) -> StorageFleet
   {
@@ -34,9 +35,9 @@ extension NodeLink {
     return StorageFleet(nodes, configuration: roster.configuration)
   }
 
-  /// Waits until no writer is connected to the machines.
+  /// Waits until no writer or host is connected to the machines.
   ///
-  /// - Throws: `.taken` where one stays: its process lives.
+  /// - Throws: `.taken` if one stays connected, which means that its process is still running.
   func waitForEndOfWriter() throws(MachinesError) {
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.writerMilliseconds)
     while heard().values.contains(where: { $0.state.hasWriter || !$0.state.hosts.isEmpty }) {
@@ -78,7 +79,7 @@ extension NodeLink {
       ThreadSignal().wait(milliseconds: 10)
     }
   }
-  /// What the machines that are not empty know; nil where all are.
+  /// Returns the merged rosters of the machines, or nil if all machines are empty.
   private func commonRoster(_ heard: [TCPAddress: Heard]) throws(MachinesError) -> Roster? {
     let members = addresses.compactMap { address in heard[address]?.state.membership.map { (address, $0.roster) } }
     guard var roster = members.first?.1 else { return nil }
@@ -98,9 +99,10 @@ extension NodeLink {
     return roster
   }
 
-  /// Gives each empty machine its nodes of a volume that holds nothing yet.
+  /// Assigns the nodes of a new volume to the empty machines.
   ///
-  /// All who do that at once go in one order, and take the roster that the first machine has.
+  /// Concurrent callers agree on one roster, because they all visit the machines in the same order and adopt the roster
+  /// that the first machine has stored.
   private func prepare(_ storage: Storage, _ store: any MetadataStore, _ heard: [TCPAddress: Heard])
     throws(MachinesError) -> Roster
   {
@@ -136,7 +138,7 @@ extension NodeLink {
       roster = membership.roster
       if roster.metadata != nil { break }
     }
-    // A new volume starts at the highest level, unless a process of an older release has a part in its creation.
+    // A new volume starts at the highest format level, unless a process of an older release takes part in creating it.
     if roster.volume == proposed, obstaclesToFormatLevel.isEmpty { try raiseFormatLevel(of: roster.volume) }
     return roster
   }

@@ -8,7 +8,7 @@ package protocol RelocatableStore: ClusterStore {
   func use(endpoints: [String])
 }
 
-/// A process's connections to the machines of a volume's storage nodes, and what those have told last.
+/// A process's connections to the storage machines of a volume, and the latest report of each machine.
 final class NodeLink: Sendable {
   struct Heard: Sendable {
     let peer: PeerID
@@ -20,15 +20,15 @@ final class NodeLink: Sendable {
     /// Nil until the volume is found.
     var roster: Roster?
     var topology: [NodePlacement] = []
-    /// The machines that are dialled.
+    /// The machines to which connections are maintained.
     var addresses: [TCPAddress] = []
-    /// Everything that the machines have reported of their roster, also in a process that does not open the volume.
+    /// The merged rosters from the machines' reports, which is also available if the process does not open the volume.
     var reported: Roster?
-    /// The machines between which segments are balanced; empty while the volume has only its founders.
+    /// The machines between which segments are balanced; empty while the volume has only its original machines.
     var machines: [StorageMachine] = []
     var stores: [any RelocatableStore] = []
   }
-  /// After so many milliseconds without a report the nodes of a machine are shown as down.
+  /// The time without a report after which a machine's nodes are shown as down, in milliseconds.
   private static let silence: UInt64 = 3000
 
   let desk: RPCEndpoint
@@ -39,7 +39,7 @@ final class NodeLink: Sendable {
   /// The machines with storage nodes, which can be added and removed while the process runs.
   var addresses: [TCPAddress] { state.withLock { $0.addresses } }
 
-  /// Begins to dial; blocks while its own name is looked up.
+  /// Starts connecting to the machines; blocks while the listening address is resolved.
   init(
     cluster: String, _ written: [String], _ security: TCPOptions.Security, listening: String? = nil,
     allowsApplicationBundle: Bool = false
@@ -63,7 +63,8 @@ final class NodeLink: Sendable {
     guard let address = known ?? addresses.first(where: { desk.others(at: $0).contains(sender) }) else { return }
     if let level = told.membership?.format { desk.transport.raiseFormatLevel(to: level) }
     state.withLock { state in
-      // A report may be overtaken by an answer, and a machine is never empty again within one process.
+      // A reply can overtake an older report. A process never loses its membership, so a report without one is stale if
+      // the same process has already reported one.
       guard
         told.membership != nil || state.heard[address]?.peer != sender || state.heard[address]?.state.membership == nil
       else { return }
@@ -85,7 +86,8 @@ final class NodeLink: Sendable {
       for store in state.stores { store.use(endpoints: etcd.endpoints) }
     }
     let members = roster.members.compactMap { try? TCPAddress(roster.machines[$0].address) }
-    // The founders may be listed under other names, such as those of proxies, and may include a machine to come.
+    // The user's list may name the original machines by other addresses, such as those of proxies, and may include a
+    // machine that has not been added yet.
     let isListed = roster.metadata != nil && members.allSatisfy(seeds.contains)
     let wanted = roster.hasChanged ? members : isListed ? seeds.filter(members.contains) : seeds
     for address in state.addresses where !wanted.contains(address) {
@@ -95,7 +97,7 @@ final class NodeLink: Sendable {
     for address in wanted where !state.addresses.contains(address) { desk.transport.dial(address) }
     state.addresses = wanted
   }
-  /// Has a store use the etcd members that the roster names, once a member has moved.
+  /// Keeps a store's endpoints in step with the etcd members in the roster, which lists them once a member has moved.
   func relocate(_ store: (any ClusterStore)?) {
     guard let store = store as? any RelocatableStore else { return }
     state.withLock { state in
@@ -103,7 +105,7 @@ final class NodeLink: Sendable {
       if let etcd = state.reported?.etcd { store.use(endpoints: etcd.endpoints) }
     }
   }
-  /// The machines that have reported within so many milliseconds, and are still connected.
+  /// Returns the machines that have reported within `milliseconds` and are still connected.
   func heard(within milliseconds: UInt64 = silence) -> [TCPAddress: Heard] {
     let now = SystemClock.now
     return state.withLock { $0.heard }.filter {
@@ -121,7 +123,7 @@ final class NodeLink: Sendable {
   func silence(of address: TCPAddress) -> String {
     desk.transport.trouble(with: address)?.description ?? "\(address): the machine does not respond"
   }
-  /// Asks a machine for something, which is durable there on return; blocks.
+  /// Sends a request to a machine, and returns the machine's state after the change has become durable; blocks.
   @discardableResult
   func ask(_ address: TCPAddress, _ request: MachineRequest) throws(MachinesError) -> MachineState {
     try reply(of: address, to: request).state
@@ -140,11 +142,11 @@ final class NodeLink: Sendable {
   // MARK: The volume
 
   var roster: Roster? { state.withLock { $0.roster } }
-  /// The roster as far as the machines have reported it; unlike `roster`, it needs no opening of the volume.
+  /// The merged rosters from the machines' reports; unlike `roster`, it is available before the volume is opened.
   var reportedRoster: Roster? { state.withLock { $0.reported } }
   var topology: [NodePlacement] { state.withLock { $0.topology } }
   var machines: [StorageMachine] { state.withLock { $0.machines } }
-  /// Goes by this roster from now on, with all that the machines have added to it.
+  /// Sets the volume's roster, and merges the rosters that the machines have reported into it.
   func adopt(_ found: Roster) {
     state.withLock { state in
       var roster = state.roster ?? found
@@ -153,7 +155,7 @@ final class NodeLink: Sendable {
       (state.roster, state.topology) = (roster, roster.topology)
     }
   }
-  /// The address at which a machine of the roster is dialled from here.
+  /// Returns the address at which this process reaches a machine of the roster.
   func address(ofMachine machine: Int, in roster: Roster) -> TCPAddress? {
     let heard = state.withLock { $0.heard }
     let seen = addresses.first { address in
@@ -165,16 +167,18 @@ final class NodeLink: Sendable {
         heard[$0].map { $0.state.membership == nil && $0.state.zone == roster.machines[machine].zone } ?? false
       }
   }
-  /// What the volume's nodes have told within so many milliseconds.
+  /// Returns the state of each node of the volume whose machine has reported within `milliseconds`.
   func nodes(within milliseconds: UInt64 = silence) -> [NodeID: MachineState.Node] {
     let volume = roster?.volume
     let nodes = heard(within: milliseconds).values.filter { $0.state.membership?.roster.volume == volume }
       .flatMap(\.state.nodes)
     return Dictionary(nodes.map { (NodeID($0.number), $0) }) { first, _ in first }
   }
-  /// Where the hosts listen that the machines have heard lately.
+  /// The listening addresses of the hosts that have recently reported to the storage machines.
   var hosts: [TCPAddress] { heard().values.flatMap(\.state.hosts).compactMap { try? TCPAddress($0) } }
-  /// What the disks of most nodes have for one copy, and have free; the nodes of one machine share theirs.
+  /// The total and the free disk space of the node with the median free space.
+  ///
+  /// The nodes of one machine are assumed to share its disk equally.
   var room: (total: ByteCount, free: ByteCount)? {
     let (heard, roster) = state.withLock { ($0.heard, $0.roster) }
     if let roster, roster.hasChanged { return Self.room(of: roster, heard) }

@@ -2,8 +2,9 @@ import Borealis
 import BorealisSystem
 import BorealisTCP
 
-// An empty machine that the others dial has lost its disk. It never answers under the old numbers: most machines have
-// to grant it a new generation first, and as each grants one only once, no two disks ever get the same numbers.
+// An empty machine that the members of a volume connect to has lost its disk. It must not reuse its node IDs, because
+// it no longer has the records that those nodes acknowledged. A majority of the machines must first grant it a new
+// generation. Each machine grants a generation only once, so no two disks ever get the same node IDs.
 extension NodeServer {
   func replaceLostDisk(knownTo others: [PeerID: Membership]) throws(MachinesError) {
     guard var roster = others.values.map(\.roster).filter({ $0.metadata != nil }).min(by: { $0.volume < $1.volume })
@@ -57,7 +58,7 @@ extension RPCEndpoint {
 }
 
 extension Roster {
-  /// Gives a machine a generation above all that it was granted here before.
+  /// Records a new generation for a machine, and throws unless it is higher than all that this copy has recorded.
   mutating func grant(_ generation: Int, to machine: Int, of volume: String) throws(MachinesError) {
     var new = self
     guard volume == self.volume, machines.indices.contains(machine), generation > machines[machine].generation else {

@@ -51,12 +51,12 @@ public final class NodeServer: Sendable {
   private struct State: Sendable {
     var membership: Membership?
     var fleet: StorageFleet?
-    /// What other machines have told last, and where hosts listen, with when they were heard.
+    /// The latest membership of each other machine, and the addresses of the hosts, with the time of their last report.
     var machines: [PeerID: (membership: Membership, at: Instant)] = [:]
     var hosts: [String: Instant] = [:]
     var lastWarning = ""
   }
-  /// Time between two reports, and for how long somebody who is silent is remembered, in milliseconds.
+  /// The interval between reports, and the time without a report after which a peer is forgotten, in milliseconds.
   private static let (interval, memory): (UInt64, UInt64) = (200, 5000)
   private static let hostsMax = 64
 
@@ -67,7 +67,7 @@ public final class NodeServer: Sendable {
   private let directory: NodeDirectory
   private let rollbacks: RollbackWatch
   private let state = Guarded(State())
-  /// Held by whoever changes the membership, or stops the nodes.
+  /// Serializes changes of the membership with the starting and stopping of nodes.
   private let turn = Guarded(())
 
   /// Starts the nodes in the directory and listens.
@@ -141,12 +141,12 @@ public final class NodeServer: Sendable {
     _ = WorkerThread(name) { [self] in
       while !desk.isClosed {
         body()
-        // A host that starts waits for the next report.
+        // Use the default interval while no host is connected, because a starting host waits for the next report.
         ThreadSignal().wait(milliseconds: state.withLock { $0.hosts.isEmpty } ? Self.interval : options.reportInterval)
       }
     }
   }
-  /// Tells a trouble unless it was the last one.
+  /// Logs a warning unless it repeats the previous one.
   func warn(_ text: String) {
     let isNew = state.withLock { state in
       defer { state.lastWarning = text }
@@ -157,7 +157,9 @@ public final class NodeServer: Sendable {
 
   // MARK: Membership
 
-  /// Runs the nodes of a membership, where none run yet; it is durable before anybody talks to them.
+  /// Adopts a membership and starts its nodes, unless the server already has one.
+  ///
+  /// The membership is durable before the nodes become reachable.
   func become(_ new: Membership) throws(MachinesError) {
     try turn.withLock { _ throws(MachinesError) in
       guard membership == nil, !desk.isClosed else { return }
@@ -186,7 +188,7 @@ public final class NodeServer: Sendable {
     }
     every("machine keys") { [self] in directory.keys.follow(membership?.roster) }
   }
-  /// Changes the roster that it keeps; durable on return.
+  /// Changes this machine's copy of the roster; the change is durable on return.
   private func change(_ body: (inout Roster) throws(MachinesError) -> Void) throws(MachinesError) {
     try turn.withLock { _ throws(MachinesError) in
       guard var new = membership, !desk.isClosed else {
@@ -194,7 +196,7 @@ public final class NodeServer: Sendable {
       }
       try body(&new.roster)
       guard new != membership || directory.hasLostFile else { return }
-      // A machine that has missed the raising of the level must not leave a file that release 0.2.0 would misread.
+      // Raise the level even if this machine missed that request, because release 0.2.0 would misread the file.
       if new.roster.needsChangeLevel { new.format = max(new.format, Roster.changeLevel) }
       try directory.save(new)
       state.withLock { [new] in $0.membership = new }
@@ -252,7 +254,7 @@ public final class NodeServer: Sendable {
     } catch { if !desk.isClosed { warn("\(error)") } }
   }
 
-  // MARK: Answers
+  // MARK: Requests
 
   private func answer(_ request: MachineRequest) -> MachineReply {
     var failure: MachinesError?

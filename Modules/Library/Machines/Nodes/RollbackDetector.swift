@@ -15,15 +15,15 @@ struct RollbackDetector: Sendable, Codable, Equatable {
   private struct Seen: Sendable, Codable, Equatable {
     var run: UInt64
     var position: UInt64
-    /// The run before, whose last reports can arrive late.
+    /// The previous run, whose last reports can arrive late.
     var previousRun: UInt64?
     /// The number of consecutive reports of this run that were below `position`.
     var lowerReports = 0
   }
-  /// Reports can overtake each other, but not so many in a row.
+  /// The number of consecutive lower reports that indicates a rollback; reordering can explain fewer.
   private static let lowerReportsMax = 10
 
-  /// By node number.
+  /// The highest reported position of each node, by node ID.
   private var nodes: [String: Seen] = [:]
 
   /// Records a report, and returns true if it shows a rollback for the first time.

@@ -1,12 +1,12 @@
 import Borealis
 
-/// Which machines hold a volume's storage nodes.
+/// The list of machines that hold a volume's storage nodes.
 ///
-/// Each of them keeps a copy, so their addresses are all that anybody
-/// needs to find the volume.
+/// Every machine stores a copy, so their addresses are sufficient to find the volume.
 ///
-/// Each node has a place on one machine. A machine with a lost disk begins a new generation, whose nodes have numbers
-/// that were never used before, so that no node answers for what another has acknowledged.
+/// Each node occupies a numbered *place* on one machine. A machine whose disk is lost starts a new *generation*. A
+/// node's ID is derived from its place and generation and is never reused, so a new node is never mistaken for one that
+/// has acknowledged records.
 ///
 /// The *founders* are the machines on which the volume was created. From format level 2 on, more machines can be
 /// appended, and any machine can be drained and removed. An entry is never deleted, so its index is permanent, and
@@ -14,11 +14,11 @@ import Borealis
 struct Roster: Hashable, Sendable, Codable {
   struct Machine: Hashable, Sendable, Codable {
     enum State: String, Sendable, Codable {
-      /// A new machine has asked for this index, and may not get it.
+      /// A new machine has requested this index, but a majority may not have accepted the request.
       case reserved
       case draining, removed
     }
-    /// Where the others dial it.
+    /// The address at which other processes connect to the machine.
     var address: String
     var zone: String
     var places: [Int]
@@ -42,7 +42,7 @@ struct Roster: Hashable, Sendable, Codable {
     var endpoints: [String]
     var revision: Int
   }
-  /// What all nodes are set to.
+  /// The settings that all storage nodes share.
   struct Settings: Hashable, Sendable, Codable {
     var pageSize: Int
     var chunkSize: Int
@@ -51,7 +51,7 @@ struct Roster: Hashable, Sendable, Codable {
     var stagedLimit: Int
   }
   private static let (placesMax, generationsMax) = (256, 1 << 16)
-  /// The places of the added machine at index i begin at 1000 + 10 i, and each generation adds 10,000 to its numbers.
+  /// The places of the added machine at index i begin at 1000 + 10 i, and each generation adds 10,000 to its node IDs.
   private static let (firstAdded, placesOfAdded, addedGeneration, machinesMax) = (1000, 10, 10_000, 900)
   /// The format level from which machines can be added and removed.
   static let changeLevel = 2
@@ -61,7 +61,7 @@ struct Roster: Hashable, Sendable, Codable {
   var volume: String
   var engine: String
   var policy: String
-  /// The number of zones; a place is in the zone of its remainder by that.
+  /// The number of zones; a founder's place `p` is in zone `p % zones`.
   var zones: Int
   var settings: Settings
   var machines: [Machine]
@@ -78,11 +78,11 @@ struct Roster: Hashable, Sendable, Codable {
   var members: [Int] { machines.indices.filter { machines[$0].isMember } }
   /// The number of members that must approve a new machine or a new generation.
   var majority: Int { members.count / 2 + 1 }
-  /// Whether it has anything that release 0.2.0 does not know.
+  /// Whether the roster uses a feature that release 0.2.0 does not support.
   var needsChangeLevel: Bool { hasChanged || keys != nil }
   /// Whether a machine or an etcd member was added, drained or removed.
   var hasChanged: Bool { etcd != nil || machines.contains { $0.claim != nil || $0.revision != nil } }
-  /// Whether numbers can be made of it.
+  /// Whether all fields are in range, so that unique node IDs and a valid node configuration can be derived.
   var isSound: Bool {
     let (founders, places) = (founders, places)
     let added = machines.indices.dropFirst(founders.count)
@@ -112,7 +112,7 @@ struct Roster: Hashable, Sendable, Codable {
   }
   /// The nodes that a machine has now.
   func nodes(of machine: Int) -> [NodePlacement] { nodes(of: machine, generation: machines[machine].generation) }
-  /// The nodes of now, by place.
+  /// The current nodes of all members, sorted by place.
   var topology: [NodePlacement] {
     members.flatMap { zip(machines[$0].places, nodes(of: $0)) }.sorted { $0.0 < $1.0 }.map(\.1)
   }
@@ -128,7 +128,7 @@ struct Roster: Hashable, Sendable, Codable {
       indexMemory: settings.indexMemory, stagedLimit: settings.stagedLimit)
   }
 
-  /// Takes in what another copy knows, where that is of the same volume.
+  /// Merges another copy of the roster, unless it is invalid or belongs to a different volume.
   mutating func merge(_ other: Roster) {
     guard other.volume == volume, other.founders.count == founders.count, other.isSound else { return }
     metadata = metadata ?? other.metadata
@@ -153,11 +153,11 @@ struct Roster: Hashable, Sendable, Codable {
 }
 
 extension Roster {
-  /// Spreads the nodes of a new volume over machines: zone by zone, and within a zone in turn.
+  /// Distributes the nodes of a new volume round-robin over the zones, and over the machines within each zone.
   init(_ storage: Storage, over found: [(address: String, zone: String)]) throws(MachinesError) {
     let (policy, nodes) = (storage.replication, storage.nodes)
     var names = Set(found.map(\.zone)).sorted()
-    // Zones that the cluster calls by the same names keep their order.
+    // If the cluster's configuration has the same zone names, keep its order.
     if let own = storage.owner?.zones.prefix(names.count), own.sorted() == names { names = Array(own) }
     guard names.count == policy.zones else {
       throw MachinesError(

@@ -28,7 +28,7 @@ public final class GlobalDatabase: Sendable {
   private let floating: FloatingEndpoint
   private let clusters: [ClusterConfiguration]
   private let lines: MemoryLines
-  /// Those that run, and the names of those among them that are cut off.
+  /// The running Regions, the names of the partitioned ones, and whether the database has been stopped.
   private let running = Guarded<(hosts: [RegionHost], isolated: Set<String>, isStopped: Bool)>(([], [], false))
   private let detached = Guarded<Set<String>>([])
 
@@ -99,7 +99,7 @@ public final class GlobalDatabase: Sendable {
       do { try await Task.sleep(for: .milliseconds(5)) } catch { throw .stopped }
     }
   }
-  /// The configuration counts at each start, also for volumes that have had another recovery point.
+  /// Applies the configured recovery point objective, which overrides the stored one at each start.
   private func apply(_ point: RecoveryPoint?) async throws(ClusterError) {
     do { try await leading?.setRecoveryPoint(point?.bound) } catch { throw .refused("\(error)") }
     _ = lead()
@@ -143,7 +143,9 @@ public final class GlobalDatabase: Sendable {
   /// - Throws: `.notFound` for an unknown name; `.refused` if the Region is not running.
   public func region(_ name: String) throws(ClusterError) -> Cluster { try host(name).cluster }
 
-  /// The Region that knows best: of the latest term of the largest database, the primary where that can be reached.
+  /// The Region with the most authoritative record of the global database.
+  ///
+  /// In order of priority, it is not detached, has the latest term, is not partitioned, and is the primary.
   private var leading: RegionHost? {
     let (all, isolated) = running.withLock { ($0.hosts, $0.isolated) }
     let ranked = all.compactMap { host in host.replicator.view.state.map { (host: host, state: $0) } }
@@ -157,7 +159,7 @@ public final class GlobalDatabase: Sendable {
   }
   /// The name of the primary Region, or nil if no Region is running.
   public var primary: String? { leading?.replicator.view.state?.record.primary }
-  /// Has the global endpoint follow the primary; false after the end.
+  /// Routes the global writer endpoint to the current primary, and returns false once the database has stopped.
   private func lead() -> Bool {
     let name = primary
     floating.lead(to: hosts.first { $0.name == name }?.cluster.offered.filter { $0.member.role == .writer } ?? [])

@@ -2,9 +2,9 @@ import Borealis
 import BorealisSystem
 import BorealisTCP
 
-/// The lines between Regions of one process, with the delay and the losses of a `Link`.
+/// A simulated network between the Regions of one process, with the delay and packet loss of a `Link`.
 ///
-/// It behaves as TCP does: each lane keeps its order, and what is lost comes later.
+/// As with TCP, the messages of each connection (a `Lane`) stay in order, and packet loss only delays them.
 final class MemoryLines: Sendable {
   private struct Lane: Hashable {
     let from: String
@@ -14,7 +14,7 @@ final class MemoryLines: Sendable {
   private struct State: Sendable {
     var ends: [PeerID: (region: String, receiver: any MessageReceiver)] = [:]
     var isolated: Set<String> = []
-    /// What is on its way, with when it arrives.
+    /// The messages in flight, with their arrival times.
     var lanes: [Lane: [(at: Instant, bytes: [UInt8])]] = [:]
     var isStopped = false
 
@@ -22,7 +22,7 @@ final class MemoryLines: Sendable {
       ends[peer].map { $0.region != region && isolated.isDisjoint(with: [region, $0.region]) } ?? false
     }
   }
-  /// What TCP waits besides a round trip before it sends again, in nanoseconds.
+  /// The delay that a retransmission adds to one round trip, in nanoseconds.
   private static let resending: UInt64 = 200_000_000
 
   private let link: Link
@@ -37,17 +37,17 @@ final class MemoryLines: Sendable {
     state.withLock { $0 = State(isStopped: true) }
     changed.raise()
   }
-  /// Cuts a Region off from all others, which loses what is on its way, or connects it again.
+  /// Partitions a Region from all others and drops its messages in flight, or reconnects it.
   func setIsolated(_ region: String, _ isIsolated: Bool) {
     state.withLock { state in
       if isIsolated { state.isolated.insert(region) } else { state.isolated.remove(region) }
       state.lanes = state.lanes.filter { [state] in state.connects($0.key.from, $0.key.to) }
     }
   }
-  /// A Region's end of them.
+  /// Returns a Region's channel on this network.
   func end(of region: String) -> any RPCChannel { End(lines: self, region: region) }
 
-  /// Hands over what has arrived; when the next message does, or nil after the end.
+  /// Delivers the messages that are due, and returns the time of the next delivery, or nil after `stop`.
   private func deliver() -> Instant? {
     let now = SystemClock.now
     var next = now.advanced(byMilliseconds: 1000)
@@ -100,7 +100,7 @@ final class MemoryLines: Sendable {
     func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool, mayReachApplications: Bool) -> Bool {
       lines.send(bytes, on: Lane(from: region, to: peer, isBulk: isBulk))
     }
-    // All ends are connected from the start, and carry no records.
+    // All channels are connected from the start, and none carries log records to storage nodes.
     func dial(_ other: TCPAddress) {}
     func hangUp(_ other: TCPAddress) {}
     func trouble(with address: TCPAddress) -> TCPError? { nil }

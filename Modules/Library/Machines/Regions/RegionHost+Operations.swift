@@ -8,7 +8,7 @@ package struct RegionOperation: Sendable {
   package init(_ handler: @escaping ManagementOperation.Handler) { self.handler = handler }
 }
 
-// The steps of patches and upgrades, which go Region by Region.
+// Patches and upgrades proceed one Region at a time, and use these calls for their steps.
 extension RegionHost {
   /// The names of all Regions, the primary last.
   package var regionsInPatchOrder: [String] {
@@ -16,7 +16,7 @@ extension RegionHost {
     return record.members.map(\.name).filter { $0 != record.primary }.sorted() + [record.primary]
   }
 
-  /// Performs an operation in another Region, and waits for as long as that works on it.
+  /// Performs an operation in another Region, and waits for as long as that Region reports it to be in progress.
   package func perform(_ operation: ManagementOperation, in region: String) async throws(ManagementError)
     -> [String: String]
   {
@@ -36,7 +36,7 @@ extension RegionHost {
     guard let known = operations.withLock({ $0[operation.name] }) else {
       return .failed(.unsupported(operation, by: "Region \(name)"))
     }
-    // A caller that goes away must not end a change halfway.
+    // Use a separate task, so that the caller's cancellation cannot interrupt the change.
     return await Task { [cluster] in
       do { return .performed(try await known.handler(operation.arguments, cluster)) } catch {
         return .failed(ManagementError(error))

@@ -2,11 +2,11 @@ import Borealis
 import BorealisGlobal
 import BorealisSystem
 
-// How a Region comes to follow another primary, and what it keeps of the history that it leaves.
+// Makes a Region follow a new primary, and preserves the commits that the new primary lacks.
 extension RegionHost {
-  /// Takes in the record of another Region; commits that the new history lacks are kept in a snapshot first.
+  /// Adopts another Region's record of the global database, after saving any diverging commits in a snapshot.
   func adopt(_ record: GlobalRecord) async throws {
-    // That settles the position, and lets the backup write without a word from the old primary.
+    // Stopping replication fixes the position, and lets the backup write without waiting for the old primary.
     if record.term != replicator.view.state?.record.term {
       try await replicator.perform { machine throws(VolumeError) in try machine.stopMirroring() }
     }
@@ -15,7 +15,7 @@ extension RegionHost {
       let lsn = state.isPrimary ? view.vdl.value : position.lsn
       let shared = record.fork.flatMap { $0.term == position.term ? $0.lsns.upperBound : nil }
       if shared.map({ lsn > $0 }) ?? true {
-        // Only the primary's backup is sure to have that commit: a secondary may have left it out.
+        // Only the primary's backup is certain to contain the commit at the fork; a secondary may have skipped it.
         try await keepLostCommits(before: record, after: state.isPrimary ? shared : nil)
       }
       await cluster.stopReaders()
@@ -24,7 +24,9 @@ extension RegionHost {
     try await replicator.perform { machine throws(VolumeError) in try machine.hear(record, wallClock: now) }
   }
 
-  /// - Parameter fork: the last LSN of this volume that the new primary has, where that is known.
+  /// Saves the Region's data in a snapshot if possible, and tells the operator how to read it.
+  ///
+  /// `fork` is the last LSN of this volume that the new primary has, or nil if that is unknown.
   private func keepLostCommits(before record: GlobalRecord, after fork: UInt64?) async throws {
     var text = "\(record.primary) became the primary in a failover and may lack the last commits of \(name)."
     let snapshot = "diverged-\(record.term.generation)-\(SystemClock.wallClock / 1_000_000)"
@@ -50,7 +52,7 @@ extension RegionHost {
     }
     cluster.tell(text, .warning)
   }
-  /// Makes a folder that is a backup with one snapshot; it appears whole or not at all.
+  /// Atomically creates a directory that contains a backup with one snapshot of the volume.
   private func copyVolume(as snapshot: String, into directory: String) async throws -> RestorePoint {
     let begun = "\(directory)/diverged.new"
     cluster.tell(

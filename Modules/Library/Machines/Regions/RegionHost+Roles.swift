@@ -2,9 +2,9 @@ public import Borealis
 import BorealisGlobal
 import BorealisSystem
 
-// Switchover, failover and detach, which may be asked of any Region.
+// Switchover, failover and detach. Any Region accepts these requests, and forwards them if necessary.
 extension RegionHost {
-  /// How long a switchover waits for the successor to have all commits, and anybody for a new writer, in milliseconds.
+  /// The timeouts for the successor to catch up in a switchover, and for a new writer to start, in milliseconds.
   private static let (catchingUp, starting): (UInt64, UInt64) = (10_000, 300_000)
 
   /// Promotes a secondary Region to primary.
@@ -62,7 +62,7 @@ extension RegionHost {
     return change
   }
 
-  /// Carries out what concerns the global database; nil where it is this Region's own affair.
+  /// Performs a request that concerns the global database, and returns nil for a purely local request.
   package func forward(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply? {
     switch request {
     case .global(let request): return try await handle(request)
@@ -72,7 +72,7 @@ extension RegionHost {
     default: return nil
     }
   }
-  /// Carries a request out, in the Region whose affair it is.
+  /// Routes a request to the Region that has to perform it.
   private func handle(_ request: GlobalRequest) async throws(ManagementError) -> ManagementReply {
     if request == .status { return .global(status) }
     let record = if let record = holder?.report.record { record } else { try joined().record }
@@ -131,7 +131,7 @@ extension RegionHost {
     case .definition(let text): return await definitionReceiver.answer(text)
     case .perform(let operation): return await answer(operation)
     case .carryOut(let request):
-      // A caller that goes away must not end a change halfway.
+      // Use a separate task, so that the caller's cancellation cannot interrupt the change.
       return await Task { [self] in
         do throws(ManagementError) {
           return .managed(
@@ -152,7 +152,7 @@ extension RegionHost {
       : problem + "; it accepts writes, which are lost in that case (see --wait-for-secondary)"
   }
 
-  // MARK: This Region's part
+  // MARK: Local requests
 
   private func carryOut(_ request: GlobalRequest) async throws(ManagementError) -> ManagementReply {
     let began = SystemClock.now
@@ -214,13 +214,14 @@ extension RegionHost {
         .refused, "\(successor) is unreachable or has not finished its initial copy; see `borealis global status`")
     }
     await cluster.prepareHandover()
-    // Clients go on for as long as the successor is far behind.
+    // Keep serving clients until the successor has nearly caught up.
     try await awaitCommits(in: successor, upTo: replicator.view.vdl)
     let following = replicator.view.secondaries.filter { $0.value.isConnected && $0.value.position != nil }.keys
     try await cluster.holdingClients { try await driver.stopWriter() }
     guard let end = cluster.openedVolume?.vdl else { throw ClusterError.stopped }
     try await awaitCommits(in: successor, upTo: end)
-    // Any other secondary that lacks a commit now has to compare all its pages with the successor's.
+    // Wait briefly for the other secondaries, because one that lacks a commit has to compare all its pages with the
+    // successor's. A timeout costs only that comparison.
     for other in following where other != successor { try? await awaitCommits(in: other, upTo: end, milliseconds: 500) }
     try await replicator.perform { machine throws(VolumeError) in try machine.handOver(to: successor, after: end) }
   }
@@ -252,7 +253,8 @@ extension RegionHost {
     try await driver.serialized {
       try await replicator.perform { machine throws(VolumeError) in try machine.found(at: address) }
     }
-    // It is asked once this Region no longer says that it is a member, which would have it taken in again.
+    // Notify the old primary only after this Region has stopped reporting itself as a member, because such a report
+    // would make the primary admit it again.
     try await awaitWriter(in: name)
     let isForgotten = (try? await ask(state.record.primary, .detach(name), state.record)) != nil
     let rest =

@@ -2,7 +2,7 @@ public import Borealis
 import BorealisGlobal
 import BorealisSystem
 
-// What a Region knows of its global database.
+// The status of the global database, and the choice of a new primary.
 extension RegionHost {
   /// The global database as this Region sees it.
   ///
@@ -57,7 +57,7 @@ extension RegionHost {
     member == name ? report : watch.member(member, of: record)?.report
   }
 
-  /// The secondaries that are heard and have had all pages, the most advanced one first.
+  /// Returns the reachable secondaries that have completed their initial copy, the most up-to-date one first.
   private func candidates(_ record: GlobalRecord) -> [(name: String, position: GlobalPosition)] {
     let all = record.members.filter { $0.name != record.primary }.compactMap { member in
       report(of: member.name, record)?.position.map { (name: member.name, position: $0) }
@@ -68,7 +68,7 @@ extension RegionHost {
       )
     }
   }
-  /// The Region that is wanted, or else the most advanced one.
+  /// Returns the requested Region, or else the most up-to-date secondary.
   func successor(_ wanted: String?, _ record: GlobalRecord) throws(ManagementError) -> String {
     if let wanted { return wanted }
     guard let best = candidates(record).first else {
@@ -78,7 +78,7 @@ extension RegionHost {
     return best.name
   }
 
-  /// What a failover to this Region loses, for people.
+  /// Describes for the operator which commits a failover to this Region would lose.
   func describeLoss(_ state: RegionState) throws(ManagementError) -> String {
     let (record, old) = (state.record, state.record.primary)
     guard !state.isPrimary else { throw ManagementError(.refused, "\(name) is already the primary") }

@@ -40,7 +40,9 @@ public final class RegionHost: Sendable {
     /// Only another Region can tell it that it was replaced while it was down. By default, it waits for 3 seconds, and
     /// then accepts writes with a warning.
     public var waitsForSecondary = false
-    /// Whether it may begin a global database, also where it follows others and none of them has one.
+    /// Whether the Region may create a global database if none of the Regions in `following` belongs to one.
+    ///
+    /// If it is nil, the Region may do so only if `following` is empty.
     var mayFound: Bool?
 
     /// Creates the options of a Region that follows no other.
@@ -49,13 +51,13 @@ public final class RegionHost: Sendable {
     }
   }
   struct State: Sendable {
-    /// What the next report says, besides what the replicator does.
+    /// The fields of the next report that do not come from the replicator.
     var report: RegionReport
-    /// The primary's writer, where this is a secondary.
+    /// The primary's writer, if this Region is a secondary.
     var remote: RemoteInstance?
-    /// The primary's position after the last statement that was forwarded, and the LSN here that was seen to have it.
+    /// The primary's position after the last forwarded statement, and a local VDL that includes it, once one is known.
     var forwarded: (term: Term, lsn: LSN, here: LSN?)?
-    /// Why this process can never take its part.
+    /// The reason why this Region cannot assume a role, which makes its start fail.
     var refusal: String?
     /// Whether it is a primary that has started and waits for a secondary.
     var isWaiting = false
@@ -64,7 +66,7 @@ public final class RegionHost: Sendable {
     /// The record as it was last known, for the time in which no host holds the volume.
     var lastRecord: GlobalRecord?
   }
-  /// Time between two reports, in milliseconds.
+  /// The interval between reports, in milliseconds.
   private static let reporting: UInt64 = 100
 
   /// The instances of this Region; its writer endpoint routes to the primary.
@@ -77,7 +79,7 @@ public final class RegionHost: Sendable {
   let watch: RegionWatch
   let replicator: Replicator
   let secrets: SecretReplica?
-  /// Answers the peers that send their cluster definition.
+  /// Handles the requests in which peers send their cluster definition.
   package let definitionReceiver = DefinitionReceiver()
   /// The handlers of the operations that other Regions may request, by name.
   package let operations = Guarded<[String: RegionOperation]>([:])
@@ -85,7 +87,7 @@ public final class RegionHost: Sendable {
   package let audit = Guarded(ManagementAudit())
   let state: Guarded<State>
   let driver: RoleDriver
-  /// Has the next report go out at once.
+  /// Raised to send the next report immediately.
   let changed = ThreadSignal()
   private let sql: SQLService
 
@@ -143,7 +145,7 @@ public final class RegionHost: Sendable {
       } catch { throw .refused("\(error)") }
     })
   }
-  /// Starts a Region on a desk, which ends with it; it returns before the Region has a role.
+  /// Starts a Region that takes ownership of an RPC endpoint, and returns before the Region has a role.
   static func begin(
     _ described: ClusterConfiguration, _ options: Options, on desk: RPCEndpoint, observedBy start: ClusterStart
   )
@@ -185,7 +187,9 @@ public final class RegionHost: Sendable {
     replicator.wake()
     gate.reset()
   }
-  /// Waits until it has joined, or has a writer; ends the Region where that will not be.
+  /// Waits until the Region is a secondary, has a writer, or is waiting for a secondary.
+  ///
+  /// If that fails, it stops the Region and throws.
   func awaitRole(_ start: ClusterStart) async throws(ClusterError) {
     var openedAt: Instant?
     while true {
@@ -281,7 +285,7 @@ public final class RegionHost: Sendable {
     repeat {
       let (view, other) = (replicator.view, holder?.report)
       let (position, current) = (other?.position ?? view.state?.position, (other?.record ?? view.state?.record)?.term)
-      // A later term has all that is left of the one before.
+      // A position in a later term includes every commit of the earlier term that survived the role change.
       if let position, position.term != term || position.lsn >= lsn.value, position.term == current {
         let vdl = other.map { LSN($0.vdl) } ?? view.vdl
         state.withLock { if $0.forwarded?.term == term, $0.forwarded?.lsn == lsn { $0.forwarded?.here = vdl } }
@@ -294,7 +298,7 @@ public final class RegionHost: Sendable {
 }
 
 extension RegionHost {
-  /// Asks the Region at an address what all Regions of its database have in common; ten seconds at most.
+  /// Asks the Region at an address for the cluster's name and engine; blocks for at most ten seconds.
   package static func describe(at written: String, security: TCPOptions.Security) throws(MachinesError)
     -> (cluster: String, engine: String)
   {

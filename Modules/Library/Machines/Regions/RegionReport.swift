@@ -3,9 +3,9 @@ import BorealisGlobal
 import BorealisSystem
 import BorealisTCP
 
-/// What a Region tells all others, ten times a second and whenever its role changes.
+/// The heartbeat that a Region broadcasts to the others, ten times a second and whenever its role changes.
 ///
-/// Every host of a Region sends one, but only that of the host which holds the volume has a record.
+/// Every host of a Region sends one, but only the host that has the volume open sets `record`.
 struct RegionReport: Sendable, Codable {
   /// A secondary, as its primary sees it.
   struct Secondary: Sendable, Codable {
@@ -17,28 +17,28 @@ struct RegionReport: Sendable, Codable {
   let name: String
   /// The addresses of its hosts, separated by commas.
   var address: String
-  /// These are alike in all Regions.
+  /// The cluster's name, engine, page size and extent sizes must be the same in all Regions.
   let cluster: String
   let engine: String
   let pageSize: Int
   var extentPages: [Int]?
-  /// Whether the Region is encrypted at rest; nil for no.
+  /// True if the Region is encrypted at rest, and otherwise nil.
   var isEncrypted: Bool?
-  /// Counted up, since reports may overtake each other.
+  /// A sequence number, because reports can arrive out of order.
   var number: UInt64 = 0
-  /// What its volume says; nil until it has joined.
+  /// The record of the global database that is stored in the Region's volume, or nil until the Region has joined.
   var record: GlobalRecord?
   var position: GlobalPosition?
-  /// The identity of the global database that it asks to be taken into.
+  /// The identity of the global database that the Region requests to join.
   var joining: UInt64?
-  /// The epoch of the opening on which it replicates, and how far that is durable; 0 while there is none.
+  /// The epoch and the VDL of the open volume on which replication runs, or 0 if there is none.
   @Defaulted var epoch: UInt32 = 0
   @Defaulted var vdl: UInt64 = 0
   /// The primary's writer, while transactions may run there.
   var writer: HostReport.Instance?
   @Defaulted var secondaries: [String: Secondary] = [:]
   @Defaulted var areCommitsWaiting = false
-  /// Its connections to the primary's writer, which that closes when nobody names them any more.
+  /// The Region's open SQL sessions on the primary, which closes a session when it is no longer listed here.
   @Defaulted var sessions: [UInt64] = []
   var trouble: String?
   var process: ProcessReport?
@@ -56,11 +56,11 @@ struct RegionReport: Sendable, Codable {
   }
 }
 
-/// What a Region asks of another one; it is answered with a `HostReply`.
+/// A request from one Region to another, which is answered with a `HostReply`.
 enum RegionRequest: Sendable, Codable {
-  /// The secrets of its servers.
+  /// Requests the secrets of the receiver's database servers.
   case secrets
-  /// What it has to carry out itself.
+  /// A request that the receiver must perform without forwarding it.
   case carryOut(GlobalRequest)
   /// A superuser password that the database accepts, and that the primary does not have.
   case password(String)
@@ -70,16 +70,16 @@ enum RegionRequest: Sendable, Codable {
   case perform(ManagementOperation)
 }
 
-/// What other Regions have told last.
+/// Keeps the latest report of each process in the other Regions, and of the other hosts in this one.
 final class RegionWatch: Sendable {
   struct Heard: Sendable {
     let peer: PeerID
     let report: RegionReport
     let at: Instant
   }
-  /// After so many nanoseconds without a report a Region counts as silent.
+  /// The time without a report after which a Region counts as unreachable, in nanoseconds.
   static let silence: UInt64 = 3_000_000_000
-  /// Processes that are remembered.
+  /// The maximum number of processes whose reports are kept.
   private static let peersMax = 256
 
   private let desk: RPCEndpoint
@@ -102,19 +102,19 @@ final class RegionWatch: Sendable {
     }
   }
 
-  /// The last reports of the processes that are not silent, by name.
+  /// The last reports of the reachable processes, sorted by Region name.
   var present: [Heard] {
     let now = SystemClock.now
     return heard.withLock { Array($0.values) }
       .filter { now < $0.at.advanced(byNanoseconds: Self.silence) && desk.transport.isListening($0.peer) }
       .sorted { ($0.report.name, $0.peer.value) < ($1.report.name, $1.peer.value) }
   }
-  /// The process that has opened the volume of a member last, if it is reachable.
+  /// Returns the reachable process of a member Region that has the highest volume epoch.
   func member(_ name: String, of record: GlobalRecord) -> Heard? {
     present.filter { $0.report.name == name && $0.report.record?.identity == record.identity }
       .max { $0.report.epoch < $1.report.epoch }
   }
-  /// What a member has said last, however long ago.
+  /// Returns the last report of a member Region, regardless of its age.
   func last(_ name: String, of record: GlobalRecord) -> Heard? {
     heard.withLock { $0.values.filter { $0.report.name == name && $0.report.record?.identity == record.identity } }
       .max { $0.at < $1.at }

@@ -2,41 +2,44 @@ import Borealis
 import BorealisGlobal
 import BorealisSystem
 
-/// Runs a Region's state machine on a thread of its own, on whatever opening of the volume the cluster has.
+/// Runs a Region's replication state machine on a dedicated thread.
+///
+/// The state machine is recreated from the volume after a failure, and whenever the cluster reopens the volume.
 final class Replicator: Sendable {
   typealias Machine = RegionMachine<ReplicatedVolume>
-  /// What the machine has said last.
+  /// A snapshot of the state machine that other threads can read.
   struct View: Sendable {
-    /// The opening that it runs on; nil while there is none.
+    /// The epoch of the open volume on which the state machine runs, or nil if it is not running.
     var epoch: VolumeEpoch?
     var state: RegionState?
     var vdl = LSN.zero
-    /// Whether a secondary's pages are a state of the present term, and so may be read.
+    /// Whether a secondary's pages form a consistent state of the current term, so that readers may use them.
     var isReadable = false
     /// Whether the volume has no pages of a database.
     var isEmpty = false
-    /// The pages of an object's first extent, and of a full one.
+    /// The number of pages in an object's first extent, and in a full extent.
     var extentPages: [Int]?
     var secondaries: [String: Machine.Secondary] = [:]
-    /// When each of them was last seen to have all that was durable, in nanoseconds since 1970.
+    /// The last time at which each secondary had replicated everything up to the VDL, in nanoseconds since 1970.
     var caughtUpAt: [String: UInt64] = [:]
     var trouble: String?
-    /// Changes whenever the pages of a secondary are about to leave the history that readers have cached.
+    /// Changes whenever a secondary's pages are about to diverge from those that readers have cached.
     fileprivate var interruptions = UInt64.random(in: 0...UInt64.max)
 
     /// Identifies the sequence of states that the pages go through; readers restart when it changes.
     var history: UInt64? { state.map { $0.isPrimary ? $0.record.term.nonce : interruptions } }
   }
-  /// A change of the machine; it is given nil where there is none, and returns what it has failed with.
+  /// A change to the state machine, which receives nil if none is running, and returns its error if it fails.
   private typealias Job = @Sendable (inout Machine?) -> VolumeError?
   private struct Mail: Sendable {
     var messages: [(sender: PeerID, bytes: [UInt8])] = []
     var jobs: [Job] = []
     var (isOver, forgets) = (false, false)
   }
-  /// Milliseconds between two steps of a primary that sends, between two of anybody else, and after a failure.
+  /// The delays between the steps of a primary with secondaries, between other steps, and after a failure, in
+  /// milliseconds.
   private static let (sending, idling, resting): (UInt64, UInt64, UInt64) = (5, 20, 500)
-  /// Messages that wait for the thread, at most; the windows of sessions keep them far below.
+  /// The maximum number of queued messages; the flow control of the sessions keeps the queue far shorter.
   private static let messagesMax = 1 << 16
 
   private let name: String
@@ -49,7 +52,7 @@ final class Replicator: Sendable {
   private let changed = ThreadSignal()
   private let driver: RoleDriver
   private let hasOtherHosts: Bool
-  /// The last opening that the readers of other hosts were invited to follow.
+  /// The last volume epoch that was offered to the readers of other hosts.
   private let shared = Guarded<VolumeEpoch?>(nil)
   private let reopening = Guarded(false)
 
@@ -68,7 +71,7 @@ final class Replicator: Sendable {
   var view: View { published.withLock { $0 } }
   /// Whether replication itself is opening the volume again.
   var isReopening: Bool { reopening.withLock { $0 } }
-  /// Has the thread look for a new opening of the volume at once.
+  /// Makes the thread check immediately whether the volume has been reopened.
   func wake() { changed.raise() }
   /// Discards what was read from the volume, after it has been closed.
   func forget() {
@@ -76,10 +79,10 @@ final class Replicator: Sendable {
     published.withLock { $0 = View() }
     changed.raise()
   }
-  /// Returns the view, and if it is readable, guarantees that its opening will only show states of the database.
+  /// Returns the view, and if it is readable, guarantees that the pages stay consistent for the rest of its epoch.
   ///
-  /// The readers of other hosts cannot be stopped reliably, because their hosts may be unreachable. But a reader gets
-  /// the log of one opening only, so the volume is opened again before its pages become inconsistent.
+  /// The readers of other hosts cannot be stopped reliably, because their hosts may be unreachable. However, a reader
+  /// receives the log of only one epoch, so the volume is reopened before its pages become inconsistent.
   func shareWithOtherHosts() -> View {
     published.withLock { view in
       if view.isReadable, let epoch = view.epoch { shared.withLock { $0 = epoch } }
@@ -87,7 +90,7 @@ final class Replicator: Sendable {
     }
   }
 
-  /// Has the thread call the machine between two steps; the view shows the change on return.
+  /// Runs `body` on the replication thread between two steps; `view` reflects the change on return.
   func perform(_ body: @escaping @Sendable (inout Machine) throws(VolumeError) -> Void) async throws(VolumeError) {
     let failure: VolumeError? = await withCheckedContinuation { end in
       let job: Job = { [self] machine in
@@ -139,7 +142,7 @@ final class Replicator: Sendable {
         pause = try step(&machine!, replicated)
       } catch {
         (replicated, machine, retryAt) = (nil, nil, SystemClock.now.advanced(byMilliseconds: Self.resting))
-        // Each new writer of this Region opens the volume anew, and so fences the opening before.
+        // Fencing is expected, because each new writer of this Region reopens the volume.
         let isEnd = opened?.hasEnded != false || error.code == .fenced || error.code == .closed
         let trouble = !isEnd ? "replication failed and is restarting: \(error)" : nil
         published.withLock { ($0.epoch, $0.trouble) = (nil, trouble) }
@@ -160,7 +163,7 @@ final class Replicator: Sendable {
     } openingAnewBy: { [cluster, reopening] () throws(VolumeError) in
       reopening.withLock { $0 = true }
       defer { reopening.withLock { $0 = false } }
-      // The machine ends its step on the new opening, and `run` makes another one for that.
+      // The state machine finishes its step on the reopened volume, and `run` then creates a new state machine.
       return try blocking { () async throws(VolumeError) in
         do throws(ClusterError) { return try await cluster.openAnew() } catch {
           throw VolumeError(.unavailable, operation: "open", detail: "\(error)")
@@ -176,14 +179,18 @@ final class Replicator: Sendable {
     publish(machine, volume.epoch)
     return (replicated, machine)
   }
-  /// A job that has failed at anything but its arguments may have left the volume ahead of the machine.
+  /// Runs the queued jobs, and throws if the state machine has to be recreated.
+  ///
+  /// After any error other than an invalid argument, the volume may contain changes that the state machine lacks.
   private func runJobs(_ machine: inout Machine?) throws(VolumeError) {
     while let job = mail.withLock({ $0.jobs.isEmpty ? nil : $0.jobs.removeFirst() }) {
       if let failure = job(&machine), machine != nil, failure.code != .invalidArgument { throw failure }
     }
   }
 
-  /// Gives the machine what has come, and sends what it says; how long the thread may wait then, in milliseconds.
+  /// Passes the received messages to the state machine, runs one step, and sends its output.
+  ///
+  /// - Returns: The time for which the thread may sleep, in milliseconds.
   private func step(_ machine: inout Machine, _ volume: ReplicatedVolume) throws(VolumeError) -> UInt64 {
     var out: [Machine.Outgoing] = []
     var messages = mail.withLock { mail in
@@ -229,7 +236,7 @@ final class Replicator: Sendable {
     var next = view
     let (state, before, wasReadable) = (machine.state, next.state, next.isReadable)
     gate.update { gate in
-      // What another process has acknowledged is not known, and in a new term nothing has been.
+      // Another process may have acknowledged any commit up to the VDL. In a new term, none has been acknowledged yet.
       if before == nil || hasOtherHosts, machine.isPrimary, epoch != nil {
         gate = RecoveryGate(after: next.vdl)
       } else if state?.record.term != before?.record.term {

@@ -4,11 +4,11 @@ import BorealisLeadership
 import BorealisSystem
 import BorealisTCP
 
-/// What a process keeps about the changes of its Region's record.
+/// The role driver's state for changes to the Region's `GlobalRecord`.
 struct RegionMembership: Sendable {
   /// Whether the Region has its role, and nothing has to be tried again.
   var isSettled = true
-  /// What the events have said last.
+  /// The state that was last reported in events, so that no event is repeated.
   var told = (role: "", problem: String?.none, isHolding: false)
   fileprivate var (isChanging, isSwitchingOver) = (false, false)
   fileprivate var retryAt = Instant.zero
@@ -16,16 +16,16 @@ struct RegionMembership: Sendable {
   fileprivate let foundsAt = SystemClock.now.advanced(byMilliseconds: 3000)
   /// The highest record of another Region that supersedes this one's.
   fileprivate var later: GlobalRecord?
-  /// The opening of the primary that this secondary knows of.
+  /// The primary's term and volume epoch, as this secondary last saw them.
   fileprivate var primaryOpening: (term: Term, epoch: UInt32)?
-  /// What keeps the Region from its role.
+  /// The problem that prevents the Region from assuming its role.
   fileprivate var problem: String?
 
-  /// Whether a change has failed and is being tried again.
+  /// Whether a change is in progress or has failed recently.
   var isRetrying: Bool { isChanging || SystemClock.now < retryAt.advanced(byMilliseconds: 1000) }
 }
 
-// Joining a global database, and following the changes of its record. Only the holder of the volume does this.
+// Joins a global database and follows changes to its record. Only the process that has the volume open does this.
 extension RoleDriver {
   /// Dials the other Regions, and returns what the role controller needs to know.
   func observe(_ region: RegionHost) -> RoleController.Region {
@@ -67,7 +67,7 @@ extension RoleDriver {
     if let report = region.primary?.report, let term = report.record?.term, report.isPrimary, report.epoch > 0,
       membership.primaryOpening.map({ $0 != (term, report.epoch) }) ?? true
     {
-      // The session with the first opening that it hears of may already be sending pages.
+      // Do not restart the session for the first epoch that is seen, because it may already be transferring pages.
       if membership.primaryOpening != nil { Task { try? await region.replicator.perform { $0.beginSessionAnew() } } }
       membership.primaryOpening = (term, report.epoch)
     }
@@ -102,7 +102,7 @@ extension RoleDriver {
     region?.changed.raise()
     wake()
   }
-  /// Runs an operator's change of the Region alone, after waiting up to ten seconds for other changes to end.
+  /// Runs an operator's change to the Region exclusively, after waiting up to ten seconds for other changes to end.
   func serialized<T: Sendable>(_ body: @Sendable () async throws -> T) async throws(ManagementError) -> T {
     let deadline = SystemClock.now.advanced(byMilliseconds: 10_000)
     while membership.isChanging || controller.state != .holding && controller.state != .writing {

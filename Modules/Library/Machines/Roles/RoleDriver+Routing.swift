@@ -3,26 +3,27 @@ import BorealisGlobal
 import BorealisLeadership
 import BorealisSystem
 
-/// What a process keeps about the instances of other hosts and Regions.
+/// The role driver's state for routing to the instances of other hosts and Regions.
 struct Routing: Sendable {
   /// The writer of another host as it last reported, for the report of a failover.
   var lastWriter: (name: String, epoch: UInt32, heardAt: UInt64, peer: PeerID)?
   /// The history of the pages that the readers have cached; see `Replicator.View.history`.
   var history: UInt64?
-  /// What the readers of other hosts may follow, while this host holds the volume of a secondary Region.
+  /// The stream that the readers of other hosts may follow while this host has a secondary Region's volume open.
   var replica: FollowedWriter?
   /// Identifies the writer whose secrets were copied last, and when they are copied again.
   fileprivate var copied: (source: UInt64, until: Instant)?
   fileprivate var (isCopying, hasSoughtSecrets) = (false, false)
-  /// What the events have said last: the writer on another host, and the hosts and Regions that are unreachable.
+  /// The remote writer and the unreachable hosts and Regions that were last reported in events.
   fileprivate var told: (writer: InstanceIdentifier?, silent: Set<String>) = (nil, [])
 }
 
-// Where the endpoints route to, and what the readers follow.
+// Updates the targets of the endpoints, and the writer that the readers follow.
 extension RoleDriver {
-  /// The readers of a host that has been silent for this many nanoseconds are taken out of the endpoints.
+  /// The time without a report after which a host's readers are removed from the endpoints, in nanoseconds.
   private static let readerSilence = 2 * FailureDetector.silence
-  /// The time between two copies of the secrets, and for which a host without any waits for them, in milliseconds.
+  /// The interval between copies of the secrets, and the time that a host without secrets waits for them, in
+  /// milliseconds.
   private static let copying: UInt64 = 10_000
 
   /// Routes the endpoints to the instances of other hosts and of the primary Region, and closes other connections.
@@ -55,7 +56,7 @@ extension RoleDriver {
       var names = Set(cluster.offered.map(\.member.instance.name))
       let remotes = others.filter { $0.report.address != nil && desk.transport.isListening($0.peer) }.flatMap { other in
         Self.usable(other, assignment, now).map { instance in
-          // While a service moves an instance, two hosts have one of that name.
+          // While the API service moves an instance, two hosts have an instance of that name.
           let isTaken = !names.insert(instance.name).inserted
           return add(instance, as: instance.name + (isTaken ? "@\(other.report.state.name)" : ""), of: other.peer, desk)
         }
@@ -105,7 +106,7 @@ extension RoleDriver {
 
   // MARK: Readers
 
-  /// Has the readers follow the host that holds the volume, or the replication of this one.
+  /// Attaches the readers to the host that has the volume open, or to this process's replicator in a secondary Region.
   func follow(_ holder: HostWatch.Heard?, _ now: Instant) async {
     routing.replica = nil
     if let region, controller.state == .holding { return await followPrimary(of: region) }
@@ -125,7 +126,7 @@ extension RoleDriver {
     await adopt(history: view.history)
     guard let term = view.state?.record.term else { return }
     routing.lastWriter = view.state?.isPrimary == true ? routing.lastWriter : nil
-    // The readers of a server engine take its log from the writer itself.
+    // The readers of a server engine receive the engine's own log directly from the primary's writer.
     let writer = primary?.report.writer.flatMap { $0.isAvailable ? $0 : nil }
     let isServer = region.secrets != nil
     var isReady = !isServer

@@ -5,7 +5,7 @@ import BorealisSystem
 
 /// Runs the `RoleController` of a host, of a Region, or of a host that is part of a Region, and performs its actions.
 actor RoleDriver {
-  /// The time between two rounds while a role changes, and otherwise, in milliseconds; `wake` starts one at once.
+  /// The intervals between calls of `reconcile` during a role change and at other times, in milliseconds.
   private static let (changing, idle): (UInt64, UInt64) = (25, 1000)
 
   let cluster: Cluster
@@ -22,7 +22,7 @@ actor RoleDriver {
   /// - Parameter name: The name of the host, or of the Region if that runs in one process.
   init(_ cluster: Cluster, name: String) { (self.cluster, controller) = (cluster, RoleController(host: name)) }
 
-  /// Starts a round soon, because an input has changed; it does not block.
+  /// Schedules a call of `reconcile` because an input has changed; it does not block.
   nonisolated func wake() { rounds.continuation.yield() }
   /// Runs until its task is canceled.
   func run(host: ClusterHost?, region: RegionHost?) async {
@@ -70,7 +70,7 @@ actor RoleDriver {
     var isFenced = false
     if let region {
       inputs.region = observe(region)
-      // Replication sometimes opens the volume again by itself, which fences the previous opening.
+      // The replicator sometimes reopens the volume itself. That fences the previous epoch, but is not a failure.
       if controller.state == .holding, !region.replicator.isReopening {
         let (volume, view) = (cluster.openedVolume, region.replicator.view)
         isFenced = volume?.isFenced == true && !region.replicator.isReopening && volume === cluster.openedVolume
@@ -92,7 +92,7 @@ actor RoleDriver {
     switch action {
     case .cancel: await cluster.dismiss(isOrderly: false)
     case .demote(let isGraceful):
-      // Another change of the cluster may delay the demotion, but clients must leave at once.
+      // Another change to the cluster may delay the demotion, but the endpoints must stop routing to the writer now.
       await cluster.dismiss(isOrderly: isGraceful)
       Task { await close(isGraceful: isGraceful, after: nil) }
     case .open, .promote:
@@ -137,9 +137,9 @@ actor RoleDriver {
     }
     await cluster.standDown(isOrderly: isGraceful)
     region?.gate.reset()
-    // Until it holds the volume again, another host may change the Region's role.
+    // Another host may change the Region's role before this one opens the volume again.
     if host != nil { region?.replicator.forget() }
-    // A Region that gives up its writer for a role change must not keep serving the state that it leaves.
+    // After a role change stops the writer, the readers must not keep serving a state that may be discarded.
     if region != nil, host == nil || host?.assignment?.host == host?.name { await cluster.stopReaders() }
     controller.finish(failing: kind, now: SystemClock.now)
     wake()
@@ -164,7 +164,7 @@ actor RoleDriver {
       controller.noteStoreResponded()
       if let mismatch = host.regionMismatch { return mismatch }
     }
-    // Only this opening tells whether the Region is still the primary, and which recovery point applies to its commits.
+    // Only the state read in this epoch shows whether the Region is still the primary, and which RPO applies.
     let deadline = SystemClock.now.advanced(byMilliseconds: 30_000)
     while controller.mayHold(under: host.map(\.assignment) ?? controller.served) {
       guard isOpen, let region else { return nil }
@@ -182,7 +182,7 @@ actor RoleDriver {
 
   // MARK: Reports
 
-  /// Updates what the next reports to other hosts and Regions say.
+  /// Updates the contents of the next reports to other hosts and Regions.
   private func report(_ writer: FollowedWriter?, tier: Int) {
     if let region { report(region) }
     guard let host else { return }

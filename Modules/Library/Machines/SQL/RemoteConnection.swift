@@ -1,16 +1,16 @@
 import Borealis
 import BorealisSystem
 
-/// A connection to an instance of another host; each step is a call of that host's `SQLService`.
+/// A SQL connection to an instance on another host, in which each step is a call to that host's `SQLService`.
 ///
-/// Where an answer does not come, the connection is lost, and the error says whether something may have been committed.
+/// If a reply does not arrive, the connection is closed, and the error says whether a commit may have happened.
 final class RemoteConnection: SQLBatchConnection {
   private struct State: Sendable {
     var isClosed = false
     var isInTransaction = false
-    /// The last number that it has given to a source or a transaction.
+    /// The last number that was assigned to a result set or a transaction.
     var lastNumber: UInt64 = 0
-    /// What the other host has said of the step under way, and whether it is being asked.
+    /// The last progress message for the current step, and whether a request for the next one is in flight.
     var progress: String?
     var isAsking = false
   }
@@ -25,7 +25,8 @@ final class RemoteConnection: SQLBatchConnection {
   var instance: InstanceIdentifier { remote.name }
   var isUsable: Bool { !state.withLock { $0.isClosed } && !remote.hasEnded }
   var isInTransaction: Bool { state.withLock { $0.isInTransaction } }
-  /// Gives the answer to the question before, and asks anew: whoever shows progress must not wait for another host.
+  /// Returns the result of the previous progress request and starts another, so that the caller never waits for a
+  /// reply.
   func takeProgress() -> String? {
     let (text, asks) = state.withLock { state in
       let asks = turns.isBusy && !state.isAsking
@@ -86,7 +87,9 @@ final class RemoteConnection: SQLBatchConnection {
     }
     return rows
   }
-  /// The statement has run by now, so a connection that is lost says nothing against its commit.
+  /// Fetches more rows of a result set.
+  ///
+  /// The statement has already run, so it may have committed even if the connection is lost now.
   private func more(_ number: UInt64, mayCommit: Bool) async throws(SQLError) -> SQLReply {
     do { return try await call(.more, number: number, mayCommit: mayCommit) } catch {
       guard mayCommit, error.code == .connectionLost, error.engineCode.isEmpty else { throw error }
@@ -143,7 +146,7 @@ final class RemoteConnection: SQLBatchConnection {
     let isIn = isInTransaction
     return remote.role == .writer
       && statements.contains {
-        // After a ROLLBACK within a batch the next statement commits by itself.
+        // After a ROLLBACK within a batch, the next statement runs in autocommit mode.
         StatementKind.mayCommit(statements.count > 1 && isIn ? $0 + ";;" : $0, isInTransaction: isIn)
       }
   }
@@ -182,7 +185,7 @@ final class RemoteConnection: SQLBatchConnection {
     if reply.failure?.code == .connectionLost { close() }
     return reply
   }
-  /// Sends a step whose reply nobody needs.
+  /// Sends a step without waiting for its reply.
   private func post(_ step: SQLCall.Step, number: UInt64 = 0) {
     let bytes = SQLCall(step: step, session: session, number: number).encoded
     Task { [desk = remote.desk, host = remote.host] in _ = try? await desk.call(host, .sql, bytes: bytes) }
@@ -210,7 +213,7 @@ final class RemoteConnection: SQLBatchConnection {
     }
   }
 
-  /// The rows of a statement, reply by reply.
+  /// Streams the rows of a statement, with one call for each batch of rows.
   private final class Source: SQLRowSource {
     private let connection: RemoteConnection
     private let number: UInt64
@@ -220,12 +223,12 @@ final class RemoteConnection: SQLBatchConnection {
     init(_ connection: RemoteConnection, _ number: UInt64, _ mayCommit: Bool) {
       (self.connection, self.number, self.mayCommit) = (connection, number, mayCommit)
     }
-    /// The statement must not keep its view of the database for rows that nobody wants.
+    /// Discards unread rows on the other host, so that the statement releases its snapshot.
     deinit { if hasMore.withLock({ $0 }) { connection.post(.drop, number: number) } }
 
     func next() async throws(SQLError) -> [SQLRow] {
       guard hasMore.withLock({ $0 }) else { return [] }
-      // An error is the end of the rows, too.
+      // An error also ends the result set.
       hasMore.withLock { $0 = false }
       let reply = try await connection.inTurn { () async throws(SQLError) in
         try await connection.more(number, mayCommit: mayCommit)

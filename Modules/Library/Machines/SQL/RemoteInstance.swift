@@ -1,8 +1,10 @@
 import Borealis
 import BorealisSystem
 
-/// Stands in the endpoints for an instance of another host, in one role and one run: it takes connections, and leaves
-/// all orders to that host.
+/// A proxy through which the endpoints connect to an instance on another host.
+///
+/// It is valid until that instance restarts or changes its role. It only opens connections, because the other host
+/// controls the instance's lifecycle.
 final class RemoteInstance: EngineInstance {
   private struct State: Sendable {
     var statistics = EngineStatistics()
@@ -15,9 +17,9 @@ final class RemoteInstance: EngineInstance {
   let role: InstanceRole
   let run: UInt64
   let desk: RPCEndpoint
-  /// The desk of its host.
+  /// The RPC endpoint of the instance's host.
   let host: PeerID
-  /// Set where it is in another Region: its positions mean nothing on the volume here, and are told to this instead.
+  /// Receives the positions of an instance in another Region, whose LSNs do not apply to the local volume.
   private let onPosition: (@Sendable (LSN) -> Void)?
   private let state = Guarded(State())
 
@@ -31,9 +33,9 @@ final class RemoteInstance: EngineInstance {
   }
 
   var statistics: EngineStatistics { state.withLock { $0.statistics } }
-  /// As far as its replies have told.
+  /// The highest LSN that the instance has reported in a reply.
   var position: LSN? { state.withLock { $0.position } }
-  /// The numbers of the connections to it.
+  /// The session numbers of the open connections to the instance.
   var sessions: [UInt64] { state.withLock { $0.sessions.sorted() } }
   var hasEnded: Bool { state.withLock { $0.hasEnded } }
   var address: EngineAddress? { state.withLock { $0.address } }
@@ -50,7 +52,7 @@ final class RemoteInstance: EngineInstance {
     if position > .zero { state.withLock { $0.position = max($0.position ?? .zero, position) } }
   }
   func forget(session: UInt64) { _ = state.withLock { $0.sessions.remove(session) } }
-  /// Its connections are lost, and nobody waits for its answers any more.
+  /// Invalidates all connections to the instance, and abandons their pending calls.
   func terminate() { state.withLock { ($0.hasEnded, $0.sessions) = (true, []) } }
 
   func connect() async throws(SQLError) -> any SQLConnection {

@@ -1,26 +1,30 @@
 import Borealis
 
-/// One step of a connection to an instance on another host.
+/// One request on a connection to an instance on another host.
 ///
-/// It is binary, since JSON would take longer for rows than the engines do.
+/// The encoding is binary, because encoding rows as JSON would take longer than the engines take to produce them.
 struct SQLCall: Hashable, Sendable {
   enum Step: UInt8, Sendable {
-    /// Connects to the run `number` of the instance `texts[0]`.
+    /// Connects to the instance `texts[0]`, provided that `number` identifies its current run.
     case open = 1
-    /// Run `texts[0]`; rows that are not in the reply are those of the source `number`.
+    /// These steps run the statement `texts[0]`.
+    ///
+    /// Rows that are not in the reply remain in the result set `number`.
     case execute, rows, source
-    /// Gives more rows of the source `number`, or drops it.
+    /// These steps fetch more rows of the result set `number`, or discard it.
     case more, drop
-    /// Runs `texts`, one after the other.
+    /// Runs the statements in `texts` in order.
     case batch
-    /// Begin the transaction `number`, and end it; `execute` and `rows` are part of it meanwhile.
+    /// These steps begin and end the transaction `number`, which includes all `execute` and `rows` steps in between.
     case beginReading, beginWriting, commit, rollback
     /// Cancels the transaction `number`.
     case interrupt
     case close
-    /// Waits until the instance `texts[0]` shows the LSN `number`, for `values[0]` milliseconds; needs no connection.
+    /// Waits up to `values[0]` milliseconds until the LSN `number` is visible on the instance `texts[0]`.
+    ///
+    /// This step needs no open connection.
     case wait
-    /// Asks how far the step under way is; the reply has a row with a sentence where there is news.
+    /// Requests the progress of the current step; the reply has one row with a message if there is a new one.
     case progress
   }
   var step: Step
@@ -40,15 +44,15 @@ struct SQLCall: Hashable, Sendable {
   }
 }
 
-/// What came of a step.
+/// The result of a `SQLCall`.
 struct SQLReply: Hashable, Sendable {
   var failure: SQLError?
   var isInTransaction = false
   /// Whether `more` may give further rows.
   var hasMore = false
-  /// Rows that were changed, or statements of a batch that have succeeded; for `wait`, 1 where it shows the LSN.
+  /// The number of changed rows, or of successful statements in a batch; for `wait`, 1 if the LSN is visible.
   var count = 0
-  /// Where the instance is afterwards; zero where it cannot say.
+  /// The instance's LSN after the step, or zero if it is unknown.
   var position = LSN.zero
   var rows: [SQLRow] = []
 
@@ -57,7 +61,7 @@ struct SQLReply: Hashable, Sendable {
     var bytes = [flags.reversed().reduce(UInt8(0)) { $0 << 1 | ($1 ? 1 : 0) }]
     bytes.appendInteger(UInt64(max(0, count)))
     bytes.append(position)
-    // The caller has the statement.
+    // The error's SQL text is omitted, because the caller already has it.
     bytes.append(texts: failure.map { [$0.code.rawValue, $0.message, $0.engineCode] } ?? [])
     bytes.append(texts: rows.first?.columns ?? [])
     bytes.appendInteger(UInt32(rows.count))
@@ -67,7 +71,7 @@ struct SQLReply: Hashable, Sendable {
 }
 
 extension SQLCall {
-  /// Reads a call; nil where it is none.
+  /// Decodes a call, or returns nil if it is malformed.
   init?(_ bytes: [UInt8]) {
     let call = bytes.decoded { reader throws(DecodeError) -> SQLCall? in
       guard let step = Step(rawValue: try reader.u8()) else { return nil }
@@ -81,7 +85,7 @@ extension SQLCall {
 }
 
 extension SQLReply {
-  /// Reads a reply of an instance to a statement; nil where it is none.
+  /// Decodes an instance's reply to a statement, or returns nil if it is malformed.
   init?(_ bytes: [UInt8], of instance: InstanceIdentifier, to sql: String?) {
     let reply = bytes.decoded { reader throws(DecodeError) -> SQLReply? in
       let flags = try reader.u8()

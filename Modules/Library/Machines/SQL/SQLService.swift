@@ -1,7 +1,7 @@
 import Borealis
 import BorealisSystem
 
-/// Runs the statements of other hosts' clients on the instances of this one.
+/// Runs statements on this host's instances for the clients of other hosts.
 final class SQLService: Sendable {
   private struct Key: Hashable {
     let caller: PeerID
@@ -10,10 +10,10 @@ final class SQLService: Sendable {
   }
   private struct Entry: Sendable {
     let session: ServedSession
-    /// Rounds since its caller has last said that it has the connection.
+    /// The number of ticks since the caller last listed the session in a report.
     var unclaimed = 0
   }
-  /// A connection that its caller has not claimed for so many rounds is closed: its locks must not outlast a client.
+  /// The number of ticks after which an unlisted session is closed, so that its locks do not outlive its client.
   private static let unclaimedMax = 50
 
   private let cluster: Cluster
@@ -61,7 +61,7 @@ final class SQLService: Sendable {
 
   /// Restricts a connection to the volume, or closes it if its engine cannot do that.
   ///
-  /// A connection to PostgreSQL is the superuser's, who could read the server's secrets and run programs.
+  /// A connection to PostgreSQL has superuser rights, so it could read the server's secrets and run programs.
   static func confine(_ connection: any SQLConnection) async throws(SQLError) {
     do throws(SQLError) {
       guard let confinable = connection as? any ConfinableConnection else {
@@ -76,7 +76,7 @@ final class SQLService: Sendable {
     }
   }
 
-  /// Notes the connections that another host says it has.
+  /// Resets the timeouts of the sessions that another host lists in its report.
   func claim(_ numbers: [UInt64], of caller: PeerID, isApplication: Bool = false) {
     sessions.withLock { sessions in
       for number in numbers {
@@ -84,11 +84,11 @@ final class SQLService: Sendable {
       }
     }
   }
-  /// Closes the connections of hosts that have gone, or have given them up; called ten times a second.
+  /// Closes the sessions that their hosts no longer list in reports; called ten times a second.
   func tick(isConnected: (PeerID) -> Bool) {
     let gone = Set(sessions.withLock { $0.keys.map(\.caller) }).filter { !isConnected($0) }
     let closed = sessions.withLock { sessions in
-      // A host that has no connection at all is given a tenth of the time.
+      // The sessions of a disconnected host expire ten times as fast.
       for key in sessions.keys { sessions[key]?.unclaimed += gone.contains(key.caller) ? 10 : 1 }
       let over = sessions.filter { $0.value.unclaimed > Self.unclaimedMax }
       for key in over.keys { sessions[key] = nil }
@@ -105,12 +105,12 @@ final class SQLService: Sendable {
   }
 }
 
-/// A connection to an instance of this host that a client of another one uses, one step after the other.
+/// The server side of a `RemoteConnection`, which runs its steps on a connection to a local instance.
 private final class ServedSession: Sendable {
-  /// What is left of a statement's rows: those at hand, and where more come from.
+  /// The unsent part of a result set: the buffered rows, and the source of further rows.
   private typealias Rest = (rows: ArraySlice<SQLRow>, source: (any SQLRowSource)?)
   private struct State: Sendable {
-    /// By the caller's numbers; there are several where a loop over rows runs other statements.
+    /// The open result sets by the caller's numbers; there are several if a loop over rows runs other statements.
     var rests: [UInt64: Rest] = [:]
     var transaction: ServedTransaction?
     /// The caller's numbers of the last transaction, and of the last one that it has interrupted.
@@ -118,7 +118,7 @@ private final class ServedSession: Sendable {
     var interrupted: UInt64 = 0
     var isClosed = false
   }
-  /// A reply ends with the row that goes beyond so many bytes.
+  /// The target size of a reply; the row that reaches it is the last one in the reply.
   private static let replyBytes = 1 << 20
 
   private let connection: any SQLConnection
@@ -150,7 +150,7 @@ private final class ServedSession: Sendable {
     let (sql, transaction) = (call.texts.first ?? "", state.withLock { $0.transaction })
     switch call.step {
     case .interrupt:
-      // It may come before its transaction has begun, or when the next one has.
+      // An interrupt can arrive before its transaction has begun, or after the next one has.
       state.withLock { state in
         state.interrupted = max(state.interrupted, call.number)
         return state.begun == call.number ? state.transaction : nil
@@ -179,7 +179,7 @@ private final class ServedSession: Sendable {
     case .batch: return await run(batch: call.texts)
     case .rows: return try await more(of: (connection.rows(sql, parameters: call.values)[...], nil), call.number)
     case .source:
-      // It waits for no row: the caller's time limit is on each `more`.
+      // Do not wait for the first row, because the caller applies its timeout to each `more` step.
       keep(([], try await connection.source(of: sql, parameters: call.values)), call.number)
       return SQLReply(hasMore: true)
     default: throw SQLError(.connectionLost, "the transaction has ended")
@@ -207,7 +207,7 @@ private final class ServedSession: Sendable {
     return SQLReply(count: batch.count)
   }
 
-  /// A source ends with its last reference, and that must not be within the lock.
+  /// Removes a result set and returns it, so that its source is not deinitialized while the lock is held.
   private func take(_ number: UInt64) -> Rest? { state.withLock { $0.rests.removeValue(forKey: number) } }
   private func keep(_ rest: Rest, _ number: UInt64) { state.withLock { if !$0.isClosed { $0.rests[number] = rest } } }
   private func more(of rest: Rest, _ number: UInt64) async throws(SQLError) -> SQLReply {

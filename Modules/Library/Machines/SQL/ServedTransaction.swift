@@ -1,9 +1,9 @@
 import Borealis
 import BorealisSystem
 
-/// A transaction of the engine's own whose statements come from another host: its body waits for each next one.
+/// A local transaction whose body waits for each statement to arrive from another host.
 ///
-/// So it takes its turn, commits and fails exactly as one of this process does.
+/// It uses the engine's ordinary transaction API, so it queues, commits and fails exactly like any other transaction.
 final class ServedTransaction: Sendable {
   private struct State: Sendable {
     var task: Task<Void, Never>?
@@ -30,16 +30,16 @@ final class ServedTransaction: Sendable {
       if state.isCancelled { state.task?.cancel() }
     }
   }
-  /// Runs a statement within it, or ends it.
+  /// Runs a statement in the transaction, or commits it or rolls it back.
   func perform(_ call: SQLCall) async -> SQLReply { await awaitingReply { $0.next = call } }
-  /// Ends the statement under way soon, and with it the transaction.
+  /// Interrupts the current statement, which also ends the transaction.
   func cancel() {
     state.withLock { state in
       state.isCancelled = true
       return state.task
     }?.cancel()
   }
-  /// Rolls it back, since nobody will say more.
+  /// Rolls the transaction back because its session has been closed.
   func abort() {
     state.withLock { $0.isAborted = true }
     signal.raise()
