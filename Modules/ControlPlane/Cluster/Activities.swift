@@ -3,7 +3,7 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-/// What is under way in a cluster, and what it waits for: for those who wait for it in turn.
+/// Records the operations in progress in a cluster and what they wait for, for the status and for error messages.
 final class Activities: Sendable {
   private struct Entry: Sendable {
     var text: String
@@ -12,12 +12,12 @@ final class Activities: Sendable {
   private struct State: Sendable {
     var change: Entry?
     var step: Entry?
-    /// Instances that wait for something, in the order in which they began to.
+    /// The waiting instances, in the order in which they started to wait.
     var waiting: [(instance: InstanceIdentifier, entry: Entry)] = []
   }
   private let state = Mutex(State())
 
-  /// The change that others wait for; nil: there is none.
+  /// The description of the serialized change that is in progress, or nil if there is none.
   var change: String? {
     get { state.withLock { $0.change?.text } }
     set { state.withLock { $0.change = newValue.map { Entry(text: $0, since: SystemClock.now) } } }
@@ -27,11 +27,11 @@ final class Activities: Sendable {
     get { state.withLock { $0.step?.text } }
     set { state.withLock { $0.step = newValue.map { Entry(text: $0, since: SystemClock.now) } } }
   }
-  /// What an instance waits for; nil: for nothing that it has told.
+  /// Returns what an instance is waiting for, or nil if it has reported nothing.
   func reason(of instance: InstanceIdentifier) -> String? {
     state.withLock { state in state.waiting.first { $0.instance == instance }?.entry.text }
   }
-  /// Notes what an instance waits for; whether that is new.
+  /// Records what an instance is waiting for, and returns whether the reason is new.
   func begin(_ instance: InstanceIdentifier, _ reason: String) -> Bool {
     state.withLock { state in
       if let i = state.waiting.firstIndex(where: { $0.instance == instance }) {
@@ -42,11 +42,11 @@ final class Activities: Sendable {
       return true
     }
   }
-  /// An instance waits for nothing any more.
+  /// Records that an instance is no longer waiting.
   func end(_ instance: InstanceIdentifier) {
     state.withLock { state in state.waiting.removeAll { $0.instance == instance } }
   }
-  /// All of it, for people: what, and for how many seconds.
+  /// A description of each activity, with its duration so far.
   var list: [(text: String, seconds: UInt64)] {
     let now = SystemClock.now
     return state.withLock { state in

@@ -37,7 +37,7 @@ public struct Backup: ClusterPart {
   public var isOn = true
   /// Receives the identifier of the history, if known, and the volume's last LSN if the writer has stopped; may block.
   package var onPosition: (@Sendable (_ history: String?, _ end: LSN?) -> Void)?
-  /// Changes what nobody but a test changes.
+  /// Lets tests change settings of the archiver that have no public option.
   package var adjust: @Sendable (inout ArchiverSettings) -> Void = { _ in }
 
   /// Creates a backup configuration with a destination and a retention period.
@@ -54,9 +54,9 @@ extension Duration {
 }
 
 extension ClusterConfiguration {
-  /// What the archiver of this cluster is told.
+  /// Returns the settings of this cluster's archiver.
   ///
-  /// Each call makes another sink where that is in memory.
+  /// If the backup is in memory, each call creates a new sink.
   package func archiving(engine: String) -> ArchiverSettings {
     let beside = storage.place.backupBeside?()
     let place = (backup.place ?? beside ?? .inMemory()).using(encryption)

@@ -85,7 +85,7 @@ public struct Chaos: Sendable {
     return name
   }
   private func run(_ instance: InstanceIdentifier) throws(ClusterError) -> InstanceRun {
-    // One that has not started yet has no engine to break.
+    // An instance that has not started has no engine, so the fault has no effect.
     if let found = cluster.directory.entries.first(where: { $0.instance == instance }) {
       return found.run ?? InstanceRun(unstarted: instance)
     }

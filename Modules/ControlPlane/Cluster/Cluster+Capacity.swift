@@ -11,13 +11,13 @@ import BorealisStorageNode
 import BorealisSystem
 import BorealisVolume
 
-// Measuring instances, giving them the sizes that their scalers say, and counting what would be billed.
+// Measures the instances, resizes them as their scalers decide, and accumulates billable usage.
 extension Cluster {
   /// The time between two measurements of a cluster that is in use, in nanoseconds.
   private static let measuringInterval: UInt64 = 250_000_000
-  /// Scalers see the processor time of so many intervals: one alone would take each checkpoint for a step of load.
+  /// The number of intervals over which CPU use is averaged, so that scalers do not mistake a checkpoint for more load.
   private static let scalerIntervals = 2
-  /// The nanoseconds between two moments of the trace, and between two measurements of the storage nodes.
+  /// The intervals between samples of the load trace and between measurements of the storage nodes, in nanoseconds.
   private static let (momentInterval, storageInterval): (UInt64, UInt64) = (1_000_000_000, 5_000_000_000)
 
   /// The billable resources that the cluster has used since it started.
@@ -38,7 +38,9 @@ extension Cluster {
     readerScaling.scaler is PredictiveReaderScaler || members.contains { $0.scaler is PredictiveScaler }
   }
 
-  /// Measures and scales until the cluster ends, apart from the health checks, which must wait for nothing.
+  /// Starts the task that measures and scales until the cluster stops.
+  ///
+  /// It is separate from the health checks, so that it cannot delay them.
   func beginMeasuring() -> Task<Void, Never> {
     (meter.countedAt, meter.history) = (SystemClock.now, configuration.loadHistory)
     return Task { [weak self, measuringAlarm] in
@@ -103,7 +105,7 @@ extension Cluster {
     let reports = await onThread { fleet.reports(on: groups) }
     let pages = reports.compactMap(\.statistics?.pageBytes).max() ?? 0
     nodeMonitor.observe(reports, of: groups, now: SystemClock.now)
-    // The nodes make pages of their logs some time later.
+    // The nodes coalesce the log into pages with a delay, so the engine's size can be more recent.
     let writer = ordered.first.map { report(of: $0).statistics }
     if let bytes = writer?.dataBytes { meter.dataBytes = bytes - min(bytes, writer?.freeDataBytes ?? 0) }
     meter.storageBytes = max(pages, meter.dataBytes)
@@ -111,7 +113,7 @@ extension Cluster {
     meter.backupBytes = host.backup.map { $0.windowSeconds > 86_400 ? $0.bytes : 0 } ?? 0
     sampleDisks()
   }
-  /// Counts the time since the last call, with the sizes of now.
+  /// Adds the usage since the last call, assuming the current sizes for the whole interval.
   func count(until now: Instant) {
     let seconds = Double(now.nanoseconds(since: meter.countedAt)) / 1e9
     meter.countedAt = now
@@ -147,7 +149,7 @@ extension Cluster {
     load.memoryWanted = ByteCount(max(own + pages, pages / 3 * 4))
     return load
   }
-  /// The connections of an instance, without those that endpoints keep for later.
+  /// Returns the number of an instance's connections, excluding idle ones in the endpoints' pools.
   func clients(of member: Member) -> Int {
     max(0, report(of: member).statistics.connections - (directory.entry(of: member.identifier)?.kept.count ?? 0))
   }
@@ -172,7 +174,7 @@ extension Cluster {
     var answers: [InstanceCapacity] = []
     for instance in load.instances {
       change(instance.instance) { member in
-        // One that is being started keeps the size with which that was ordered.
+        // A starting instance keeps the capacity with which it was started.
         let isAsked = member.state == .available || member.state == .paused
         answers.append(isAsked ? member.scaler.capacity(for: instance, in: load, now: now) : member.capacity)
       }
@@ -190,21 +192,21 @@ extension Cluster {
     }
     for name in changed { await resize(name) }
   }
-  /// Tells an instance the size that it has now.
+  /// Applies a member's current capacity to its running instance.
   func resize(_ name: InstanceIdentifier) async {
     guard let member = members.first(where: { $0.identifier == name }) else { return }
     await perform(.resize(member.capacity, within: member.scaler.bounds), on: member)
   }
 }
 
-/// What a cluster has used, and what is counted for each second to come.
+/// A cluster's accumulated usage, and the current sizes from which further usage is calculated.
 struct UsageMeter: Sendable {
   var usage = Usage()
   var history = LoadHistory()
   var countedAt = Instant.zero
-  /// One copy of the pages.
+  /// The size of one copy of the volume's pages.
   var storageBytes: UInt64 = 0
-  /// What the writer's engine said last of its databases.
+  /// The size of the databases without their free space, as the writer's engine last reported it.
   var dataBytes: UInt64 = 0
   var backupBytes: UInt64 = 0
 }

@@ -27,7 +27,7 @@ extension Cluster {
     let old = members.first { $0.role == .writer }
     if old?.state == .available {
       try checkSuccessor(target)
-      // Others may change the cluster meanwhile, and a writer that fails is replaced.
+      // This step is not serialized, so other changes can run meanwhile, including the replacement of a failed writer.
       if let old {
         _ = activities.begin(old.identifier, "its last changes to be written before the failover")
         await perform(.prepareHandover, on: old)
@@ -48,7 +48,7 @@ extension Cluster {
       throw .refused("the writer is on another host; use `ClusterHost.failover` to move it")
     }
     if isTaken { throw .refused("another writer has opened the volume; restart the cluster to take it back") }
-    // The writer would end, and no other could begin; this one still reads.
+    // No successor could start without a write quorum, whereas the current writer can still serve reads.
     if let volume, !volume.hasWriteQuorum {
       throw .refused(
         "too few storage nodes are running for a new writer to start; `borealis status` shows which are down")
@@ -73,13 +73,13 @@ extension Cluster {
     }
   }
 
-  /// Readers that could be promoted, the first one first: those that follow the writer, and then those that do not yet.
+  /// The readers that can be promoted, in order of preference; those that are attached to the writer come first.
   var candidates: [InstanceIdentifier] {
     let able = members.filter { member in
       guard member.role == .reader, !member.isHeld else { return false }
       return member.state == .available || member.state == .changing && member.run != nil
     }
-    // Of an engine that is being changed that has to be ended first, and it is started anew.
+    // A reader that needs a start or is being attached ranks last, because its engine has to be restarted.
     func distance(_ member: Member) -> Int {
       if member.state == .available { return 0 }
       return member.needsStart || joins[member.identifier] != nil ? 2 : 1
@@ -94,7 +94,7 @@ extension Cluster {
   ) async throws(ClusterError) -> FailoverReport {
     guard let old = members.first(where: { $0.role == .writer }) else { throw .refused("the cluster has no writer") }
     let oldEpoch = lastEpoch
-    // First: who hears of it, as a router does, finds the endpoints changed.
+    // Update the endpoints before posting the event, so that subscribers such as routers see the change.
     if cause == .planned { directory.drain(old.identifier) } else { directory.setAvailable(old.identifier, false) }
     // Aurora's drivers connect to every instance when they lose the writer; the promotion would end that connection.
     let successor = cause == .planned ? target ?? candidates.first : nil
@@ -103,7 +103,7 @@ extension Cluster {
     if cause == .planned {
       await handOver(old)
     } else if old.silence > 0, let run = old.run {
-      // It may still run, and the cluster cannot reach it: the epoch alone keeps it from committing.
+      // The unreachable writer may still be running. Only the new volume epoch prevents it from committing.
       abandoned.append((run, 0))
     } else {
       terminate(old)
@@ -130,7 +130,7 @@ extension Cluster {
       } catch {
         if isStopped { throw .stopped }
         tried.append(next)
-        // An engine that failed at it: the next one may be able to. Storage that failed would fail for all.
+        // After an engine error, another candidate may succeed. A storage error would affect all of them.
         if case .engine = error, next != old.identifier, target == nil { continue }
         if let successor { publish(successor) }
         log.add(.failoverStalled(reason: "\(error)"))
@@ -142,10 +142,10 @@ extension Cluster {
     }
   }
 
-  /// Lets the transactions of a writer end, which no endpoint leads to any more, and has it leave the volume.
+  /// Drains the transactions of a writer that has been removed from the endpoints, and detaches it from the volume.
   func handOver(_ old: Member) async {
     change(old.identifier) { $0.state = .changing }
-    // What readers do to follow it would be for nothing.
+    // There is no point in attaching readers to the outgoing writer.
     cancelJoins()
     activities.change = "a failover from \(old.identifier), whose transactions are finishing"
     let isDrained = await perform(.drain(milliseconds: configuration.healthChecks.drainMilliseconds), on: old)
@@ -154,19 +154,19 @@ extension Cluster {
     await perform(.finishHandover(milliseconds: configuration.healthChecks.drainMilliseconds), on: old)
   }
 
-  /// Makes an instance the writer; the time at which the volume was its own, in nanoseconds since 1970.
+  /// Makes an instance the writer, and returns the time at which the old writer was fenced, in nanoseconds since 1970.
   func promote(_ name: InstanceIdentifier, isRestart: Bool) async throws(ClusterError) -> UInt64 {
     await endJoin(name)
     let before = members[try index(of: name)].capacity
-    // The load comes with the role, and so does the size that it needed.
+    // The new writer inherits the load, so it starts with at least the old writer's capacity, within its own bounds.
     if let old = members.first(where: { $0.role == .writer })?.capacity, !isRestart {
       change(name) { $0.capacity = $0.scaler.bounds.nearest(to: max($0.capacity, old)) }
     }
     let i = try index(of: name)
     let member = members[i]
-    // A writer that is started again in its own place ends first, unless it may still run where nobody can reach it.
+    // Terminate a writer before restarting it in place, unless it was abandoned as unreachable.
     if isRestart, !abandoned.contains(where: { $0.run == member.run }) { terminate(member) }
-    // The opening fences readers, too: what a check says of this one meanwhile is no failure of its own.
+    // Opening the volume also fences the readers, so health checks of this one must be ignored meanwhile.
     if !isRestart { change(name) { $0.state = .changing } }
     let epoch = try await takeVolume(for: member, isRestart: isRestart)
     let fencedAt = SystemClock.wallClock
@@ -186,7 +186,8 @@ extension Cluster {
     } catch {
       hasVolume = false
       if case .engine(let failure) = error, failure.code == .terminated, !isRestart, !member.needsStart, !isStopped {
-        // It had ended, and no check had told so yet. Its storage went with it, and nothing else speaks against it.
+        // The reader had terminated before a health check noticed, and the failed promotion closed the volume. It is
+        // still a valid candidate, so retry with a new engine.
         change(name) { $0.needsStart = true }
         return try await promote(name, isRestart: false)
       }
@@ -195,22 +196,22 @@ extension Cluster {
     }
     return fencedAt
   }
-  /// Opens the volume for the next writer, and lets nobody be led to readers of the one before.
+  /// Opens the volume for the next writer, and removes the previous writer's readers from the endpoints.
   private func takeVolume(for next: Member, isRestart: Bool) async throws(ClusterError) -> VolumeEpoch {
     activities.change = "a failover to \(next.identifier), for which the volume is being recovered"
-    // Without a quorum it may take for ever, and what they have in memory is all that can be read.
+    // Without a write quorum, recovery can wait indefinitely, so the readers keep serving from their caches.
     let withdrawn = host.volume?.hasWriteQuorum == true ? withdrawReaders() : []
-    // The first host that is appointed creates the volume.
+    // The first host that is assigned the writer creates the volume.
     let taking: VolumeTaking = hosts == nil ? .open : .openOrCreate
     do throws(ClusterError) { return try await takeVolume(for: next.capacity, taking).epoch } catch {
-      // The readers go on as ones, and can be asked again.
+      // The readers keep their role and return to the endpoints.
       if !isRestart { change(next.identifier) { $0.become(next.state) } }
       for name in withdrawn { publish(name) }
       throw error
     }
   }
 
-  /// Changes a member, where it still is one.
+  /// Modifies a member, unless it has been removed.
   func change(_ name: InstanceIdentifier, _ body: (inout Member) -> Void) {
     if let i = members.firstIndex(where: { $0.identifier == name }) { body(&members[i]) }
   }

@@ -4,7 +4,7 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-// What keeps a host from serving reads from a writer that may have been replaced. `WriterLease` makes the decisions.
+// Prevents a host from serving reads from a writer that may have been replaced. `WriterLease` makes the decisions.
 extension Cluster {
   /// Lets this host's writer start statements until `instant`; later ones wait for the next extension.
   package nonisolated func extendLease(until instant: Instant) {

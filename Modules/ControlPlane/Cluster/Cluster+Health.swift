@@ -6,25 +6,27 @@ import BorealisInstanceHost
 import BorealisSystem
 import BorealisVolume
 
-// Watching instances, and starting again what has ended.
+// Checks the health of the instances, and restarts those that have failed.
 extension Cluster {
-  /// Ticks after which a former writer that does not answer is ended, whether it was seen to be fenced or not.
+  /// The number of ticks after which an unresponsive former writer is terminated, even if it was not seen to be fenced.
   static let abandonedTicksMax = 50
-  /// What a check without an answer says against an instance, where nothing speaks for it.
+  /// The full weight that one missed health check adds to an instance's failure score.
   static let silenceOfCheck = 1 << patienceMax
-  /// That is halved so often at most: 48 checks take half a minute, with the defaults.
+  /// The maximum number of times that the weight is halved.
+  ///
+  /// With the default settings, a failure then takes 48 missed checks, or half a minute.
   static let patienceMax = 4
-  /// How long it counts that a writer was replaced for its silence.
+  /// The time for which the replacement or restart of an unresponsive instance reduces the weight of missed checks.
   static let silenceRememberedNanoseconds: UInt64 = 120_000_000_000
 
-  /// One round; false: the cluster has ended.
+  /// Runs one round of health checks and restarts, and returns false if the cluster has stopped.
   func tick() -> Bool {
     guard !isStopped else { return false }
     for i in members.indices where members[i].state == .available && !members[i].isBeingChecked {
       guard let run = members[i].run else { continue }
       members[i].isBeingChecked = true
       let (generation, timeout) = (members[i].generation, configuration.healthChecks.timeoutMilliseconds)
-      // The check ends within its time limit (contract 5 of ComputeEngine).
+      // The check returns within its timeout (contract 5 of `ComputeEngine`).
       Task { [weak self, host] in
         let begin = SystemClock.now
         let failure = await host.checkHealth(of: run, timeoutMilliseconds: timeout)
@@ -53,19 +55,19 @@ extension Cluster {
     }
     switch failure.code {
     case .fenced:
-      // Not by this cluster: a writer that it replaces is no longer available.
+      // Another process has fenced the writer, because one that this cluster replaces is not in the state `available`.
       isTaken = true
       directory.setAvailable(name, false)
       fail(name, failure.detail)
       if hosts == nil { log.add(.volumeTaken) }
     case .terminated where members[i].role == .reader && writerToFollow == nil && (hosts != nil || isChanging):
-      // A new writer ends the readers of the previous one, which is no failure of theirs.
+      // A new writer terminates the readers of the previous one, so this does not count as a failure.
       members[i].become(.changing)
       (members[i].needsStart, members[i].silence) = (true, 0)
       directory.setAvailable(name, false)
       log.add(.waiting(name.name, for: "the new writer"))
     case .terminated:
-      // It has ended, whatever it left unanswered before: nothing has to be waited for.
+      // The instance has certainly terminated, so the failover need not treat it as one that may still be running.
       members[i].silence = 0
       fail(name, failure.detail)
     case .unresponsive, .cannotStart, .unusableStorage, .volume:
@@ -77,14 +79,16 @@ extension Cluster {
     }
   }
 
-  /// How often what a check without an answer says against an instance is halved.
+  /// Returns how many times the weight of an instance's missed health check is halved.
   ///
-  /// Seen from here a machine that has no time for anybody looks like an instance that hangs; but there a failover
-  /// helps nobody, and the recovery that it takes makes matters worse: without this one followed the other until the
-  /// machine had time again. Where n threads want each processor an answer takes n times as long. Each other instance
-  /// that gives no answer at the moment speaks for the machine as well, and so does each writer that was replaced for
-  /// its silence lately, or each time that this instance was started again for its own. Where there is nobody else to
-  /// tell by, and to take over, it is halved twice.
+  /// An overloaded machine causes missed checks just as a hung instance does. A failover does not help in that case,
+  /// and its recovery adds load, so failovers would repeat until the overload ends. These signs of overload therefore
+  /// reduce the weight:
+  ///
+  /// - With n runnable threads per processor, a response takes n times as long.
+  /// - Other instances are missing checks too. If there is no other instance to compare with or to promote, the weight
+  ///   is halved twice.
+  /// - Writers were recently replaced, or this instance was recently restarted, for being unresponsive.
   private func patience(with name: InstanceIdentifier) -> Int {
     let others = members.filter { $0.identifier != name && $0.state == .available }
     let silent = others.isEmpty ? 2 : others.count { $0.silence > 0 }
@@ -96,7 +100,7 @@ extension Cluster {
     return min(Cluster.patienceMax, max(silent, Int(SystemInfo.crowding().exponent)) + max(replaced, restarted))
   }
 
-  /// An instance has failed: it leaves its endpoints at once.
+  /// Marks an instance as failed, removes it from the endpoints, and starts a failover if it is the writer.
   func fail(_ name: InstanceIdentifier, _ reason: String) {
     guard let i = members.firstIndex(where: { $0.identifier == name }), members[i].state != .failed else { return }
     members[i].become(.failed)
@@ -105,21 +109,21 @@ extension Cluster {
     directory.setAvailable(name, false)
     log.add(.instanceFailed(name, members[i].role, reason: reason))
     guard members[i].role == .writer else { return }
-    // They need the writer.
+    // Readers cannot attach without a writer.
     cancelJoins()
     if !isChanging, !isTaken { Task { [weak self] in try? await self?.replaceWriter() } }
   }
 
   private func restartFailed(_ now: Instant) {
     if let writer = members.first(where: { $0.role == .writer }), writer.state == .failed {
-      // Readers can be started when there is a writer to follow.
+      // Readers can be restarted only when there is a writer to follow.
       if !isChanging, !isTaken, now >= nextFailover { Task { [weak self] in try? await self?.replaceWriter() } }
       return
     }
     joinReaders(isRestarting: true)
   }
 
-  /// Ends former writers that were out of reach, once they cannot do harm or have had their time.
+  /// Terminates the unreachable former writers that were abandoned more than `abandonedTicksMax` ticks ago.
   private func endAbandoned() {
     for i in abandoned.indices { abandoned[i].ticks += 1 }
     for entry in abandoned where entry.ticks > Cluster.abandonedTicksMax { host.terminate(entry.run) }

@@ -6,12 +6,12 @@ import BorealisEndpointResolver
 import BorealisInstanceHost
 import BorealisSystem
 
-/// A writer that takes connections, as its readers have to know it.
+/// The information that a reader needs to attach to a running writer.
 package struct FollowedWriter: Hashable, Sendable {
   package let epoch: VolumeEpoch
   package let vdl: LSN
   package let address: EngineAddress?
-  /// Tells engines apart that readers follow one after the other within an epoch, as those of another Region.
+  /// Distinguishes successive writer engines within one local epoch, such as those of the primary Region.
   package let revision: UInt64
 
   package init(epoch: VolumeEpoch, vdl: LSN, address: EngineAddress?, revision: UInt64 = 0) {
@@ -19,14 +19,14 @@ package struct FollowedWriter: Hashable, Sendable {
   }
 }
 
-/// An instance as endpoints see it, on whatever host.
+/// An instance on any host, with the state that the endpoints need for routing.
 package struct OfferedInstance: Sendable {
   package let member: EndpointMember
-  /// Whether transactions that were begun may end there, though nobody is led there any more.
+  /// Whether the instance gets no new connections, but its open transactions may finish.
   package let isDraining: Bool
   /// Whether it is a reader that lags too much for the reader endpoint.
   package let isStale: Bool
-  /// Tells the engine from others that the instance has had.
+  /// The number of the instance's `InstanceRun`, which changes at each restart.
   package let run: UInt64
   package let engine: any EngineInstance
 
@@ -36,23 +36,23 @@ package struct OfferedInstance: Sendable {
   }
 }
 
-/// What a cluster keeps where it is one of several hosts.
+/// The additional state of a cluster that is one host of a multi-host deployment, or a Region.
 struct OtherHosts: Sendable {
   /// The writer of another host, which the readers here follow.
   var writer: FollowedWriter?
-  /// The one that they were last told to follow.
+  /// The writer to which the readers were last attached.
   var followed: FollowedWriter?
-  /// Whether this host is to run the writer.
+  /// Whether this host is assigned the writer.
   var isAppointed = false
-  /// Whether its last try to get a writer has failed.
+  /// Whether this host's last attempt to start a writer failed.
   var hasFailed = false
   /// Returns why the volume must not be opened, or, if it has just been opened, why no writer may start on it.
   var objection: @Sendable (_ isOpen: Bool) async -> String? = { _ in "this host is not assigned the writer role" }
 }
 
-// A cluster as one of several hosts: it runs its own instances as ever, and the writer only while it is appointed.
+// A cluster as one of several hosts. It always runs its own instances, but has a writer only while it is assigned one.
 extension Cluster {
-  /// Starts a cluster whose instances all wait for a writer: `follow` names one, and `takeOver` makes one.
+  /// Starts a cluster without a writer, whose instances wait until `follow` names one or `takeOver` promotes one.
   package static func startAsHost(
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart
   ) async throws(ClusterError) -> Cluster {
@@ -80,7 +80,7 @@ extension Cluster {
     }
     return FollowedWriter(epoch: volume.epoch, vdl: volume.vdl, address: report(of: writer).address)
   }
-  /// What other hosts are told: this one's writer, whether it has given that up, and its best promotion tier.
+  /// The state for this host's reports: its writer, whether that was fenced or failed to start, and its best tier.
   package var standing: (writer: FollowedWriter?, hasFailed: Bool, tier: Int) {
     (ownWriter, isTaken || hosts?.hasFailed == true, members.map(\.tier.value).min() ?? PromotionTier.range.upperBound)
   }
@@ -91,14 +91,14 @@ extension Cluster {
         $0.member, isDraining: $0.isDraining, isStale: $0.isStale, run: $0.run?.number ?? 0, engine: $0.engine)
     }
   }
-  /// Has the endpoints lead to these instances of other hosts, too.
+  /// Sets the instances of other hosts to which the endpoints also route.
   package nonisolated func setElsewhere(_ instances: [OfferedInstance]) {
     let entries = instances.map(EndpointDirectory.Entry.init)
     if directory.setElsewhere(entries) { Task { await directory.awaitFollowers() } }
   }
   package nonisolated func tell(_ text: String, _ level: LogLevel) { log.add(.hosts(text, level)) }
 
-  /// Has the readers follow the writer of another host; nil says that there is none at the moment.
+  /// Attaches the readers to the writer of another host; nil means that there is currently none.
   package func follow(_ writer: FollowedWriter?) {
     guard !isStopped, hosts?.isAppointed == false, !members.contains(where: { $0.role == .writer }) else { return }
     let before = hosts?.writer
@@ -147,19 +147,19 @@ extension Cluster {
       }
     }
   }
-  /// Keeps the report of a failover that has brought the writer here.
+  /// Records the report of a failover that moved the writer to this host.
   package func note(_ report: FailoverReport) {
     failovers.append(report)
     log.add(.failoverCompleted(report))
   }
 
-  /// Has the writer do, beside its clients, what its successor would have to do otherwise.
+  /// Makes the writer do the work that would delay its successor, such as a checkpoint, while it still serves clients.
   package func prepareHandover() async {
     if let writer = members.first(where: { $0.role == .writer }) { await perform(.prepareHandover, on: writer) }
   }
-  /// Leads nobody to the writer of this host any more, and gives up making one; `standDown` follows.
+  /// Removes this host's writer from the endpoints and cancels any promotion; `standDown` must follow.
   ///
-  /// - Parameter isOrderly: its transactions may end.
+  /// - Parameter isOrderly: Whether open transactions may finish.
   package func dismiss(isOrderly: Bool) {
     guard hosts?.isAppointed == true else { return }
     hosts?.isAppointed = false
@@ -168,7 +168,7 @@ extension Cluster {
     if isOrderly { directory.drain(writer.identifier) } else { directory.setAvailable(writer.identifier, false) }
     tell("writer \(writer.identifier) is being demoted", .info)
   }
-  /// Ends the writer of this host, which becomes a reader, and closes the volume.
+  /// Demotes this host's writer to a reader, and closes the volume.
   package func standDown(isOrderly: Bool) async {
     dismiss(isOrderly: isOrderly)
     try? await serialized("the demotion of this host") {

@@ -6,7 +6,7 @@ import BorealisVolumeHost
 
 /// Whether a cluster has been without commits, changes and failed health checks for a while.
 struct Idleness: Sendable {
-  /// The rounds of health checks after which a calm cluster is idle.
+  /// The number of consecutive rounds of health checks without activity after which a cluster is idle.
   private static let calmRoundsMin = 20
 
   fileprivate var calmRounds = 0
@@ -17,10 +17,10 @@ struct Idleness: Sendable {
   var isIdle: Bool { calmRounds >= Self.calmRoundsMin }
 }
 
-// An idle cluster checks its instances up to five times less often, without detecting a failure later.
+// An idle cluster checks its instances up to five times less often, without taking longer to detect a failure.
 //
-// The end of an instance is an event. An instance that hangs is checked later, but its checks then follow each other
-// without the usual interval between them.
+// An instance that terminates triggers a callback. The first check of a hung instance comes later, but the following
+// checks make up for that by skipping the usual interval.
 extension Cluster {
   /// Runs one round of health checks, and returns the time of the next one, or nil if the cluster has stopped.
   func checkAndSchedule() -> Instant? {
@@ -38,7 +38,7 @@ extension Cluster {
     let longer = isPaused ? 1000 : min(5 * interval, checks.timeoutMilliseconds)
     return SystemClock.now.next(multipleOf: max(interval, longer) * 1_000_000)
   }
-  /// Returns whether an instance needs no frequent checks, and if so, subscribes to its end.
+  /// Returns whether an instance needs no frequent checks, and if so, subscribes to its termination.
   private func watchIfCalm(_ member: Member) -> Bool {
     guard member.state != .paused else { return true }
     guard member.state == .available, member.silence == 0, !member.isBeingChecked,
@@ -47,7 +47,7 @@ extension Cluster {
     engine.whenEnded { [weak self] in Task { [self] in await self?.endIdleness() } }
     return true
   }
-  /// Keeps the time since the last check out of the lag of the readers that were up to date until now.
+  /// Excludes the idle time since the last check from the lag of the readers that were up to date before this commit.
   private func noteFirstCommit(after vdl: LSN) {
     for i in members.indices {
       guard let position = members[i].run.flatMap(host.position), position.applied >= vdl else { continue }

@@ -62,7 +62,7 @@ extension Cluster {
     }
     try validate(described)
   }
-  /// The rules of the configuration hold for what comes later, too.
+  /// Validates an added or modified instance by the same rules as the initial configuration.
   private func validate(_ described: InstanceConfiguration) throws(ClusterError) {
     var alone = ClusterConfiguration(identifier)
     alone.zones = configuration.zones
@@ -84,17 +84,17 @@ extension Cluster {
     if members[i].role == .writer { try await failover() }
     try await serialized("the removal of \(name)") { () async throws(ClusterError) in try await removeReader(name) }
   }
-  /// Part of a change.
+  /// Removes a reader; the caller must be inside `serialized`.
   func removeReader(_ name: InstanceIdentifier) async throws(ClusterError) {
     let i = try index(of: name)
     guard members[i].role == .reader else {
       throw .refused("'\(name)' has become the writer again; repeat the request")
     }
     let removed = members[i]
-    // Who is gone is in no list: the description of the cluster would be refused at its next start.
+    // A custom endpoint that lists a removed instance would make the configuration invalid at the next start.
     directory.setCustomEndpoints(try customEndpoints(without: name))
     members.remove(at: i).arrival?.finish(.failure(.refused("'\(name)' was removed before it had started")))
-    // Before its end: who hears of it, as a router does, leads nobody there any more.
+    // Update the endpoints and post the event first, so that routers stop using the reader before it stops.
     directory.drain(name)
     log.add(.instanceRemovalBegan(name))
     await endJoin(name)
@@ -103,7 +103,7 @@ extension Cluster {
     log.add(.instanceRemoved(name))
   }
 
-  /// The custom endpoints once an instance is gone.
+  /// Returns the custom endpoints with an instance removed from their lists.
   func customEndpoints(without name: InstanceIdentifier) throws(ClusterError) -> [CustomEndpoint] {
     var endpoints = directory.customEndpoints
     for i in endpoints.indices {
@@ -150,7 +150,7 @@ extension Cluster {
   ///
   /// - Throws: `.configuration` if the name or the members are invalid.
   public func setEndpoint(_ endpoint: CustomEndpoint) async throws(ClusterError) {
-    // Among the other changes: an instance that is being added may want the same name.
+    // This is serialized, because an instance that is being added could take the same name.
     try await serialized("the modification of endpoint '\(endpoint.name)'") { () async throws(ClusterError) in
       var described = ClusterConfiguration(identifier)
       described.zones = configuration.zones

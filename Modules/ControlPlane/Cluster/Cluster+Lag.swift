@@ -6,7 +6,7 @@ import BorealisSystem
 
 // Readers that are behind their writer.
 extension Cluster {
-  /// The time that each reader has in turn to begin a restart, in nanoseconds.
+  /// The length of the time slot in which one reader may begin a restart, in nanoseconds.
   private static let restartTurn: UInt64 = 2_000_000_000
 
   func noteLag() {
@@ -30,9 +30,9 @@ extension Cluster {
       post(members[i].isStale ? "readerStale" : "readerCurrent", text, fields: ["instance": name.name])
     }
   }
-  /// Restarts a reader that asks for it, if all other readers are available and it is this one's turn.
+  /// Restarts a reader that has requested it, during its time slot and only if all readers are available.
   ///
-  /// The turns follow the clock, so readers on different hosts do not begin at the same moment.
+  /// The slots are derived from the wall clock, so readers on different hosts do not restart at the same moment.
   func restartReadersInTurn() {
     for member in members where member.role == .reader && member.state == .available {
       guard let reason = report(of: member).restartReason, writerToFollow != nil else { continue }
@@ -45,10 +45,10 @@ extension Cluster {
       fail(member.identifier, "\(reason); the reader restarts at a new read point")
     }
   }
-  /// How far a reader is behind its writer, in milliseconds; nil for the writer.
+  /// Returns the replica lag of a reader in milliseconds, or nil for the writer.
   ///
-  /// The age of the last mini-transaction that it shows, as long as it does not show all; never more than the time
-  /// since it was seen to show all.
+  /// Unless the engine reports its own lag, this is zero if the reader has reached the VDL. Otherwise it is the age of
+  /// the last applied mini-transaction, but at most the time since the reader was last seen at the VDL.
   func lagMilliseconds(_ member: Member, vdl: LSN) -> Double? {
     guard let position = member.run.flatMap(host.position) else { return nil }
     if let lag = report(of: member).lagMilliseconds { return lag }

@@ -14,7 +14,7 @@ extension Cluster {
 
   /// Starts a temporary reader with the installed server and the current parameters, queries it, and stops it.
   ///
-  /// The reader is no member of the cluster, so no endpoint leads to it and no file records it.
+  /// The reader is not a member of the cluster, so no endpoint routes to it and no file records it.
   package func tryReader() async throws(ClusterError) {
     guard let writer = writerToFollow, let model = ordered.first else {
       throw .refused("the cluster currently has no writer; try again after the failover")
@@ -69,6 +69,6 @@ extension Cluster {
     if let failure { throw failure }
   }
 
-  /// Shows what a long operation is doing in `underWay`, or that it has ended for nil.
+  /// Shows the current step of a long operation in `underWay`; nil removes it.
   package nonisolated func showProgress(_ text: String?) { activities.step = text }
 }

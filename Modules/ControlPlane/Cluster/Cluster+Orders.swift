@@ -12,14 +12,14 @@ import BorealisVolume
 import BorealisVolumeHost
 import BorealisWire
 
-// What the cluster has its host do, and what it hears from there.
+// The commands that the cluster sends to its `InstanceHost`, and the notifications that it receives from it.
 extension Cluster {
-  /// The volume as the writer of now has it; nil while there is no writer.
+  /// The state of the volume as the current writer sees it, or nil if there is no writer.
   var volume: VolumeReport? { hasVolume ? host.volume : nil }
-  /// Whether there is a writer that takes connections.
+  /// Whether this cluster has a writer that accepts connections.
   var hasWriter: Bool { members.contains { $0.role == .writer && $0.state == .available } }
 
-  /// Has the volume opened for the next writer, which fences the one before.
+  /// Opens the volume for the next writer, which fences the previous one.
   func takeVolume(for capacity: InstanceCapacity, _ taking: VolumeTaking = .open) async throws(ClusterError)
     -> TakenVolume
   {
@@ -30,9 +30,9 @@ extension Cluster {
       return taken
     } catch { throw ClusterError(error) }
   }
-  /// The same for the first writer, for five minutes where all nodes run and only take their time.
+  /// Opens the volume for the first writer, and retries timeouts for five minutes as long as all nodes are reachable.
   ///
-  /// A crash in the middle of gigabytes of writes leaves a disk that is slow for longer than one opening waits.
+  /// After a crash during gigabytes of writes, a disk can stay slow for longer than the timeout of one recovery.
   func takeVolumePatiently(for capacity: InstanceCapacity, _ taking: VolumeTaking) async throws(ClusterError)
     -> TakenVolume
   {
@@ -52,7 +52,7 @@ extension Cluster {
       number: lastOrder, instance: member.identifier, zone: member.zone, capacity: member.capacity,
       bounds: member.scaler.bounds, duty: duty)
   }
-  /// Gives an order to the engine that runs, or to a new one where `run` is nil.
+  /// Sends an order to a running engine, or starts a new engine with it if `run` is nil.
   func give(_ order: InstanceOrder, to run: InstanceRun?) async throws(ClusterError) -> InstanceRun {
     do throws(InstanceError) {
       guard let run else { return try await host.start(order) }
@@ -60,7 +60,7 @@ extension Cluster {
       return run
     } catch { throw ClusterError(error) }
   }
-  /// Has an engine become the writer; the end of the cluster withdraws that order.
+  /// Starts or promotes an engine as the writer; stopping the cluster cancels this.
   func makeWriter(_ member: Member, at epoch: VolumeEpoch, from run: InstanceRun?) async throws(ClusterError)
     -> InstanceRun
   {
@@ -72,17 +72,17 @@ extension Cluster {
     defer { writerOrder = nil }
     return try await give(order, to: run)
   }
-  /// Has a member's engine take a step, where it has one; false where the step's time was over first.
+  /// Performs a step on a member's engine, if it has one, and returns false if the step timed out.
   @discardableResult
   func perform(_ step: InstanceStep, on member: Member) async -> Bool {
     guard let run = member.run else { return true }
     return await host.perform(step, on: run)
   }
-  /// Ends a member's engine as kill -9 would, where it has one.
+  /// Terminates a member's engine, if it has one, as `kill -9` would.
   func terminate(_ member: Member) { if let run = member.run { host.terminate(run) } }
   func report(of member: Member) -> InstanceReport { member.run.map(host.report) ?? InstanceReport() }
 
-  /// Takes what the host tells to those who operate the cluster.
+  /// Returns a callback that converts the instance host's notifications into events, log lines and progress reports.
   static func listener(
     _ beginning: ClusterStart, _ servers: History<ServerLogEntry>, _ activities: Activities
   ) -> @Sendable (InstanceNotice) -> Void {
@@ -94,7 +94,7 @@ extension Cluster {
       case .waits(let name, ""):
         guard let reason = activities.reason(of: name) else { return }
         activities.end(name)
-        // What follows a colon describes the want, and is out of date now.
+        // The text after a colon has details of the wait, which are now out of date.
         log.add(.waitEnded(name, for: String(reason.prefix { $0 != ":" })))
       case .waits(let name, let reason):
         beginning.enter("\(name) waits for \(reason)")
@@ -108,7 +108,7 @@ extension Cluster {
         log.add(ClusterEvent(name, notice.message, level: notice.isWarning ? .warning : .info, fields: [:]))
       case .volume(let event):
         switch event {
-        // The writer tells these once each time that they begin or end.
+        // The writer reports these only when a problem begins or ends, so they need no deduplication.
         case .nodeTrouble, .nodeTroubleEnded: log.add(.volume(event))
         default: if filter.isNews("\(event)") { log.add(.volume(event)) }
         }
@@ -116,7 +116,7 @@ extension Cluster {
     }
   }
 
-  /// Tells the endpoints what an instance is now.
+  /// Copies an instance's current state to the endpoint directory.
   func publish(_ name: InstanceIdentifier) {
     guard let member = members.first(where: { $0.identifier == name }) else { return directory.remove(name) }
     let (runs, isLeaving) = (member.state == .available, member.leavingSince != nil)

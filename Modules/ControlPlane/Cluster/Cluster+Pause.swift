@@ -5,13 +5,14 @@ import BorealisCore
 import BorealisInstanceHost
 import BorealisSystem
 
-// A cluster whose scalers all say 0 ends its engines, and starts them again for the next client.
+// When all scalers return a capacity of 0, the cluster stops its engines, and restarts them for the next client.
 //
-// The volume stays open, with the least cache: repair and the backup go on, and waking has only an engine to start.
+// The volume stays open with the minimum cache, so repair and backup continue, and resuming only has to start an
+// engine.
 extension Cluster {
   /// Whether the instances were stopped because they were idle; the next connection resumes the cluster.
   public var isPaused: Bool { members.contains { $0.state == .paused } }
-  /// Whether it is paused or about to be, without waiting for the actor.
+  /// Whether the cluster is pausing, paused or resuming; reading it does not wait for the actor.
   package nonisolated var isDormant: Bool { directory.isDormant }
 
   /// Resumes a paused cluster and returns when its writer accepts connections.
@@ -22,21 +23,22 @@ extension Cluster {
     guard directory.isDormant else { return }
     try await serialized("the resumption of the cluster") {}
   }
-  /// Tells that a client has come of whom the cluster would not know, as one that the kernel has led.
+  /// Records a client that the cluster cannot observe itself, such as one that the kernel has forwarded.
   package nonisolated func noteClient() { directory.noteWanted() }
-  /// Has `follow` called before an instance is ended for want of clients; it returns when nobody is led anywhere but
-  /// where the endpoints say.
+  /// Registers a callback that runs when instances leave the endpoints, for example before an idle instance is stopped.
+  ///
+  /// The callback must not return until its router sends clients only to the current targets of the endpoints.
   package nonisolated func whenEndpointsNarrow(_ follow: @escaping @Sendable () async -> Void) {
     directory.addFollower(follow)
   }
 
-  /// Ends all engines, unless somebody has used the cluster since `moment`, or does now.
+  /// Stops all engines, unless the cluster has clients or has been used since `moment`.
   func pause(unusedSince moment: Instant) async throws(ClusterError) {
     try await serialized("the pausing of the cluster", waking: false) {
       // An idle cluster that cannot pause just keeps running.
       guard (try? Feature.pause.check(engine: engine.name, layout)) != nil else { return }
       guard members.allSatisfy({ $0.state == .available }), volume?.hasWriteQuorum == true else { return }
-      // The first look spares everybody the closed endpoints; only the second one is certain.
+      // This check avoids closing the endpoints needlessly. Only the second check below is free of races.
       guard await !hasClients(members) else { return directory.noteWanted() }
       guard await prepareEngines() else { return directory.noteWanted() }
       await readMeters()
@@ -88,13 +90,13 @@ extension Cluster {
       publish(members[i].identifier)
     }
     hasVolume = false
-    // Where that fails, waking opens it.
+    // If this fails, resuming opens the volume instead.
     if !isStopped { _ = try? await takeVolume(for: InstanceCapacity(acu: 0)) }
     await onThread { HeapMemory.giveBack() }
     log.add(.paused)
   }
 
-  /// Starts the writer of a paused cluster, and has the readers follow it; part of a change.
+  /// Starts the writer of a paused cluster and attaches the readers; the caller must be inside `serialized`.
   func wakeWriter() async throws(ClusterError) {
     let begin = SystemClock.now
     count(until: begin)

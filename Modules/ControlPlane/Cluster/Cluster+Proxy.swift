@@ -35,9 +35,9 @@ extension ClusterStatus {
     public var mode: String
     /// The roles that get session pooling.
     public var sessionRoles: [String] = []
-    /// The `host:port` address that leads to the writer; nil if the pooler has not started.
+    /// The `host:port` address that routes to the writer; nil if the pooler has not started.
     public var address: String?
-    /// The `host:port` address that leads to the readers; nil if there is none.
+    /// The `host:port` address that routes to the readers; nil if there is none.
     public var readerAddress: String?
     /// The number of connected clients.
     public var clients = 0
@@ -59,9 +59,9 @@ extension ClusterStatus {
 }
 
 extension Cluster {
-  /// The address of the connection proxy that leads to the writer, or nil if the cluster has no running proxy.
+  /// The address of the connection proxy that routes to the writer, or nil if the cluster has no running proxy.
   public nonisolated var proxyAddress: EngineAddress? { directory.address(of: Self.proxyName(for: "cluster")) }
-  /// The address of the connection proxy that leads to the readers, or nil if there is none.
+  /// The address of the connection proxy that routes to the readers, or nil if there is none.
   public nonisolated var readerProxyAddress: EngineAddress? { directory.address(of: Self.proxyName(for: "reader")) }
   /// Returns the name under which `setAddress` records the proxy of an endpoint; no endpoint can have that name.
   package static func proxyName(for endpoint: String) -> String { "proxy of " + endpoint }

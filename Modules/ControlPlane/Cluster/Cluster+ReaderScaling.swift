@@ -5,15 +5,15 @@ import BorealisCost
 import BorealisEndpointResolver
 import BorealisSystem
 
-/// What the cluster remembers of scaling its readers.
+/// The state of reader auto scaling.
 struct ReaderScalingState: Sendable {
   var settings: ReaderScaling?
   var scaler: (any ReaderScaler)?
   /// When a reader may be added next, after one could not be started.
   var retryAt = Instant.zero
-  /// Why the readers that are wanted are not added; nil where none is wanted, or nothing speaks against it.
+  /// The reason why requested readers are not being added, or nil if none is blocked.
   var refusal: String?
-  /// The machine's ticks in the last seconds, the oldest first.
+  /// The machine's idle and total CPU ticks for each of the last few seconds, oldest first.
   var ticks: [(idle: UInt64, all: UInt64)] = []
   /// The CPU time that has counted against the limit of the container or unit in those seconds, if it has one.
   var limitedTimes: [(at: Instant, nanoseconds: UInt64)] = []
@@ -27,9 +27,11 @@ struct ReaderScalingState: Sendable {
   }
 }
 
-// Adding and removing readers as the reader scaler says.
+// Adds and removes readers as the reader scaler decides.
 extension Cluster {
-  /// How long a reader is out of its endpoints before its clients are counted: one that was led there has arrived then.
+  /// The delay between removing a reader from the endpoints and counting its clients.
+  ///
+  /// It gives clients that were already routed to the reader time to connect.
   private static let leavingNanoseconds: UInt64 = 2_000_000_000
 
   /// Removes the readers that a scaler has added, if the cluster no longer has a scaler.
@@ -42,7 +44,7 @@ extension Cluster {
     }
   }
 
-  /// Asks the scaler, once a second, and begins what follows from its answer.
+  /// Queries the reader scaler, and starts adding or removing readers accordingly; called once a second.
   func scaleReaders(_ load: ClusterLoad, _ now: Instant) {
     guard let settings = readerScaling.settings else { return }
     if let ticks = SystemInfo.processorTicks() { readerScaling.ticks = readerScaling.ticks.suffix(5) + [ticks] }
@@ -68,7 +70,7 @@ extension Cluster {
     }
     var (added, refusal) = (0, String?.none)
     while reached < wanted, now >= readerScaling.retryAt, members.count <= ClusterConfiguration.readersMax {
-      // The least number is somebody's wish, whatever the machine has.
+      // The configured minimum applies regardless of the machine's free resources.
       if reached >= settings.scaler.bounds.lowerBound { refusal = whyNoReader(settings, after: added) }
       guard refusal == nil else { break }
       let arrival = enterScaledReader(isKept: false)
@@ -100,7 +102,7 @@ extension Cluster {
   private var scalerOfNewReaders: any CapacityScaler {
     readerScaling.settings?.capacity ?? ordered.first?.scaler ?? .provisioned(.localSmall)
   }
-  /// Makes a reader of the scaler's a member, under the lowest number that is free.
+  /// Adds an auto-scaled reader, whose name has the lowest unused number.
   func enterScaledReader(isKept: Bool) -> ReaderArrival {
     let stem = identifier.prefix(IdentifierRules.charactersMax - 8).split(separator: "-").joined(separator: "-")
     let taken = Set(members.map(\.identifier.name) + directory.customEndpoints.map(\.name))
@@ -111,7 +113,7 @@ extension Cluster {
     return arrival
   }
 
-  /// Takes the newest reader that the scaler has added out of its endpoints; its clients stay as long as they like.
+  /// Removes the newest auto-scaled reader from the endpoints, without closing its connections.
   private func scaleIn(from count: Int, _ now: Instant) {
     let newest = members.last { member in
       member.isScaled && member.role == .reader && member.leavingSince == nil

@@ -8,20 +8,20 @@ import BorealisSystem
 import BorealisVolume
 import Synchronization
 
-// Readers come to follow the writer of now: side by side, and beside all other changes of the cluster.
+// Attaches readers to the current writer. Each attachment is called a join, and runs concurrently with other joins and
+// with all other changes to the cluster.
 //
-// Such a reader is `.changing`, or `.failed` where it has ended, and no endpoint leads to it. A failover ends what
-// readers do for the writer before; each of them begins again when there is the next one.
+// A joining reader is `.changing`, or `.failed` if it had terminated, and no endpoint routes to it. A failover cancels
+// all joins, which start again when the new writer is available.
 extension Cluster {
-  /// Readers that are started, or given other storage, at a time; those that wait for their writer do not count.
+  /// The maximum number of concurrent joins, excluding those that report that they are waiting for the writer.
   ///
-  /// More of them than processors, since each waits for most of its time: for a checkpoint, for storage, for its
-  /// server.
+  /// It exceeds the number of processors, because a join mostly waits for a checkpoint, for storage or for its server.
   static let joinsMax = max(4, 2 * SystemInfo.processors)
 
-  /// Has readers that do not follow the writer of now begin to, as many as may at a time.
+  /// Starts joins for the readers that are not attached to the current writer, up to `joinsMax`.
   ///
-  /// - Parameter isRestarting: those that have failed as well.
+  /// - Parameter isRestarting: Whether failed readers are included.
   func joinReaders(isRestarting: Bool = false) {
     guard !isStopped, writerToFollow != nil else { return }
     let now = SystemClock.now
@@ -29,21 +29,21 @@ extension Cluster {
       guard member.role == .reader, !member.isHeld, joins[member.identifier] == nil else { return false }
       return member.state == .changing || isRestarting && member.state == .failed && now >= member.retryAt
     }
-    // Those come first that a failure would promote: the next failover needs one.
+    // Join in the order of promotion, because the next failover needs a candidate.
     for name in FailoverChoice.order(waiting.map(\.candidate)).map(\.instance) {
       guard joins.keys.count(where: { activities.reason(of: $0) == nil }) < Cluster.joinsMax else { return }
       joins[name] = ReaderJoin(task: Task { await self.join(name) })
     }
   }
 
-  /// Starts a reader on the writer's volume, or gives it that one's stream.
+  /// Starts a reader, or switches a running one to the current writer's stream.
   private func join(_ name: InstanceIdentifier) async {
     guard let member = members.first(where: { $0.identifier == name }) else {
       joins[name] = nil
       return
     }
     let isStart = member.state == .failed || member.needsStart
-    // One that was silent may still run where nobody can reach it: it ends when there is another.
+    // An unresponsive engine may still be running, and is terminated only after its replacement has started.
     if isStart, member.silence == 0 { terminate(member) }
     do throws(ClusterError) {
       guard let writer = writerToFollow, joins[name]?.isCancelled == false else {
@@ -64,12 +64,12 @@ extension Cluster {
   private func hasJoined(_ run: InstanceRun, insteadOf former: InstanceRun?) {
     let name = run.instance
     guard members.contains(where: { $0.identifier == name }) else {
-      // It was removed meanwhile, and who removes it stops the engine that it had.
+      // The reader was removed meanwhile, and the removal stops only its former engine.
       if run != former { host.terminate(run) }
       return
     }
     if let former, former != run { host.terminate(former) }
-    // Where its writer was replaced in the last moment, it begins again.
+    // If the writer has just been replaced, the reader has to join again.
     let isCurrent = joins[name]?.isCancelled == false
     change(name) { member in
       member.begin(run, as: .reader)
@@ -85,8 +85,8 @@ extension Cluster {
     guard joins[name]?.isCancelled == false, let member = members.first(where: { $0.identifier == name }) else {
       return
     }
-    // It begins again with the next writer, and nothing has failed. While the cluster starts there will be no other
-    // one.
+    // Losing the writer is not a failure of the reader, which joins the next one. During the cluster's start, however,
+    // there will be no next writer.
     if member.arrival?.isKept != true, writerToFollow == nil { return }
     if let arrival = member.arrival {
       if arrival.isKept, case .engine = error {
@@ -100,7 +100,7 @@ extension Cluster {
       change(name) { $0.arrival = nil }
     } else if member.state == .failed {
       change(name) { member in
-        // Doubling from 0.1 to 5 s.
+        // Back off exponentially from 0.1 to 5 s.
         member.retryAt = SystemClock.now.advanced(byMilliseconds: min(5000, 100 << min(6, member.retries)))
         member.retries += 1
       }
@@ -117,10 +117,11 @@ extension Cluster {
 
   // MARK: New readers
 
-  /// Makes a reader a member, which begins to follow the writer at once.
+  /// Adds a reader to the members, and starts attaching it to the writer.
   ///
-  /// - Parameter isKept: also where its engine cannot be started: then it has failed, and is tried further.
-  /// - Returns: where its first start ends.
+  /// If its engine cannot start, a reader with `isKept` is marked as failed and retried, and any other is removed.
+  ///
+  /// - Returns: A handle for awaiting the result of the first start.
   func enter(_ described: InstanceConfiguration, isKept: Bool) -> ReaderArrival {
     let arrival = ReaderArrival(isKept: isKept)
     var member = newMember(described, as: .reader)
@@ -131,23 +132,22 @@ extension Cluster {
     return arrival
   }
 
-  // MARK: Its end
+  // MARK: Cancellation
 
-  /// Ends what readers do to follow the writer of until now; they begin again with the next one.
+  /// Cancels all joins; the readers join again when there is a new writer.
   func cancelJoins() { for name in joins.keys { cancelJoin(name) } }
   func cancelJoin(_ name: InstanceIdentifier) {
     joins[name]?.isCancelled = true
     if let order = joins[name]?.order { host.withdraw(order: order) }
   }
-  /// Ends what one reader does, and waits until nothing of it runs: soon, by contract 1 of `ComputeEngine`.
+  /// Cancels a reader's join and waits for it to end, which contract 1 of `ComputeEngine` guarantees to happen soon.
   func endJoin(_ name: InstanceIdentifier) async {
     cancelJoin(name)
     await joins[name]?.task.value
   }
-  /// Lets nobody be led to readers of the writer that is being replaced: storage refuses them what they do not have in
-  /// memory.
+  /// Removes the readers of the outgoing writer from the endpoints, because storage will reject their page reads.
   ///
-  /// - Returns: those that were led to.
+  /// - Returns: The readers that were available until now.
   func withdrawReaders() -> [InstanceIdentifier] {
     let offered = directory.members.filter { $0.role == .reader && $0.isAvailable }.map(\.instance)
     guard !offered.isEmpty else { return [] }
@@ -157,18 +157,18 @@ extension Cluster {
   }
 }
 
-/// One reader's way to its writer, which may end before it is there.
+/// A cancelable attempt to attach one reader to the writer.
 struct ReaderJoin: Sendable {
   let task: Task<Void, Never>
-  /// The number of its order, once the host has one.
+  /// The number of the join's `InstanceOrder`, once that has been issued.
   var order: UInt64?
   var isCancelled = false
 }
 
-/// The end of a new reader's first start, for the one who waits for it.
+/// Delivers the result of a new reader's first start to the task that waits for it.
 final class ReaderArrival: Sendable {
   typealias Outcome = Result<InstanceRun, ClusterError>
-  /// Whether it stays a member where its engine cannot be started.
+  /// Whether the reader remains a member if its engine cannot start.
   let isKept: Bool
   private let state = Mutex<(outcome: Outcome?, waiting: CheckedContinuation<Outcome, Never>?)>((nil, nil))
 
@@ -181,7 +181,7 @@ final class ReaderArrival: Sendable {
     }
     waiting?.resume(returning: outcome)
   }
-  /// For one caller.
+  /// Waits for the result; at most one task may wait at a time.
   func outcome() async -> Outcome {
     await withCheckedContinuation { continuation in
       let known = state.withLock { state in

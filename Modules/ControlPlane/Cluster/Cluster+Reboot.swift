@@ -6,7 +6,7 @@ import BorealisInstanceHost
 extension Cluster {
   /// Restarts an instance gracefully in its current role, and returns when it accepts connections again.
   ///
-  /// A paused cluster is only resumed, because that starts all engines anew.
+  /// A paused cluster is only resumed, because that restarts all engines.
   public func reboot(_ name: InstanceIdentifier) async throws(ClusterError) {
     _ = try index(of: name)
     let wasPaused = isPaused
@@ -50,7 +50,7 @@ extension Cluster {
   }
   private func rebootReader(_ reader: Member) async {
     let name = reader.identifier
-    // While the reader is held, nothing starts it beside the engine that is stopping.
+    // `isHeld` prevents an automatic restart while the old engine is still stopping.
     change(name) { $0.isHeld = true }
     await endJoin(name)
     await holdingClients(readersOnly: true) {

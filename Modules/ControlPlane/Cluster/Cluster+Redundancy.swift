@@ -112,7 +112,7 @@ extension Cluster {
       for report in writable where report.segments[group.group] != nil {
         if let index = group.index(of: report.place.node) { available.formUnion(MemberSet(member: index)) }
       }
-      // A member that is still being copied is not in the rule yet.
+      // A member that is still being hydrated is not in the quorum rule yet.
       result.availableCopies = min(result.availableCopies, available.intersection(group.rule.members).count)
       if group.members.contains(where: { $0.kind == .tail }) {
         let full = available.intersection(group.rule.members).filter(group.members) { $0.kind == .full }

@@ -6,36 +6,38 @@ import BorealisEndpointResolver
 import BorealisInstanceHost
 import BorealisVolumeHost
 
-/// Waits until a Region's volume has what its clients have committed in another one, for so many milliseconds at most.
+/// Waits until a Region's volume has the commits that its clients made through write forwarding.
 ///
-/// It gives an LSN of the Region's own volume that has those commits, and nil where the time was over first.
+/// It returns an LSN of the Region's own volume that includes those commits, or nil if the timeout expires.
 package typealias ForwardedCommits = @Sendable (_ milliseconds: UInt64) async -> LSN?
 
-// A cluster as a Region of a global database: a host whose volume is written by replication while it has no writer.
+// A cluster as a Region of a global database. While it has no writer, replication writes to its volume.
 extension Cluster {
-  /// The volume as it was opened last, for a writer or for following.
+  /// The most recently opened volume, whether for a writer or for replication.
   package nonisolated var openedVolume: Volume? { host.openedVolume }
 
-  /// Opens the volume, or creates it, for no engine.
+  /// Opens or creates the volume for replication, without starting a writer.
   package func openForFollowing() async throws(ClusterError) {
     try await serialized("the opening of the volume") { () async throws(ClusterError) in
       guard let capacity = members.first?.capacity else { throw .refused("the Region has no instance") }
       _ = try await takeVolumePatiently(for: capacity, .openOrCreate)
     }
   }
-  /// Opens the volume once more for no engine; where that fails, none is open.
+  /// Reopens the volume for replication in a new epoch; after a failure, the volume is closed.
   package func openAnew() async throws(ClusterError) -> Volume {
     do throws(ClusterError) { try await openForFollowing() } catch {
-      // The attempt may have fenced the opening before, which would look as if somebody else had the volume.
+      // The attempt may have fenced the previous epoch, which would look as if another process had opened the volume.
       await standDown(isOrderly: false)
       throw error
     }
     guard let openedVolume else { throw .stopped }
     return openedVolume
   }
-  /// Has the readers follow what `writer` gives; that is asked in turn with `stopReaders`, and so is never out of date.
+  /// Attaches the readers to the result of `writer`.
+  ///
+  /// The closure runs on this actor, so `stopReaders` cannot invalidate its result before it is used.
   package func follow(_ writer: @Sendable () -> FollowedWriter?) { follow(writer()) }
-  /// Ends the readers, which start anew when there is something to follow; none of them runs on return.
+  /// Terminates all readers before it returns; they restart when there is a writer to follow.
   package func stopReaders() async {
     hosts?.writer = nil
     hosts?.followed = nil
@@ -52,9 +54,9 @@ extension Cluster {
       publish(member.identifier)
     }
   }
-  /// Copies the volume of a cluster whose backup is off to an empty place, as a backup that has this one snapshot.
+  /// Copies the volume of a cluster whose backup is off to an empty destination, as a backup with one snapshot.
   ///
-  /// The volume may be written meanwhile. Durable in that place on return.
+  /// The volume may be written during the copy. The snapshot is durable on return.
   package nonisolated func snapshot(_ name: String, copiedTo place: BackupDestination) async throws(BackupError)
     -> RestorePoint
   {
@@ -77,11 +79,11 @@ extension Cluster {
       throw error
     }
   }
-  /// Has readers wait for commits that were forwarded, too.
+  /// Sets the function with which reads wait for commits that were forwarded to the primary Region.
   package nonisolated func setForwarded(_ commits: ForwardedCommits?) { directory.forwarded = commits }
 }
 
-/// A writer endpoint that belongs to no cluster, and leads to whom it is told.
+/// A writer endpoint that belongs to no cluster, and routes to the instances that its owner sets.
 package struct FloatingEndpoint: Sendable {
   package let endpoint: ClusterEndpoint
 

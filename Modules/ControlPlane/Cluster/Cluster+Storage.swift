@@ -7,7 +7,7 @@ import BorealisStorageNode
 import BorealisSystem
 import Synchronization
 
-// What is wrong with the storage, for those who operate the cluster.
+// Describes problems of the storage nodes for operators.
 extension Cluster {
   /// Posts an event for each node that was left out when the storage was opened, because redundancy hides it.
   ///
@@ -28,10 +28,9 @@ extension Cluster {
         fields: ["address": address, "reason": cause])
     }
   }
-  /// What is wrong with a node, from its statistics, which one that is down does not have; nil where nothing is known
-  /// to be.
+  /// Describes a node's problem, or returns nil if none is known; `statistics` is nil for a node that is down.
   func trouble(of node: NodeID, _ statistics: StorageNodeStatistics?) -> String? {
-    // Also of one that serves on although its files are lost.
+    // This includes a node that is still running although its files are lost.
     if let reason = whyUnopened(node) { return reason }
     if let alert = nodeMonitor.alerts.first(where: { $0.node == node.value }) { return alert.message }
     guard let statistics else { return nil }
@@ -40,24 +39,24 @@ extension Cluster {
     return
       "\(statistics.damageFound) damaged blocks were found on its disk, and \(statistics.damageRepaired) of them were repaired from its peers"
   }
-  /// Why a node was left out when the storage was opened, or has lost its disk since; nil where neither is so.
+  /// Returns why a node could not be opened or has since lost its disk, or nil if neither has happened.
   func whyUnopened(_ node: NodeID) -> String? {
     guard let failure = fleet.startFailure(of: node) else { return nil }
     return failure.detail.isEmpty ? "\(failure)" : failure.detail
   }
 }
 
-/// Tells what is new from what was told already: each trouble once, and not again before it was over for a while.
+/// Suppresses repeated messages, so that a problem is reported again only after it has been absent for a minute.
 package final class NewsFilter: Sendable {
-  /// How long nothing may be heard of a trouble for the next time to be another one.
+  /// The time for which a message must be absent before it counts as new.
   private static let quietNanoseconds: UInt64 = 60_000_000_000
   private static let keptMax = 256
-  /// When each was heard of last, in nanoseconds of monotonic time.
+  /// The last occurrence of each message, in nanoseconds of monotonic time.
   private let heard = Mutex<[String: UInt64]>([:])
 
   package init() {}
 
-  /// Whether a sentence was not heard for a while.
+  /// Records a message, and returns whether it should be reported.
   func isNews(_ sentence: String) -> Bool { isNews(sentence, at: SystemClock.now.nanoseconds) }
   package func isNews(_ sentence: String, at now: UInt64) -> Bool {
     heard.withLock { heard in

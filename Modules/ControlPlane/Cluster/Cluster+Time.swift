@@ -32,7 +32,8 @@ package typealias BacktrackStep = @Sendable () async throws(ClusterError) -> Voi
 
 // Snapshots, clones, restores, views of the past, and backtrack. All of them name a commit in the backup.
 extension Cluster {
-  /// How long the backup is held for a volume in memory whose process is killed.
+  /// The lifetime of an in-memory clone's hold on the backup, in case its process is killed before it releases the
+  /// hold.
   private static let passingHold = Duration.days(7)
 
   /// Waits until every commit that was acknowledged before the call is in the backup and can be restored.
@@ -174,7 +175,7 @@ extension Cluster {
       }
       return cluster
     } catch {
-      // Where only an engine has failed, the volume is there, and needs the hold at its next start.
+      // If only an engine has failed, the volume exists and needs the hold at its next start.
       if case .engine = error, !isPassing { throw BackupError(.cluster, "\(error)") }
       await release()
       throw BackupError(.cluster, "\(error)")
@@ -209,7 +210,7 @@ extension Cluster {
         try await holdingClients { () async throws(ClusterError) in try await restart(on: origin, after: step) }
       }
     } catch {
-      // After other failures the volume may show the point, and so need the hold.
+      // After other failures, the backtrack may have taken effect, so the volume may need the hold.
       if case .refused = error { try? await history.release(origin.hold, at: origin.position, archiving.places) }
       throw BackupError(.cluster, "\(error)")
     }
@@ -218,7 +219,9 @@ extension Cluster {
     log.add(.backup(.backtracked(to: report.to, from: report.from)))
     return report
   }
-  /// Ends all engines, has the volume show `origin`, and starts them again; gives the position that it has left.
+  /// Terminates all engines, backtracks the volume to `origin`, and restarts the engines.
+  ///
+  /// - Returns: The position in the backup at which the volume was before.
   private func restart(on origin: VolumeOrigin, after step: BacktrackStep?) async throws(ClusterError)
     -> ArchivePosition?
   {
@@ -269,7 +272,7 @@ public final class PastView: Sendable {
   }
   deinit { Task { [cluster] in await cluster.stop() } }
 
-  /// Runs a statement and gives all its rows.
+  /// Runs a statement and returns all its rows.
   public func rows(_ sql: String, _ parameters: any SQLConvertible...) async throws(SQLError) -> [SQLRow] {
     defer { withExtendedLifetime(self) {} }
     return try await endpoint.rows(sql, parameters: parameters)

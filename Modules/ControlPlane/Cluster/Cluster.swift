@@ -38,7 +38,7 @@ public actor Cluster {
   public nonisolated let fleet: StorageFleet
   nonisolated let directory: EndpointDirectory
   nonisolated let log: History<ClusterEvent>
-  /// How its start goes: of no use later.
+  /// Receives progress reports until the cluster has started.
   nonisolated let beginning: ClusterStart
   nonisolated let servers = History<ServerLogEntry>()
   nonisolated let moments = History<LoadTrace.Moment>()
@@ -48,15 +48,15 @@ public actor Cluster {
   nonisolated let host: any InstanceHost
   nonisolated let archiving: ArchiverSettings
   nonisolated let proxy = Guarded<(any ProxyFrontend)?>(nil)
-  /// Is called before a backtrack waits for its turn, and returns what runs just before the instances are stopped.
+  /// Is called before a backtrack is queued, and returns a step that runs just before the instances are stopped.
   package nonisolated let backtrackPreparation = Callback<@Sendable () async -> BacktrackStep>()
-  /// Runs when the cluster has ended: a clone in memory gives up its hold.
+  /// Runs after the cluster has stopped, for example to release the hold of an in-memory clone.
   var atEnd: (@Sendable () async -> Void)?
 
   var members: [Member] = []
   /// Whether the volume that was opened last has a writer, or is about to get one.
   var hasVolume = false
-  /// The number of the last order to the host.
+  /// The number of the last `InstanceOrder`.
   var lastOrder: UInt64 = 0
   var lastEpoch: UInt64 = 0
   var monitor: Task<Void, Never>?
@@ -70,19 +70,21 @@ public actor Cluster {
   lazy var maxReaderLag = configuration.maxReaderLag
   var isStopped = false
   private var ending: Task<Void, Never>?
-  /// Somebody else took the volume: writes would only take it back and forth.
+  /// Whether another process has fenced the writer.
+  ///
+  /// Failover is then disabled, because the two processes would keep fencing each other.
   var isTaken = false
-  /// Former writers that did not answer: they may still run, until they are seen to be fenced.
+  /// Unresponsive former writers that may still be running, with the ticks since they were replaced.
   var abandoned: [(run: InstanceRun, ticks: Int)] = []
   var failovers: [FailoverReport] = []
-  /// When the next try of a failover that could not be completed may be made.
+  /// The earliest time at which a stalled failover is retried.
   var nextFailover = Instant.zero
   var nextNumber = 0
-  /// Readers that are started, or given other storage, now.
+  /// The readers that are being started or attached to a new writer.
   var joins: [InstanceIdentifier: ReaderJoin] = [:]
-  /// The order that makes an instance the writer, while it is under way.
+  /// The number of the order that makes an instance the writer, while that order is in progress.
   var writerOrder: UInt64?
-  /// What it knows of other hosts, where it is one of several.
+  /// Nil unless the cluster is one of several hosts, or a Region.
   var hosts: OtherHosts?
   var nodeMonitor = NodeMonitor()
   private var isBusy = false
@@ -136,7 +138,7 @@ public actor Cluster {
   ) async throws(ClusterError) -> Cluster {
     try await self.start(configuration, defaultEngine: engine, observedBy: start, .openOrCreate)
   }
-  /// Starts the cluster; with nil for `taking` as one of several hosts, which has no writer yet.
+  /// Starts the cluster; if `taking` is nil, it starts without a writer, as one of several hosts.
   static func start(
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart,
     _ taking: VolumeTaking?
@@ -173,10 +175,10 @@ public actor Cluster {
     return cluster
   }
 
-  /// Between two times that freed memory is given back, in nanoseconds.
+  /// The interval at which freed heap memory is returned to the operating system, in nanoseconds.
   private static let tidyInterval: UInt64 = 60_000_000_000
 
-  /// A change like others: the end waits for it.
+  /// Starts the instances as a serialized change, so that `stop` waits for it.
   private func begin(_ taking: VolumeTaking?) async throws(ClusterError) {
     try await serialized("the start of the cluster") { () async throws(ClusterError) in
       reportUnopenedNodes()
@@ -191,7 +193,7 @@ public actor Cluster {
     guard let first = all.first(where: { $0.role == .writer }) else { return }
     try await startWriter(first, taking)
     if isStopped { throw .stopped }
-    // All of them first: they are started side by side.
+    // Add all readers before waiting for any, so that they start concurrently.
     var arrivals = all.filter { $0.role == .reader }.map { enter($0, isKept: true) }
     readerScaling.scaler = configuration.readerScaling?.scaler
     while arrivals.count < readerScaling.scaler?.bounds.lowerBound ?? 0 {
@@ -222,7 +224,7 @@ public actor Cluster {
     }
   }
 
-  /// Starts the first writer, on a new volume where there is none.
+  /// Opens or creates the volume, and starts the first writer.
   private func startWriter(_ described: InstanceConfiguration, _ taking: VolumeTaking) async throws(ClusterError) {
     var member = newMember(described, as: .writer)
     let epoch = try await takeVolumePatiently(for: member.capacity, taking).epoch
@@ -232,7 +234,7 @@ public actor Cluster {
     publish(member.identifier)
     log.add(.instanceStarted(member.identifier, .writer))
   }
-  /// An instance whose engine has not run yet.
+  /// Creates the member for an instance whose engine has not started yet.
   func newMember(_ described: InstanceConfiguration, as role: InstanceRole) -> Member {
     let now = SystemClock.wallClock
     return Member(
@@ -247,7 +249,7 @@ public actor Cluster {
   /// Acknowledged commits are already durable. The method can be called repeatedly, and every call returns once the
   /// cluster has stopped.
   public func stop() async {
-    // Whoever else wants the end waits for it, too.
+    // Concurrent callers wait for the same task.
     if ending == nil { ending = Task { await end() } }
     await ending?.value
   }
@@ -257,10 +259,10 @@ public actor Cluster {
     monitor?.cancel()
     measuring?.cancel()
     directory.close()
-    // A change under way finds out and ends; it may be waiting for storage, half a minute at most.
+    // Cancel the change in progress. If it is waiting for storage, it can take up to 30 seconds to end.
     if let writerOrder { host.withdraw(order: writerOrder) }
     cancelJoins()
-    // Who starts the cluster waits for them.
+    // The start of the cluster may be waiting for these readers.
     for member in members { member.arrival?.finish(.failure(.stopped)) }
     if isBusy { await withCheckedContinuation { queue.append($0) } }
     isBusy = true
@@ -319,7 +321,7 @@ public actor Cluster {
   public nonisolated var recentEvents: [ClusterEvent] { log.recent }
   /// Descriptions of the change in progress and of the instances that are waiting, each with its age in seconds.
   public nonisolated var underWay: [String] { activities.list.map { "\($0.text) (\($0.seconds) s)" } }
-  /// The same without times.
+  /// The descriptions in `underWay` without their durations.
   package nonisolated var activityTexts: [String] { activities.list.map(\.text) }
   /// A new stream of the log lines of server engines such as PostgreSQL, which starts with the last 1,000 lines.
   ///
@@ -336,17 +338,18 @@ public actor Cluster {
     guard replacingScaler else { return }
     readerScaling = ReaderScalingState(settings: new.readerScaling, scaler: new.readerScaling?.scaler)
   }
-  /// The kind of deployment, as far as the cluster can tell it.
+  /// The kind of deployment, as far as it can be derived from the cluster's own state.
   var layout: Feature.Layout { configuration.storage.volume.gate != nil ? .regions : hosts != nil ? .hosts : .machine }
 
   // MARK: One change at a time
 
-  /// Runs `body` alone among the changes of the cluster; checks and statements go on meanwhile, and readers follow
-  /// their writer.
+  /// Runs `body` after all earlier changes to the cluster, and before any later one.
+  ///
+  /// Health checks, statements and the attachment of readers continue meanwhile.
   ///
   /// - Parameters:
-  ///   - what: the change, for those who wait for it.
-  ///   - waking: it counts as a use of the cluster, and wakes one that is paused first.
+  ///   - what: A description of the change, for the status and for the events of waiting changes.
+  ///   - waking: Whether the change counts as a use of the cluster, and resumes it first if it is paused.
   func serialized<T: Sendable>(
     _ what: String, waking: Bool = true, _ body: () async throws(ClusterError) -> T
   ) async throws(ClusterError) -> T {
@@ -372,7 +375,7 @@ public actor Cluster {
     }
     return try await body()
   }
-  /// Whether a change is under way.
+  /// Whether a serialized change is in progress.
   var isChanging: Bool { isBusy }
   /// Whether a resume, another change or the stop is waiting for the current change.
   var hasWaitingChanges: Bool { !queue.isEmpty }

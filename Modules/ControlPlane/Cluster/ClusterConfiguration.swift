@@ -66,19 +66,19 @@ public struct ClusterConfiguration: Sendable {
   public var recoveryPoint: RecoveryPoint?
   /// The keys of the cluster, which `Encryption` from `BorealisEncryption` sets.
   package var encryption: (any DataEncryption)?
-  /// Where this is one of several hosts of a cluster, or a Region: its name, which the names of its instances get.
+  /// The name of the host or Region, which becomes part of the instances' names; nil for a standalone cluster.
   package var hostName: String?
   /// Whether the list of a custom endpoint's static members may be empty, in which case it routes nowhere.
   package var allowsEmptyEndpoints = false
   /// The connection proxy, which `Proxy` from `BorealisRouter` sets.
   package var proxy: ProxyStarter?
-  /// What `ParallelQuery` and `InferenceModel` ask of the engine.
+  /// The engine features that `ParallelQuery` and `InferenceModel` enable.
   package var features = EngineFeatures()
   /// Whether transactions run on the nearest instance, which `MultipleWriters` sets.
   package var multipleWriters: MultipleWriters?
   /// The parts that only `Deployment.start` can apply.
   package var deploymentParts: [any ClusterPart] = []
-  /// What the names of instances begin with, unless they are given one.
+  /// The prefix of generated instance names.
   var instancePrefix: String { identifier + (hostName.map { "-" + $0 } ?? "") }
 
   /// Creates the configuration of a cluster with one writer and a volume in memory.
@@ -162,9 +162,9 @@ public struct Storage: Sendable {
   public var volume: VolumeOptions
   /// The limits of each storage node.
   public var nodes: StorageNodeConfiguration
-  /// Whose volume it is, for places that keep those of several clusters apart; the cluster fills it in.
+  /// The cluster that owns the volume, for locations that serve several clusters; it is set when the cluster starts.
   package var owner: (cluster: String, engine: String, zones: [String])?
-  /// The keys of the cluster, which also fills this in.
+  /// The cluster's encryption keys, which are set when the cluster starts.
   package var encryption: (any DataEncryption)?
   /// Receives the storage nodes when they have been opened.
   package var onOpen: @Sendable (StorageFleet) -> Void = { _ in }
@@ -207,9 +207,9 @@ public struct StorageLocation: Sendable {
   /// The name of the location in messages, such as `memory` or a path.
   public let name: String
   package let open: Open
-  /// Where backups go unless the configuration says otherwise; nil: to memory.
+  /// Creates the default backup destination; if it is nil, the backup is kept in memory.
   package var backupBeside: (@Sendable () -> BackupDestination)?
-  /// Whether the volume ends with its cluster.
+  /// Whether the volume is discarded when its cluster stops.
   package private(set) var isPassing = false
   /// Whether the storage nodes are subdirectories of `name`.
   package var isInFiles = false

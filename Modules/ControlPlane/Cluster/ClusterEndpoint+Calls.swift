@@ -1,6 +1,6 @@
 public import BorealisComputeEngine
 
-// The same calls as applications like to write them.
+// Convenience overloads for statements, transactions and timeouts.
 extension ClusterEndpoint {
   /// Runs one or more statements and discards their rows; `parameters` are `$1`, `$2`, … of the first statement.
   ///
@@ -20,7 +20,7 @@ extension ClusterEndpoint {
 
   /// Runs a statement whose interpolations are parameters: `execute(literal: "DELETE FROM t WHERE id = \(id)")`.
   ///
-  /// Returns, when it is durable, the rows changed.
+  /// - Returns: The number of changed rows, once the changes are durable.
   @discardableResult
   public func execute(literal text: SQLText) async throws(SQLError) -> Int {
     try await execute(text.sql, values: text.parameters)
@@ -79,7 +79,7 @@ extension ClusterEndpoint {
 }
 
 extension Duration {
-  /// Its milliseconds, rounded down: 0 where it is negative, and `Int64.max` at most.
+  /// The duration in milliseconds, rounded down and clamped to the range from 0 to `Int64.max`.
   package var wholeMilliseconds: UInt64 {
     let (seconds, attoseconds) = max(.zero, min(self, .milliseconds(Int64.max))).components
     return UInt64(seconds) * 1000 + UInt64(attoseconds / 1_000_000_000_000_000)

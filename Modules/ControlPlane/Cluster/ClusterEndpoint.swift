@@ -32,7 +32,7 @@ public final class ClusterEndpoint: Sendable {
     case global
   }
   private static let visibleMilliseconds: UInt64 = 1000
-  /// Connections kept for each instance while nobody uses them.
+  /// The maximum number of idle connections that the pool keeps for each instance.
   static let idleMax = 16
 
   /// The name and the type of the endpoint.
@@ -42,10 +42,11 @@ public final class ClusterEndpoint: Sendable {
   let directory: EndpointDirectory
   let zone: ZoneID?
   private let consistency: Consistency
-  /// The writer's endpoint, where each statement asks how far that is.
+  /// The writer endpoint that is asked for its position before each statement; set only for global consistency.
   private let latest: ClusterEndpoint?
   private let statementTimeout: Duration?
-  /// A connection, and the engine that it is to: an instance that was started again has another one under its name.
+  /// A pooled connection and its engine, which distinguishes a restarted instance from its predecessor of the same
+  /// name.
   struct Lent {
     let connection: any SQLConnection
     let engine: any EngineInstance
@@ -106,14 +107,14 @@ public final class ClusterEndpoint: Sendable {
       endpoint, directory, from: zone, timeout: timeout, consistency, latest: latest(within: timeout),
       statementTimeout: statementTimeout)
   }
-  /// `latest` with a time limit; it keeps its connections where that is the same.
+  /// Returns `latest` with a connect timeout, and reuses its connection pool if the timeout is unchanged.
   private func latest(within timeout: UInt64) -> ClusterEndpoint? {
     latest.map { $0.connectTimeoutMilliseconds == timeout ? $0 : $0.with(connectTimeoutMilliseconds: timeout) }
   }
   /// The instances to which the endpoint currently routes.
   public var members: [EndpointMember] { directory.members(of: endpoint) }
 
-  /// Whether the cluster is paused or wakes: time limits for connecting begin when that is over, or after a minute.
+  /// Whether the cluster is paused or resuming, which defers connect timeouts for up to a minute.
   package var isWaking: Bool { directory.isWaking }
 
   /// The engine of the instance that a new connection would use, or nil if no instance is available.
@@ -168,7 +169,7 @@ public final class ClusterEndpoint: Sendable {
     let rows = try await withStatementTimeout(statementTimeout) { () async throws(SQLError) in
       try await lent.connection.rows(sql, parameters: values)
     }
-    // `INSERT … RETURNING`, and functions that write.
+    // A query can also commit changes, through `INSERT … RETURNING` or a function that writes.
     noteAcknowledged(by: lent.engine)
     return rows
   }
@@ -222,7 +223,7 @@ public final class ClusterEndpoint: Sendable {
     if kind == .write { noteAcknowledged(by: lent.engine) }
     return result
   }
-  /// Runs a transaction within the time limit; what `body` throws is thrown.
+  /// Runs a transaction with the statement timeout, and rethrows its errors unchanged.
   private func limited<T: Sendable>(_ run: @escaping @Sendable () async throws -> T) async throws -> T {
     let result = try await withStatementTimeout(statementTimeout) { () async throws(SQLError) -> Result<T, any Error> in
       do { return .success(try await run()) } catch let error as SQLError { throw error } catch {
@@ -231,7 +232,7 @@ public final class ClusterEndpoint: Sendable {
     }
     return try result.get()
   }
-  /// What was committed is at or below where its instance is now.
+  /// Records the writer's current position, which covers all commits so far, so that later reads can wait for it.
   private func noteAcknowledged(by engine: any EngineInstance) {
     guard engine.role == .writer, let position = engine.position else { return }
     directory.noteAcknowledged(position)
@@ -240,7 +241,7 @@ public final class ClusterEndpoint: Sendable {
   // MARK: Connections
 
   private func acquire(reuse: Bool) async throws(SQLError) -> Lent {
-    // Its answer says how far the writer is, as that of a commit does.
+    // Like a commit, this query records the writer's position, for which the reader then waits.
     if reuse, endpoint != .cluster { _ = try await latest?.rows("SELECT 1") }
     directory.connecting.add(1, ordering: .sequentiallyConsistent)
     defer { directory.connecting.subtract(1, ordering: .sequentiallyConsistent) }
@@ -254,8 +255,8 @@ public final class ClusterEndpoint: Sendable {
           do throws(SQLError) {
             return Lent(connection: try await entry.engine.connect(), engine: entry.engine, kept: entry.kept)
           } catch {
-            // It has ended, or answers nobody, and the cluster does not know yet: another one will be there soon. Or
-            // all its connections are in use, as when many statements are run at once: those are given back here.
+            // Retry if the instance has failed and the cluster has not noticed yet, because it will soon be replaced.
+            // Also retry if all connections are in use, because concurrent statements return theirs to the pool.
             guard
               error.code == .connectionLost || error.code == .unavailable || reuse && error.code == .tooManyConnections
             else { throw error }
@@ -291,14 +292,14 @@ public final class ClusterEndpoint: Sendable {
     if let lent = takeIdle(to: engine) { return lent }
     return (try? await engine.connectTentatively()).map { Lent(connection: $0, engine: engine, kept: entry.kept) }
   }
-  /// Whether an instance shows what it must; waits for a reader that is a little behind.
+  /// Returns whether an instance has the commits that the consistency level requires, after waiting briefly for them.
   private func isFresh(_ entry: EndpointDirectory.Entry, _ reuse: Bool) async -> Bool {
     guard reuse, consistency == .session, entry.role == .reader else { return true }
     var lsn = directory.acknowledged
     if let forwarded = directory.forwarded {
       guard let here = await forwarded(Self.visibleMilliseconds) else { return false }
       lsn = max(lsn, here)
-      // A server would ask the primary how far that is, which may be far away or lost.
+      // Skip the wait, in which a server engine would query the primary, which may be distant or unreachable.
       if lsn == .zero { return true }
     }
     return await entry.engine.waitUntilVisible(lsn, timeoutMilliseconds: Self.visibleMilliseconds)
@@ -329,7 +330,7 @@ public final class ClusterEndpoint: Sendable {
   }
 }
 
-/// Rows on a connection that goes back to where it came from when they are over, or nobody wants more.
+/// A row source that returns its connection to the pool when the rows end, an error occurs, or the source is released.
 private final class LentSource: SQLRowSource {
   private let source: any SQLRowSource
   private let done: Callback<@Sendable () -> Void>

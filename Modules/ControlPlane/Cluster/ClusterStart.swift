@@ -65,14 +65,14 @@ public final class ClusterStart: Sendable {
     state.withLock { $0.hasInstances = true }
     enter(step)
   }
-  /// There is a cluster to stop; false: the start was given up before.
+  /// Registers the cluster that `giveUp()` has to stop, and returns false if the start has already been canceled.
   func take(_ cluster: Cluster) -> Bool {
     state.withLock { state in
       state.cluster = cluster
       return !state.isGivenUp
     }
   }
-  /// The cluster runs, or has ended: it is no business of this one any more.
+  /// Marks the start as finished, whether or not it succeeded, and releases the cluster.
   func end() {
     state.withLock { state in
       state.isOver = true

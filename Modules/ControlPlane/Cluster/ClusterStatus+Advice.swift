@@ -2,14 +2,14 @@ import BorealisCore
 
 // What an operator has to do about the storage nodes, in the words that `status` and `check` share.
 extension ClusterStatus {
-  /// Why commits wait and what ends that; nil if they do not.
+  /// The reason why commits are waiting, with the remedy; nil if they are not.
   package var writeQuorumProblem: String? {
     guard let redundancy, !redundancy.hasWriteQuorum || redundancy.commitWaitSeconds != nil else { return nil }
     let wait = redundancy.commitWaitSeconds.map { "commits have waited for \($0) s" } ?? "commits wait"
     return "too few complete, current copies are available for a write quorum, so \(wait); "
       + advice(on: nodes.filter { $0.segments > 0 })
   }
-  /// Why no writer can open the volume and what ends that; nil unless a recovery is waiting.
+  /// The reason why no writer can open the volume, with the remedy; nil unless a recovery is waiting.
   package var recoveryProblem: String? {
     guard let awaitedNodes, !instances.contains(where: { $0.role == "writer" && $0.state == "available" }) else {
       return nil

@@ -20,7 +20,7 @@ extension ClusterStatus {
       (bytesPerSecond, secondsLeft) = (progress.bytesPerSecond, progress.secondsLeft)
     }
 
-    /// The figures in one line, as `borealis status` shows them.
+    /// The progress in one line, as `borealis status` shows it.
     public var description: String {
       let time = secondsLeft.map { $0 < 120 ? "about \($0) s" : "about \($0 / 60) min" } ?? "no progress at the moment"
       return "\(ByteCount(copiedBytes)) received at \(ByteCount(bytesPerSecond))/s, "

@@ -26,7 +26,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var identifier: String
     /// `writer` or `reader`.
     public var role: String
-    /// `available`, `failed`, `changing`, `paused`, or `leaving`: it is removed when its last client has gone.
+    /// `available`, `failed`, `changing`, `paused`, or `leaving` if it will be removed when its last client
+    /// disconnects.
     public var state: String
     /// The zone that it runs in.
     public var zone: String
@@ -205,9 +206,9 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var backup: BackupStatus?
   /// The size in bytes of the databases that the writer has open; nil if the engine does not report it.
   public var dataBytes: UInt64?
-  /// Bytes of `dataBytes` that are free pages.
+  /// The part of `dataBytes` that consists of free pages.
   ///
-  /// Once they are many, the nodes no longer store them.
+  /// Once there are many free pages, the nodes no longer store them.
   public var freeDataBytes: UInt64?
   /// How storage and I/O would be billed.
   public var storageTier: Storage.Tier?
@@ -250,7 +251,7 @@ extension Cluster {
   public nonisolated func setAddress(_ address: EngineAddress?, ofEndpoint name: String) {
     directory.setAddress(address, of: name)
   }
-  /// What the writer has done to the volume since it opened it; nil while there is none.
+  /// The writer's statistics since it opened the volume, or nil if there is no writer.
   package var volumeStatistics: VolumeWriterStatistics? { volume?.statistics }
   /// Returns the current state of the cluster.
   ///
@@ -342,7 +343,9 @@ extension Cluster {
         indexBytes: statistics?.indexBytes, memoryLimitBytes: statistics?.memoryLimitBytes)
     }
   }
-  /// What a machine's node still lacks that takes the place of a lost one: until then no other machine may be lost.
+  /// Describes the segments that a replacement node on a storage machine still lacks, or returns nil if there are none.
+  ///
+  /// Until it has them, the cluster cannot tolerate the loss of another machine.
   func copying(of report: NodeReport, _ groups: [GroupConfiguration]) -> String? {
     guard report.machine != nil, report.statistics != nil else { return nil }
     let (place, present) = (report.place, Set(fleet.topology.map(\.node)))

@@ -6,7 +6,9 @@ import BorealisInstanceHost
 import BorealisSystem
 import Synchronization
 
-/// Who can be connected to now: changed by the cluster, asked at each connect without going through it.
+/// The routing table of a cluster's endpoints.
+///
+/// The cluster updates it, and each new connection reads it under a lock, without waiting for the cluster actor.
 final class EndpointDirectory: Sendable {
   struct Entry: Sendable {
     var instance: InstanceIdentifier
@@ -14,13 +16,13 @@ final class EndpointDirectory: Sendable {
     var zone: ZoneID
     var isAvailable: Bool
     var run: InstanceRun?
-    /// What clients of this process connect to.
+    /// The engine to which the clients in this process connect.
     var engine: any EngineInstance
-    /// Whether transactions that were begun may end there, though nobody is led there any more.
+    /// Whether the instance gets no new connections, but its open transactions may finish.
     var isDraining = false
     /// Whether it is a reader whose lag exceeds `ClusterConfiguration.maxReaderLag`.
     var isStale = false
-    /// The connections to that engine that endpoints keep for later.
+    /// The number of idle connections to the engine in the endpoints' pools.
     var kept = KeptConnections()
   }
   private struct State: Sendable {
@@ -29,22 +31,22 @@ final class EndpointDirectory: Sendable {
     var elsewhere: [Entry] = []
     var resolvers: [(endpoint: Endpoint, resolver: any EndpointResolver)] = []
     var customEndpoints: [CustomEndpoint] = []
-    /// Where clients of other processes find endpoints, by name.
+    /// The listening address of each endpoint, by name.
     var addresses: [String: EngineAddress] = [:]
     var isOver = false
-    /// Where the writer was when the last change of this program was acknowledged.
+    /// The writer's position when the last commit of this process was acknowledged.
     var acknowledged = LSN.zero
     /// Set in a Region of a global database, where changes may have been made on another volume.
     var forwarded: ForwardedCommits?
-    /// When somebody last asked for an instance, or changed the cluster.
+    /// The time of the last connection attempt or change to the cluster.
     var wantedAt = Instant.zero
-    /// Whether the cluster is paused, or about to be: who asks for an instance wakes it.
+    /// Whether the cluster is pausing or paused, so that a connection attempt resumes it.
     var isDormant = false
-    /// When the first one asked since then.
+    /// The time of the first connection attempt since the pause began.
     var wakingSince: Instant?
-    /// Until when the reader endpoint of a cluster that has woken waits for a reader, instead of leading to the writer.
+    /// After a resume, the time until which the reader endpoint waits for a reader instead of routing to the writer.
     var readersDueAt = Instant.zero
-    /// Until when the endpoints of instances wait for the failover from a writer that has ended.
+    /// The time until which instance endpoints wait for the failover from a terminated writer.
     var failoverDue: (run: InstanceRun?, at: Instant)?
     var wake: (@Sendable () -> Void)?
     var followers: [@Sendable () async -> Void] = []
@@ -59,15 +61,17 @@ final class EndpointDirectory: Sendable {
       let (own, others) = (
         entries.filter { !hasCurrent || !$0.isStale }, elsewhere.filter { !hasCurrent || !$0.isStale }
       )
-      // A reader of this host spares each statement the network.
+      // Prefer local readers, which save each statement a network round trip.
       return own.contains { $0.role == .reader && $0.isAvailable } ? own : own + others
     }
   }
-  /// How long clients wait for a cluster that wakes, besides their own time limit.
+  /// The time that clients wait for a resuming cluster, in addition to their own timeout.
   private static let wakingNanoseconds: UInt64 = 60_000_000_000
-  /// How long the reader endpoint waits then: a pool that wakes the cluster would stay with the writer for hours.
+  /// The time that the reader endpoint waits for a reader after a resume.
+  ///
+  /// Without this wait, a connection pool that resumes the cluster would stay connected to the writer for hours.
   private static let readersDueMilliseconds: UInt64 = 5000
-  /// Callers of this process that may have chosen an instance, and have no connection to it yet.
+  /// The number of callers in this process that may have chosen an instance but have not connected to it yet.
   let connecting = Atomic(0)
   /// The monotonic time until which this host's writer may start statements; the maximum if there are no other hosts.
   let servesUntil = Atomic(UInt64.max)
@@ -85,7 +89,7 @@ final class EndpointDirectory: Sendable {
 
   // MARK: Changed by the cluster
 
-  /// An instance is as given from now on.
+  /// Adds or replaces the entry of an instance.
   func set(_ entry: Entry) {
     state.withLock { state in
       if entry.role == .reader, entry.isAvailable { state.readersDueAt = .zero }
@@ -98,7 +102,7 @@ final class EndpointDirectory: Sendable {
       }
     }
   }
-  /// An instance takes no connections any more, or again.
+  /// Sets whether an instance accepts new connections, and ends any drain.
   func setAvailable(_ instance: InstanceIdentifier, _ isAvailable: Bool) {
     state.withLock { state in
       if let i = state.entries.firstIndex(where: { $0.instance == instance }) {
@@ -112,7 +116,7 @@ final class EndpointDirectory: Sendable {
       if let i = state.entries.firstIndex(where: { $0.instance == instance }) { state.entries[i].isStale = isStale }
     }
   }
-  /// An instance takes no connections any more, and keeps those that it has until `setAvailable` says more.
+  /// Stops routing to an instance, whose connections remain valid until `setAvailable` is called.
   func drain(_ instance: InstanceIdentifier) {
     state.withLock { state in
       if let i = state.entries.firstIndex(where: { $0.instance == instance }) {
@@ -138,7 +142,7 @@ final class EndpointDirectory: Sendable {
       (state.entries, state.elsewhere, state.forwarded) = ([], [], nil)
     }
   }
-  /// The instances of other hosts are these from now on; whether anybody is led elsewhere than before.
+  /// Replaces the instances of other hosts, and returns whether the routing has changed.
   func setElsewhere(_ entries: [Entry]) -> Bool {
     state.withLock { state in
       let isSame = state.elsewhere.elementsEqual(entries) {
@@ -153,7 +157,7 @@ final class EndpointDirectory: Sendable {
 
   // MARK: Pausing
 
-  /// Leads nobody anywhere from now on; false, and nothing changes, where somebody has asked since `moment`.
+  /// Stops routing for a pause, or returns false without a change if the cluster has been used since `moment`.
   func becomeDormant(unusedSince moment: Instant) -> Bool {
     state.withLock { state in
       guard state.wantedAt <= moment, connecting.load(ordering: .sequentiallyConsistent) == 0 else { return false }
@@ -166,13 +170,13 @@ final class EndpointDirectory: Sendable {
     let now = SystemClock.now
     state.withLock { ($0.isDormant, $0.wakingSince, $0.wantedAt) = (false, nil, now) }
   }
-  /// Has the reader endpoint wait for readers that are about to start.
+  /// Makes the reader endpoint wait for readers that are about to start.
   func expectReaders() {
     let due = SystemClock.now.advanced(byMilliseconds: Self.readersDueMilliseconds)
     state.withLock { $0.readersDueAt = due }
   }
   var isDormant: Bool { state.withLock { $0.isDormant } }
-  /// Whether a client that finds no instance has reason to wait beyond its time limit.
+  /// Whether a client that finds no instance should wait beyond its timeout, because the cluster is resuming.
   var isWaking: Bool {
     let now = SystemClock.now
     return state.withLock {
@@ -185,15 +189,15 @@ final class EndpointDirectory: Sendable {
     let now = SystemClock.now
     state.withLock { $0.wantedAt = now }
   }
-  /// Has `wake` called when the first one asks a dormant cluster for an instance; it must not block.
+  /// Sets the callback for the first connection attempt on a paused cluster; it must not block.
   func whenWanted(_ wake: @escaping @Sendable () -> Void) { state.withLock { $0.wake = wake } }
   func addFollower(_ follow: @escaping @Sendable () async -> Void) { state.withLock { $0.followers.append(follow) } }
-  /// Returns when those who lead clients by themselves have taken the entries of now.
+  /// Waits until all routers that keep their own copy of the routes have applied the current entries.
   func awaitFollowers() async { for follow in state.withLock({ $0.followers }) { await follow() } }
 
-  // MARK: Asked by those who connect
+  // MARK: Queries
 
-  /// What a program was told to be committed up to here must be seen by what it reads next.
+  /// The LSN that reads must see in order to include all commits that were acknowledged to this process.
   var acknowledged: LSN { state.withLock { $0.acknowledged } }
   func noteAcknowledged(_ lsn: LSN) { state.withLock { $0.acknowledged = max($0.acknowledged, lsn) } }
   var forwarded: ForwardedCommits? {
@@ -205,9 +209,9 @@ final class EndpointDirectory: Sendable {
   /// The instances of this host.
   var entries: [Entry] { state.withLock { $0.entries } }
   var members: [EndpointMember] { entries.map(\.member) }
-  /// Those of all hosts.
+  /// The instances of all hosts.
   var allMembers: [EndpointMember] { state.withLock { $0.entries + $0.elsewhere }.map(\.member) }
-  /// Those that an endpoint leads to.
+  /// Returns the instances to which an endpoint routes, ignoring any wait for readers after a resume.
   func members(of endpoint: Endpoint) -> [EndpointMember] {
     endpoint.eligible(state.withLock { $0.entries(for: endpoint, at: $0.readersDueAt) }.map(\.member))
   }
@@ -215,7 +219,7 @@ final class EndpointDirectory: Sendable {
   func entry(of instance: InstanceIdentifier) -> Entry? {
     state.withLock { $0.entry(of: instance) }
   }
-  /// All instances that an endpoint leads to now.
+  /// Returns the instances to which an endpoint currently routes.
   func eligible(_ endpoint: Endpoint) -> [Entry] {
     let now = SystemClock.now
     let entries = state.withLock { $0.entries(for: endpoint, at: now) }
@@ -241,7 +245,7 @@ final class EndpointDirectory: Sendable {
       return now < state.failoverDue?.at ?? now
     }
   }
-  /// The instance for a new connection; nil where there is none now.
+  /// Chooses the instance for a new connection, or returns nil if none is available; resumes a paused cluster.
   func choose(_ endpoint: Endpoint, from zone: ZoneID?) -> Entry? {
     let now = SystemClock.now
     let (entries, wake) = state.withLock { state in
@@ -252,7 +256,7 @@ final class EndpointDirectory: Sendable {
     }
     wake?()
     if case .instance = endpoint, awaitsFailover(among: entries, at: now) { return nil }
-    // Counting connections asks the engines: not under the lock.
+    // Counting connections calls into the engines, so it must happen outside the lock.
     let eligible = endpoint.eligible(entries.map(\.member))
     return state.withLock { state in
       let i: Int
@@ -268,7 +272,7 @@ final class EndpointDirectory: Sendable {
   }
 }
 
-/// Counts the connections to one engine that endpoints keep for later: they are nobody's, and keep nothing awake.
+/// Counts the idle pooled connections to one engine, which are not clients and so do not prevent a pause.
 final class KeptConnections: Sendable {
   private let number = Atomic(0)
   var count: Int { number.load(ordering: .sequentiallyConsistent) }

@@ -2,21 +2,21 @@ public import BorealisClusterModel
 public import BorealisComputeEngine
 import BorealisEndpointResolver
 
-/// The instance that a connection through an endpoint goes to, as it was chosen.
+/// The instance that an endpoint has chosen for a connection, in its state at that time.
 public struct EndpointTarget: Sendable {
   /// The instance.
   public let instance: InstanceIdentifier
-  /// What it did when it was chosen.
+  /// The instance's role when it was chosen.
   public let role: InstanceRole
-  /// Where it listens; nil for an engine in the process.
+  /// The instance's listening address, or nil for an embedded engine.
   public let address: EngineAddress?
   let engine: any EngineInstance
 }
 
 extension ClusterEndpoint {
-  /// An instance for a new connection, chosen as for `connect()`; nil while there is none.
+  /// Chooses an instance for a new connection as `connect()` does, or returns nil if none is available.
   ///
-  /// For what brings connections to a server's address: a router, a name server.
+  /// It is meant for components that direct clients to a server's address, such as a router or a DNS server.
   public func target() -> EndpointTarget? {
     directory.choose(endpoint, from: zone).map {
       EndpointTarget(instance: $0.instance, role: $0.role, address: $0.engine.address, engine: $0.engine)
@@ -28,10 +28,10 @@ extension ClusterEndpoint {
       EndpointTarget(instance: $0.instance, role: $0.role, address: $0.engine.address, engine: $0.engine)
     }
   }
-  /// Whether a connection that was made to `target` may stay: the instance runs on, in the role that it had.
+  /// Returns whether a connection to `target` may stay open, because the instance still runs in the same role.
   ///
-  /// False from the moment at which the cluster takes it for failed, or another instance for the writer: also where it
-  /// still runs and cannot be reached. Before a planned failover it stays true until transactions have had time to end.
+  /// The result is false as soon as the cluster considers the instance failed or replaced, even if it is unreachable
+  /// and still running. In a planned failover, it stays true until open transactions have had time to finish.
   public func isCurrent(_ target: EndpointTarget) -> Bool {
     directory.entry(of: target.instance).map {
       ($0.isAvailable || $0.isDraining) && $0.role == target.role && $0.engine === target.engine

@@ -2,7 +2,7 @@ public import BorealisClusterModel
 
 /// The result and the timeline of a failover; all times are in nanoseconds since 1970-01-01 UTC.
 public struct FailoverReport: Hashable, Sendable, Codable, CustomStringConvertible {
-  /// Why it happened.
+  /// The possible causes of a failover.
   public enum Cause: String, Hashable, Sendable, Codable {
     /// An operator or a program requested the failover.
     case planned
@@ -15,9 +15,9 @@ public struct FailoverReport: Hashable, Sendable, Codable, CustomStringConvertib
   }
   /// The cause of the failover.
   public var cause: Cause
-  /// The writer before.
+  /// The name of the old writer.
   public var oldWriter: String
-  /// The writer after.
+  /// The name of the new writer.
   public var newWriter: String
   /// The volume epoch of the old writer.
   public var oldEpoch: UInt64
@@ -73,27 +73,27 @@ public struct FailoverReport: Hashable, Sendable, Codable, CustomStringConvertib
   }
 }
 
-/// Who is promoted when the writer fails.
+/// The rule that chooses the reader to promote when the writer fails.
 public enum FailoverChoice {
   /// An instance that could be promoted.
   public struct Candidate: Hashable, Sendable {
     /// The instance.
     public var instance: InstanceIdentifier
-    /// Its tier.
+    /// The instance's promotion tier.
     public var tier: PromotionTier
-    /// What it has.
+    /// The instance's capacity.
     public var capacity: InstanceCapacity
-    /// Makes a candidate.
+    /// Creates a candidate.
     public init(_ instance: InstanceIdentifier, tier: PromotionTier, capacity: InstanceCapacity) {
       self.instance = instance
       self.tier = tier
       self.capacity = capacity
     }
   }
-  /// The candidates, the one to be promoted first: best tier, then the largest, then by name.
+  /// Sorts candidates in the order of promotion: by lowest tier, then by largest capacity, then by name.
   ///
-  /// Source: Aurora user guide, "Fault tolerance": tier, then size, then arbitrary. By name is our choice, so that
-  /// people know beforehand.
+  /// Source: Aurora user guide, "Fault tolerance". Aurora breaks the last tie arbitrarily; Borealis uses the name, so
+  /// that the choice is predictable.
   public static func order(_ candidates: [Candidate]) -> [Candidate] {
     candidates.sorted {
       if $0.tier != $1.tier { return $0.tier < $1.tier }

@@ -90,7 +90,7 @@ public struct FleetStatus: Sendable, Codable, Hashable {
       case survived
       /// The other machines would lack something that commits or a failover need.
       case notSurvived
-      /// Something could not be probed, and nothing else speaks against it.
+      /// A component could not be probed, and all other components would survive the loss.
       case unknown
     }
     /// The verdict.
@@ -109,7 +109,7 @@ public struct FleetStatus: Sendable, Codable, Hashable {
     public var component: String
     /// False if the component could not be probed.
     public var isCertain: Bool
-    /// A description for people.
+    /// A description for operators.
     public var message: String
   }
 

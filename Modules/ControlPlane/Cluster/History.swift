@@ -1,8 +1,8 @@
 import Synchronization
 
-/// Keeps the last entries, and hands each to everybody who listens.
+/// Keeps the most recent entries of a log, and delivers each new entry to all subscribers.
 final class History<Entry: Sendable>: Sendable {
-  /// How many are kept for those who ask later, and for each listener who is slow: then the oldest are dropped.
+  /// The number of entries in the history and in each subscriber's buffer, beyond which the oldest are dropped.
   static var kept: Int { 1000 }
   private struct State: Sendable {
     var recent: [Entry] = []
@@ -15,7 +15,7 @@ final class History<Entry: Sendable>: Sendable {
   func add(_ entry: Entry) {
     let listeners = state.withLock { state in
       state.recent.append(entry)
-      // Not one by one: a server's log can be thousands of lines a second.
+      // Trim in batches, because a server can log thousands of lines a second.
       if state.recent.count >= 2 * Self.kept { state.recent.removeFirst(state.recent.count - Self.kept) }
       return state.listeners
     }
@@ -23,11 +23,11 @@ final class History<Entry: Sendable>: Sendable {
   }
   var recent: [Entry] { state.withLock { $0.recent.suffix(Self.kept) } }
 
-  /// Everything from now on, after the recent entries where `withRecent` is set; ends with `finish`.
+  /// Returns a stream of all entries until `finish`, which begins with the recent ones if `withRecent` is set.
   func stream(withRecent: Bool = false) -> AsyncStream<Entry> {
     let (stream, continuation) = AsyncStream.makeStream(of: Entry.self, bufferingPolicy: .bufferingNewest(Self.kept))
     let id = state.withLock { state -> UInt64? in
-      // Within the lock: what is added meanwhile comes after them, and once.
+      // Yielding under the lock ensures that a concurrently added entry is delivered after these, and only once.
       if withRecent { for entry in state.recent.suffix(Self.kept) { continuation.yield(entry) } }
       guard !state.isOver else { return nil }
       state.next += 1

@@ -4,17 +4,17 @@ import BorealisCore
 import BorealisInstanceHost
 import BorealisSystem
 
-/// An instance as the cluster keeps it.
+/// The cluster's record of one instance, which outlives restarts of its engine.
 struct Member: Sendable {
-  /// Where an instance is in its life.
+  /// The lifecycle state of an instance.
   enum State: String, Sendable {
-    /// Takes connections.
+    /// The instance accepts connections.
     case available
-    /// Ended or silent; is started again.
+    /// The instance has terminated or is unresponsive, and will be restarted.
     case failed
-    /// Is being started, or given other storage, or waits for that: a reader does not follow the writer of now.
+    /// The instance is starting, changing its role, or not yet attached to the current writer.
     case changing
-    /// Has ended with all others, since nobody used the cluster.
+    /// The instance was stopped because the whole cluster was idle.
     case paused
   }
   let identifier: InstanceIdentifier
@@ -24,47 +24,45 @@ struct Member: Sendable {
   var scaler: any CapacityScaler
   var capacity: InstanceCapacity
   var state = State.changing
-  /// Its engine; the last one where the instance has failed, and nil before its first start.
+  /// The current run of the engine, the last one if the instance has failed, or nil before the first start.
   var run: InstanceRun?
-  /// Counts the engines: answers that concern an earlier one are dropped.
+  /// Increases with each call of `become`, so that the results of earlier health checks can be ignored.
   var generation: UInt64 = 0
-  /// Nanoseconds of the wall clock at which it last gave a sign of life.
+  /// The time of the start or the last successful health check, in nanoseconds since 1970.
   var lastSeen: UInt64
-  /// What the checks without an answer since its last one say against it, in sixteenths of a check that counts in full.
+  /// The total weight of the health checks missed since the last successful one; a check with full weight adds 16.
   var silence = 0
-  /// When it was given up for its silence, in nanoseconds of the wall clock; the last times.
+  /// The last few times at which the instance was declared unresponsive, in nanoseconds since 1970.
   var givenUpAt: [UInt64] = []
   var isBeingChecked = false
-  /// When the next try to start it again may be made.
+  /// The earliest time of the next restart attempt.
   var retryAt = Instant.zero
   var retries: UInt64 = 0
-  /// When the reader was last seen to have everything, in nanoseconds of the wall clock.
+  /// The last time at which the reader was seen at the VDL, in nanoseconds since 1970.
   var caughtUpAt: UInt64
   /// Whether its lag has exceeded the limit of the reader endpoint, and has not fallen to half of that since.
   var isStale = false
-  /// Its zone is down: it is not started before that is back.
+  /// Whether the instance must not be started, because its zone is down or it is being stopped for a reboot.
   var isHeld = false
-  /// Whether its engine has never run, or has ended: it is started anew, and not given other storage.
+  /// Whether the instance has no running engine that could be reattached, so that a new one must be started.
   var needsStart = true
-  /// Who waits for its first start.
+  /// Receives the result of a new reader's first start.
   var arrival: ReaderArrival?
   var meter = LoadMeter()
-  /// When it was last seen to have a client, or has begun to take them.
+  /// The last time at which the instance had a client or became available.
   var usedAt = Instant.zero
   /// Whether the reader scaler has added it, and may remove it.
   var isScaled = false
-  /// Since when no endpoint leads to it, because it is to be removed when its last client has gone.
+  /// The time at which scale-in removed the reader from the endpoints; it stops when its last client disconnects.
   var leavingSince: Instant?
 
-  /// Changes its state.
-  ///
-  /// Answers to checks that are under way no longer count.
+  /// Changes the state, and invalidates any health check in progress.
   mutating func become(_ new: State) {
     state = new
     generation += 1
     isBeingChecked = false
   }
-  /// An engine has taken up a role for it, and takes connections.
+  /// Records that an engine accepts connections in a role.
   mutating func begin(_ run: InstanceRun, as role: InstanceRole) {
     become(.available)
     (self.run, self.role) = (run, role)
@@ -75,7 +73,7 @@ struct Member: Sendable {
     if role == .writer { leavingSince = nil }
   }
 
-  /// With its greatest size: one that changes each second would change who is promoted.
+  /// The instance as a failover candidate, with its maximum capacity so that scaling does not change the order.
   var candidate: FailoverChoice.Candidate {
     FailoverChoice.Candidate(identifier, tier: tier, capacity: scaler.bounds.upperBound)
   }

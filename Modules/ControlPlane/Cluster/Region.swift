@@ -26,7 +26,7 @@ public struct Region: ClusterPart {
   /// Adds the Region to the global database.
   public func add(to configuration: inout ClusterConfiguration) { configuration.regions.append(self) }
 
-  /// The cluster that runs in it.
+  /// Returns the configuration of the Region's cluster.
   fileprivate func cluster(within outside: ClusterConfiguration, isFirst: Bool) -> ClusterConfiguration {
     var own = outside
     (own.regions, own.hostName) = ([], name)
@@ -69,7 +69,7 @@ public struct RecoveryPoint: ClusterPart, Hashable {
 }
 
 extension ClusterConfiguration {
-  /// The clusters of its Regions by name, the first primary first.
+  /// The name and the configuration of each Region, starting with the initial primary.
   package var regionalClusters: [(name: String, cluster: ClusterConfiguration)] {
     let all = (regions.count < 2 || !instances.isEmpty ? [Region("primary")] : []) + regions
     return all.indices.map { (all[$0].name, all[$0].cluster(within: self, isFirst: $0 == 0)) }

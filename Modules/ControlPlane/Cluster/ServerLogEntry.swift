@@ -1,13 +1,13 @@
 public import BorealisClusterModel
 import BorealisSystem
 
-/// A line of an instance's own log, where its engine is a server.
+/// A line from the log of an instance's database server.
 public struct ServerLogEntry: Sendable {
-  /// When the cluster got it, in nanoseconds since 1970.
+  /// The time at which the cluster received the line, in nanoseconds since 1970.
   public let time: UInt64
   /// The instance.
   public let instance: InstanceIdentifier
-  /// How much it matters.
+  /// The severity of the line.
   public let level: LogLevel
   /// The line, as the server wrote it.
   public let line: String

@@ -1,8 +1,8 @@
 import BorealisComputeEngine
 
-/// Runs `body`, and cancels it when its time is over; nil: there is no limit.
+/// Runs `body`, and cancels it after `limit` unless that is nil.
 ///
-/// - Throws: `.engine` where the statement was ended for that: it changed nothing, and may take as long again.
+/// - Throws: `.engine` after a timeout. The statement has changed nothing, but a retry may take just as long.
 func withStatementTimeout<T: Sendable>(
   _ limit: Duration?, _ body: @escaping @Sendable () async throws(SQLError) -> T
 ) async throws(SQLError) -> T {

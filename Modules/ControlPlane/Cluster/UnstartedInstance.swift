@@ -1,7 +1,7 @@
 import BorealisClusterModel
 import BorealisComputeEngine
 
-/// Stands for the engine of an instance that could not be started yet.
+/// A placeholder for the engine of an instance that has not started yet, which refuses all connections.
 final class UnstartedInstance: EngineInstance {
   private let name: InstanceIdentifier
   init(_ name: InstanceIdentifier) { self.name = name }

@@ -4,8 +4,8 @@ import BorealisSystem
 
 /// A connection to a remote writer on which a plain `BEGIN` starts an optimistic transaction on a local reader.
 ///
-/// Whatever the reader cannot do moves the transaction under the writer's lock. A conflict fails with `.busy`, because
-/// only the client can repeat its statements.
+/// If the reader cannot run a statement, the transaction moves to the writer and takes its lock. A conflict fails with
+/// `.busy`, because only the client can repeat its statements.
 final class OptimisticConnection: SQLBatchConnection {
   private typealias Reply = (changes: Int, rows: [SQLRow])
   private struct State: Sendable {
@@ -118,7 +118,7 @@ final class OptimisticConnection: SQLBatchConnection {
       return (0, [])
     }
     let isPlain = StatementKind(sql).isWhole && !Self.setsState(sql)
-    // The shell asks this after each change.
+    // The SQL shell runs `SELECT changes()` after each change, so that query must stay local.
     let isLocal = !Self.readsState(sql) || sql == "SELECT changes()" && !record.isEmpty
     if isPlain, isLocal, let outcome = await Self.outcome(of: sql, parameters, isQuery: isQuery, on: lent.connection),
       state.withLock({ $0.open?.record.add(sql, parameters, isQuery: isQuery, outcome) }) == true
@@ -204,7 +204,7 @@ final class OptimisticConnection: SQLBatchConnection {
         throw Self.conflict
       }
     } catch {
-      // The client's remaining statements must not be committed by themselves.
+      // Close the connection, so that the client's remaining statements cannot run in autocommit mode.
       close()
       throw error
     }

@@ -4,15 +4,16 @@ import BorealisSystem
 
 /// Runs the write transactions of one endpoint on a reader of this process, and commits each exactly once.
 final class OptimisticWriter: Sendable {
-  /// What the writer has made of an attempt.
+  /// The outcome of an attempt to commit on the writer.
   enum Verdict {
     case accepted, conflict
     /// The attempt was lost with its connection, and has certainly not been committed.
     case lost(SQLError)
   }
-  /// The attempts without the lock, and those of any kind that may be lost with their connections.
+  /// The maximum numbers of optimistic attempts before taking the writer's lock, and of attempts that lose a
+  /// connection.
   static let (attemptsMax, lossesMax) = (3, 20)
-  /// How long an outcome is asked for while the cluster has no writer.
+  /// The timeout for resolving an unknown outcome while the cluster has no writer.
   private static let outcomeTimeout = Duration.seconds(600)
 
   /// The plain writer endpoint.
@@ -74,7 +75,7 @@ final class OptimisticWriter: Sendable {
     return ran.withLock { $0 }
   }
 
-  /// Has the writer replay a record through `send`, and returns whether the results were the same.
+  /// Sends a record to the writer for replay, and returns whether the results were the same.
   func validate(_ record: TransactionRecord, commits: Bool, _ send: (SQLValue) async throws(SQLError) -> [SQLRow])
     async throws(SQLError) -> Bool
   {
@@ -130,7 +131,7 @@ final class OptimisticWriter: Sendable {
       if losses == Self.lossesMax || Task.isCancelled { throw error }
     }
   }
-  /// Finds out what has become of an attempt that has failed, or throws if it must not be repeated.
+  /// Determines the outcome of a failed attempt, or throws if it must not be repeated.
   private func verdict(after error: SQLError, of ticket: CommitTicket) async throws(SQLError) -> Verdict {
     guard error.isOutcomeUnknown else {
       guard error.code == .connectionLost, !error.isFinal else { throw error }
@@ -138,7 +139,7 @@ final class OptimisticWriter: Sendable {
     }
     let deadline = ContinuousClock.now + Self.outcomeTimeout
     while true {
-      // A cancelled caller still gets one answer, so the question is a task of its own.
+      // Use a separate task, so that one attempt to resolve the ticket is made even if the caller is canceled.
       let question = Task { [writer] in try await writer.transaction(.write) { try ticket.resolve(in: $0) } }
       switch await question.result {
       case .success(true): return .accepted
