@@ -56,7 +56,7 @@ extension Bill: CustomStringConvertible {
   }
 }
 
-/// A number that is not negative, rounded to so many digits after the point.
+/// Formats a non-negative number with `digits` decimal places.
 package func fixed(_ number: Double, _ digits: Int) -> String {
   let scaled = ((0..<digits).reduce(number) { number, _ in number * 10 }).rounded()
   guard let whole = UInt64(exactly: abs(scaled)) else { return "\(number)" }

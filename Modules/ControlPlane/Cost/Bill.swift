@@ -1,16 +1,16 @@
-/// What a use costs in both storage tiers, and from which amount of I/O on I/O-Optimized is the cheaper one.
+/// The cost of a cluster's usage in both storage tiers, and the amount of I/O above which I/O-Optimized is cheaper.
 public struct Bill: Hashable, Sendable, Codable {
-  /// The amounts of one tier, in the book's currency, not rounded.
+  /// The unrounded costs in one tier, in the currency of the price book.
   public struct Amounts: Hashable, Sendable, Codable {
-    /// For instances.
+    /// The cost of the instances.
     public let compute: Double
-    /// For the volume.
+    /// The cost of storing the volume.
     public let storage: Double
-    /// For reads and writes.
+    /// The cost of reads and writes.
     public let io: Double
-    /// For the backup.
+    /// The cost of storing the backup.
     public let backup: Double
-    /// All four.
+    /// The sum of the four costs.
     public let total: Double
 
     init(_ usage: Usage, _ rates: PriceBook.Rates) {
@@ -23,25 +23,27 @@ public struct Bill: Hashable, Sendable, Codable {
       total = compute + storage + io + backup
     }
   }
-  /// The I/O with which both tiers would cost the same, beside this use of all else.
+  /// The amount of I/O at which both tiers would cost the same, with all other usage unchanged.
   public struct BreakEven: Hashable, Sendable, Codable {
-    /// Reads and writes.
+    /// The number of reads and writes.
     public let ios: Double
-    /// Their share of the bill of Standard, 0 to 1.
+    /// The share of these I/Os in the Standard bill, from 0 to 1.
     public let share: Double
   }
-  /// What was used.
+  /// The usage that is billed.
   public let usage: Usage
   /// The prices.
   public let book: PriceBook
-  /// What it costs with Standard.
+  /// The costs in the Standard tier.
   public let standard: Amounts
-  /// What it costs with I/O-Optimized.
+  /// The costs in the I/O-Optimized tier.
   public let ioOptimized: Amounts
-  /// With more I/O than this, I/O-Optimized is cheaper; nil where more I/O does not speak for it, or none is needed.
+  /// The amount of I/O above which I/O-Optimized is cheaper.
+  ///
+  /// It is nil if that tier does not charge less for I/O, or costs no more even without any I/O.
   public let breakEven: BreakEven?
 
-  /// Works the bill out.
+  /// Calculates the bill.
   public init(_ usage: Usage, prices book: PriceBook = .auroraUSEast1) {
     (self.usage, self.book) = (usage, book)
     standard = Amounts(usage, book.standard)

@@ -1,11 +1,11 @@
 import BorealisCapacityScaler
 
 extension Forecast {
-  /// The size of the cluster over its load, for a terminal: time goes to the right, and each column shows its peak.
+  /// Returns a text plot of the cluster's capacity and load over time, in which each column shows its peak.
   ///
   /// - Parameters:
-  ///   - width: columns of the plot, 20 to 400.
-  ///   - height: its lines, 2 to 100.
+  ///   - width: The number of columns, from 20 to 400.
+  ///   - height: The number of lines, from 2 to 100.
   public func picture(width: Int = 72, height: Int = 10) -> String {
     guard let first = points.first, let last = points.last, last.time >= first.time else { return "" }
     let (width, height) = (min(400, max(20, width)), min(100, max(2, height)))
@@ -21,7 +21,7 @@ extension Forecast {
     let top = max(0.5, columns.map { max($0.acu, $0.demand) }.max() ?? 0).rounded(.up)
     func label(_ text: String) -> String { String(repeating: " ", count: max(0, 6 - text.count)) + text }
     var lines = (0..<height).reversed().map { line in
-      // The lowest line shows any size, so that only a pause is empty.
+      // The lowest line shows any capacity above zero, so that only a pause leaves a column empty.
       let level = (Double(line) + 0.5) / Double(height) * top
       let cells = columns.map { acu, demand in
         let hasSize = acu > (line == 0 ? 0 : level)
@@ -38,7 +38,7 @@ extension Forecast {
     return lines.joined(separator: "\n")
   }
 
-  /// The figures of the forecast in a sentence.
+  /// The results of the forecast in one line.
   public var summary: String {
     let (sizes, readers) = (points.map(\.acu), points.map(\.readers))
     let (fewest, most) = (readers.min() ?? 0, readers.max() ?? 0)
@@ -55,7 +55,7 @@ extension Forecast {
   }
 }
 
-/// Seconds in the unit that suits them.
+/// Formats a number of seconds in a suitable unit.
 package func duration(_ seconds: Double) -> String {
   let units: [(seconds: Double, name: String)] = [(86_400, "days"), (3600, "hours"), (60, "minutes")]
   guard let unit = units.first(where: { seconds >= 2 * $0.seconds }) else { return "\(fixed(seconds, 0)) s" }

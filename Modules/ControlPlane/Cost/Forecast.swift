@@ -2,35 +2,35 @@ public import BorealisCapacityScaler
 import BorealisClusterModel
 import BorealisCore
 
-/// What a cluster would do with a load, and what that would use: scalers run over a trace, without a clock.
+/// Predicts the capacity and the billable usage of a cluster by running scalers over a load trace in simulated time.
 ///
 ///     let forecast = Forecast(trace, capacity: .serverless(0.5...16))
 ///     print(forecast.picture())
 ///     print(Bill(forecast.usage.month))
 public struct Forecast: Sendable {
-  /// The cluster during one moment of the trace.
+  /// The state of the cluster during one moment of the trace.
   public struct Point: Hashable, Sendable, Codable {
-    /// When it begins, in seconds since 1970.
+    /// The start of the moment, in seconds since 1970.
     public let time: UInt64
-    /// How long it lasts, in seconds.
+    /// The duration of the moment, in seconds.
     public let seconds: UInt64
-    /// The ACUs of all instances at its end.
+    /// The total capacity of the instances at the end of the moment, in ACU.
     public let acu: Double
-    /// The ACUs that the load would fill.
+    /// The capacity that the load would fully use, in ACU.
     public let demand: Double
-    /// The readers at its end.
+    /// The number of readers at the end of the moment.
     public let readers: Int
   }
-  /// Seconds between two questions to the scalers, at most: a trace may have a line an hour.
+  /// The longest simulated time between calls of the scalers, because a trace may have only one sample an hour.
   private static let stepSeconds: UInt64 = 5
 
   /// A point for each moment of the trace.
   public private(set) var points: [Point] = []
-  /// What would be billed.
+  /// The usage that would be billed.
   public private(set) var usage = Usage()
   /// How often an instance has changed its size.
   public private(set) var changes = 0
-  /// Seconds in which the load of some instance was more than its size.
+  /// The number of seconds in which the load of any instance exceeded its capacity.
   public private(set) var shortSeconds: UInt64 = 0
   /// How often the load rose above the capacity that an instance had at that moment, before its scaler could react.
   public private(set) var overloads = 0
@@ -50,12 +50,12 @@ public struct Forecast: Sendable {
   private var isPaused = false
   private var instances: [InstanceIdentifier: Instance] = [:]
 
-  /// Runs the scalers over a trace; takes time in proportion to the time that it covers.
+  /// Runs the scalers over a trace, in a time proportional to the period that the trace covers.
   ///
   /// - Parameters:
-  ///   - trace: the load. Its I/O is taken as it is, although a smaller cache would read more.
-  ///   - capacity: each instance gets a copy.
-  ///   - readers: decides among how many readers the load of the trace's readers is shared; nil: they stay as they are.
+  ///   - trace: The load. Its I/O is used unchanged, although a smaller cache would cause more reads.
+  ///   - capacity: The scaler of which each instance gets a copy.
+  ///   - readers: The scaler that decides how many readers share the readers' load, or nil to keep the trace's readers.
   public init(_ trace: LoadTrace, capacity: any CapacityScaler, readers: (any ReaderScaler)? = nil) {
     (template, readerScaler, self.readers) = (capacity, readers, readers?.bounds.lowerBound)
     var seconds: UInt64 = 1
@@ -76,7 +76,7 @@ public struct Forecast: Sendable {
     }
   }
 
-  /// Asks the scalers once, and counts the seconds that follow; gives the load with the new sizes.
+  /// Calls the scalers once, adds the usage of the next `seconds`, and returns the load with the new capacities.
   private mutating func step(_ moment: LoadTrace.Moment, after passed: UInt64, seconds: UInt64) -> ClusterLoad {
     let time = min(moment.time, 10_000_000_000) + passed
     let now = Instant(nanoseconds: time * 1_000_000_000)
@@ -129,7 +129,7 @@ public struct Forecast: Sendable {
     return load
   }
 
-  /// The samples with the writer first, and with the readers' load shared among the readers of now.
+  /// Returns the samples with the writer first, and with the readers' load divided among the simulated readers.
   private func shared(_ samples: [LoadTrace.Sample]) -> [LoadTrace.Sample] {
     let (writers, recorded) = (samples.filter { $0.role == .writer }, samples.filter { $0.role == .reader })
     guard let readers else { return writers + recorded }

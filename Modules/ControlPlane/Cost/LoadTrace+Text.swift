@@ -1,17 +1,17 @@
 import BorealisClusterModel
 import BorealisCore
 
-/// A text that is no trace.
+/// An error in the text of a load trace.
 public struct LoadTraceError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// The line, from 1.
+  /// The line number, starting at 1.
   public let line: Int
-  /// What is wrong with it, and what would be right.
+  /// What is wrong with the line, and how to correct it.
   public let reason: String
   /// `line 3: …`.
   public var description: String { "line \(line): \(reason)" }
 }
 
-// A trace as comma-separated values: a line for each instance and moment, which spreadsheets read and write.
+// The CSV format of a trace, which has one line for each instance and moment and can be edited in a spreadsheet.
 extension LoadTrace {
   static let mark = "# borealis load trace, format "
   static let columns = [
@@ -50,7 +50,7 @@ extension LoadTrace {
 }
 
 extension LoadTrace.Moment {
-  /// Its lines in a trace's text.
+  /// The moment's lines in the text of a trace.
   public var text: String {
     samples.map { sample in
       "\(time),\(sample.instance),\(sample.role),\(sample.tier),\(fixed(sample.processors, 3)),\(sample.memoryWanted.value),"

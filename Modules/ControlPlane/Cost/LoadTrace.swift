@@ -1,30 +1,32 @@
 public import BorealisClusterModel
 public import BorealisCore
 
-/// The load of a cluster over time, as it was recorded or is expected: what a scaler is tried on.
+/// The recorded or expected load of a cluster over time, on which scalers can be evaluated.
 public struct LoadTrace: Hashable, Sendable {
   /// The load of one instance, from a moment to the next.
   public struct Sample: Hashable, Sendable {
     /// The instance.
     public var instance: InstanceIdentifier
-    /// What it does.
+    /// The instance's role.
     public var role: InstanceRole
     /// Its promotion tier.
     public var tier = PromotionTier.standard
     /// Processors in use, 0 or more.
     public var processors: Double
-    /// The memory that it wants.
+    /// The memory that the instance needs for its engine and its working set.
     public var memoryWanted: ByteCount
     /// Open connections.
     public var connections: Int
-    /// Seconds since its last client; nil: it has one whenever it has connections or uses a tenth of a processor.
+    /// The seconds since the instance last had a client.
+    ///
+    /// If it is nil, the instance counts as used whenever it has connections or uses at least a tenth of a processor.
     public var idleSeconds: Double?
-    /// Writes that are billed, each second.
+    /// The billable writes per second.
     public var writeIOs = 0.0
-    /// Reads that are billed, each second.
+    /// The billable reads per second.
     public var readIOs = 0.0
 
-    /// Makes a sample.
+    /// Creates a sample.
     public init(
       _ instance: InstanceIdentifier = "writer", _ role: InstanceRole = .writer, processors: Double,
       memoryWanted: ByteCount = ByteCount(0), connections: Int = 0
@@ -37,25 +39,25 @@ public struct LoadTrace: Hashable, Sendable {
   public struct Moment: Hashable, Sendable {
     /// Seconds since 1970.
     public var time: UInt64
-    /// The instances.
+    /// One sample for each instance.
     public var samples: [Sample]
-    /// One copy of the volume's pages.
+    /// The size of one copy of the volume's pages.
     public var storage: ByteCount
     /// The size of the backup, or 0 if the backup is free because its retention period is one day.
     public var backup: ByteCount
 
-    /// Makes a moment.
+    /// Creates a moment.
     public init(time: UInt64, _ samples: [Sample], storage: ByteCount = ByteCount(0), backup: ByteCount = ByteCount(0))
     {
       (self.time, self.samples, self.storage, self.backup) = (time, samples, storage, backup)
     }
   }
-  /// The longest that a moment lasts, in seconds: in a longer gap the cluster did not run.
+  /// The maximum duration of a moment, in seconds; a longer gap means that the cluster was stopped.
   public static let gapSecondsMax: UInt64 = 3600
 
-  /// The moments, by their time; each lasts until the next one, and the last one as long as the one before.
+  /// The moments in chronological order; each lasts until the next, and the last one as long as its predecessor.
   public var moments: [Moment]
 
-  /// Makes a trace.
+  /// Creates a trace.
   public init(_ moments: [Moment]) { self.moments = moments }
 }

@@ -1,23 +1,23 @@
-/// Prices as they were somewhere on some day: a provider's, or those of one's own machines.
+/// A dated list of prices, either from a cloud provider or for your own machines.
 ///
-/// A GB is 2³⁰ bytes, and a month 730 hours, as on AWS's bills.
+/// A GB is 2³⁰ bytes and a month is 730 hours, as on AWS's bills.
 public struct PriceBook: Hashable, Sendable, Codable {
   /// The prices of one storage tier, each 0 or more.
   public struct Rates: Hashable, Sendable, Codable {
-    /// An ACU of a serverless instance, for an hour.
+    /// The price per ACU-hour of a serverless instance.
     public var acuHour: Double
-    /// An hour of an instance, by the name of its class; nil or without the class: by `provisionedACUHour`.
+    /// The price per hour of each instance class; `provisionedACUHour` applies to classes that are not listed.
     public var instanceHour: [String: Double]?
-    /// An hour of each ACU, that is 2 GiB, of a provisioned instance whose class has no price.
+    /// The price per hour for each ACU (2 GiB) of a provisioned instance whose class has no price.
     public var provisionedACUHour: Double
-    /// A GB of the volume, for a month.
+    /// The price per GB-month of the volume.
     public var storageGBMonth: Double
-    /// A million reads or writes.
+    /// The price per million reads or writes.
     public var millionIOs: Double
-    /// A GB of backup beyond the size of the volume, for a month.
+    /// The price per GB-month of backup beyond the size of the volume.
     public var backupGBMonth: Double
 
-    /// Makes the prices of a tier.
+    /// Creates the prices of a tier.
     public init(
       acuHour: Double, instanceHour: [String: Double]? = nil, provisionedACUHour: Double, storageGBMonth: Double,
       millionIOs: Double, backupGBMonth: Double
@@ -30,30 +30,30 @@ public struct PriceBook: Hashable, Sendable, Codable {
 
   /// The version of this format.
   public var format = 1
-  /// Whose prices these are.
+  /// The name of the provider or offering.
   public var name: String
-  /// The day on which they were noted, `2026-12-22`.
+  /// The date on which the prices were recorded, such as `2026-12-22`.
   public var date: String
-  /// The currency, `USD`.
+  /// The currency, such as `USD`.
   public var currency: String
-  /// Where they come from.
+  /// The source of the prices.
   public var source: String?
   /// The prices of Standard.
   public var standard: Rates
   /// The prices of I/O-Optimized.
   public var ioOptimized: Rates
 
-  /// Makes a book.
+  /// Creates a price book.
   public init(name: String, date: String, currency: String, source: String? = nil, standard: Rates, ioOptimized: Rates)
   {
     (self.name, self.date, self.currency, self.source) = (name, date, currency, source)
     (self.standard, self.ioOptimized) = (standard, ioOptimized)
   }
 
-  /// Aurora's prices on demand in us-east-1.
+  /// Aurora's on-demand prices in us-east-1.
   ///
-  /// It has no price of a class, since published ones disagree: db.r6g.large is given with 0.22 to 0.30 an hour.
-  /// Classes are estimated by their size, from the middle of that.
+  /// It lists no instance classes, because published prices disagree: those of db.r6g.large range from 0.22 to 0.30 an
+  /// hour. The price of a class is estimated from its size and the middle of that range.
   public static let auroraUSEast1 = PriceBook(
     name: "Aurora in us-east-1", date: "2026-12-22", currency: "USD",
     source: "AWS's FAQ and blog on Aurora I/O, and published copies of the AWS Price List for ACU-hours; "

@@ -6,7 +6,7 @@ import BorealisParsing
 struct TraceReader {
   /// The number of lines above the header, such as a title, that are skipped.
   private static let titleLinesMax = 10
-  /// The longest usual time between samples, which allows for the longest day.
+  /// The maximum median interval between samples, which allows for the 25-hour day at the end of daylight saving time.
   private static let intervalMax: UInt64 = 25 * 3600
 
   private var table: TraceTable?

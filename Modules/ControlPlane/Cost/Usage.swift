@@ -1,7 +1,7 @@
 public import BorealisCapacityScaler
 public import BorealisClusterModel
 
-/// What a cluster has used of the things that are billed, whatever its storage tier.
+/// The billable resources that a cluster has used, independent of its storage tier.
 public struct Usage: Hashable, Sendable, Codable {
   /// The use of instances of one class.
   public struct Provisioned: Hashable, Sendable, Codable {
@@ -18,24 +18,24 @@ public struct Usage: Hashable, Sendable, Codable {
   public var acuSeconds = 0.0
   /// Provisioned instances by the name of their class.
   public var provisioned: [String: Provisioned] = [:]
-  /// Bytes of one copy of the pages, times seconds.
+  /// The size of one copy of the pages, integrated over time.
   public var storageByteSeconds = 0.0
-  /// Bytes by which the backup is larger than that, times seconds; a retention period of one day is free.
+  /// The size of the backup beyond that of the volume, integrated over time; a retention period of one day is free.
   public var backupByteSeconds = 0.0
   /// The log writes in units of 4 KiB, rounded up for each batch and counting one copy.
   public var writeIOs = 0.0
   /// Pages that instances have read from storage.
   public var readIOs = 0.0
 
-  /// Nothing was used.
+  /// Creates a usage of zero.
   public init() {}
 
-  /// Counts an instance that had `capacity` for so many seconds.
+  /// Adds the usage of an instance that had `capacity` for `seconds`.
   public mutating func addInstance(_ scaler: any CapacityScaler, _ capacity: InstanceCapacity, seconds: Double) {
     guard let size = (scaler as? ProvisionedScaler)?.instanceClass else { return acuSeconds += capacity.acu * seconds }
     provisioned[size.name, default: Provisioned(acu: size.capacity.acu)].seconds += seconds
   }
-  /// Adds `other`, `factor` times: -1 takes an earlier reading away.
+  /// Adds `other` multiplied by `factor`; a factor of -1 subtracts an earlier reading.
   public mutating func add(_ other: Usage, times factor: Double = 1) {
     let sums: [WritableKeyPath<Usage, Double>] = [
       \.seconds, \.pausedSeconds, \.acuSeconds, \.storageByteSeconds, \.backupByteSeconds, \.writeIOs, \.readIOs,
@@ -49,7 +49,7 @@ public struct Usage: Hashable, Sendable, Codable {
   ///
   /// A few minutes may be missing, as they are from a calendar day on which the cluster was restarted.
   package var isTooShortToExtrapolate: Bool { seconds > 0 && seconds < 86_400 - 600 }
-  /// The use of a month of 730 hours that is like the time that was measured.
+  /// The usage extrapolated to a month of 730 hours.
   public var month: Usage {
     var month = Usage()
     if seconds > 0 { month.add(self, times: PriceBook.secondsOfMonth / seconds) }
