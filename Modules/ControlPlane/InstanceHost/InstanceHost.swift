@@ -5,60 +5,60 @@ import BorealisComputeEngine
 import BorealisCore
 import BorealisVolumeHost
 
-/// Runs the instances of one cluster as the cluster orders: it opens the volume for them, and starts their engines.
+/// Opens the volume and runs the engines of one cluster's instances, as the cluster directs.
 ///
-/// The cluster decides and holds neither a volume nor an engine. Orders go in and reports come out, and all of them are
-/// values, so that a host can be a process on another machine. Only `engine(of:)` and `openedVolume` are for this
-/// process alone.
+/// The cluster makes the decisions, but owns neither the volume nor the engines. Its commands (`InstanceOrder`) and the
+/// host's reports are plain values, so that a host can be a process on another machine. Only `engine(of:)` and
+/// `openedVolume` are limited to this process.
 ///
 /// Contract:
-/// 1. A call that is not `async` never waits. A report is what the host knows at that moment.
-/// 2. Where `start` or `reassign` throws, the storage that was opened for the order is closed.
-/// 3. An order that is withdrawn while it is under way ends soon.
-/// 4. A run that the host has forgotten counts as one that has ended.
+/// 1. A call that is not `async` never blocks. A report contains the host's current information.
+/// 2. If `start` or `reassign` throws, the storage that was opened for the order is closed.
+/// 3. An order that is withdrawn while it is in progress ends promptly.
+/// 4. A run that the host does not know is treated as terminated.
 package protocol InstanceHost: Sendable {
-  /// Opens the volume for writing, which fences the writer before, and keeps it for an order to write at that epoch.
+  /// Opens the volume for writing, which fences the previous writer, and keeps it for a `.write` order with that epoch.
   ///
-  /// From then on the host archives the volume's log.
+  /// From then on, the host archives the volume's log.
   func takeVolume(for capacity: InstanceCapacity, _ taking: VolumeTaking) async throws(InstanceError) -> TakenVolume
-  /// Closes the volume, since another host is to write; in good order, it archives what was written first.
+  /// Closes the volume so that another host can write; if `isOrderly` is set, the remaining log is archived first.
   func releaseVolume(isOrderly: Bool) async
-  /// Waits until all that is durable now can be restored; gives the number of the history, and where it ends.
+  /// Waits until all durable commits can be restored, and returns the number and the end of the backup history.
   func archive() async throws(BackupError) -> (history: UInt64, head: ArchivePosition)
   /// Makes a clone copy the pages that it inherits, and returns whether it inherits any.
   func detach() async throws(BackupError) -> Bool
-  /// Starts an engine; returns when it takes connections.
+  /// Starts an engine, and returns when it accepts connections.
   func start(_ order: InstanceOrder) async throws(InstanceError) -> InstanceRun
-  /// Gives a running engine another duty: it is promoted, or follows a new writer.
+  /// Promotes a running engine, or attaches it to a new writer.
   func reassign(_ run: InstanceRun, _ order: InstanceOrder) async throws(InstanceError)
-  /// Ends the order of that number, if it is under way.
+  /// Cancels an order if it is in progress.
   func withdraw(order number: UInt64)
-  /// Has an engine take a step; false where the step's time was over before it was done.
+  /// Performs a step on an engine, and returns false if the step timed out.
   @discardableResult
   func perform(_ step: InstanceStep, on run: InstanceRun) async -> Bool
-  /// Asks an engine for a sign of life; what is wrong with it, or nil.
+  /// Checks an engine's health, and returns the error, or nil if it is healthy.
   func checkHealth(of run: InstanceRun, timeoutMilliseconds: UInt64) async -> EngineError?
-  /// Measures an instance; nil where the run is forgotten.
+  /// Measures an instance, or returns nil if the run is unknown.
   func measure(_ run: InstanceRun) async -> InstanceMeasurement?
-  /// Whether somebody of whom an engine's report does not tell would be cut off by its end.
+  /// Returns whether stopping an engine would disconnect clients that its report does not count.
   func hasOtherClients(_ run: InstanceRun) async -> Bool
-  /// Ends an engine as kill -9 would.
+  /// Terminates an engine as `kill -9` would.
   func terminate(_ run: InstanceRun)
-  /// Plays a fault, for drills and tests.
+  /// Injects a fault, for drills and tests.
   func inject(_ fault: EngineFault, into run: InstanceRun)
-  /// Stops all engines in good order, archives what they have written, and closes the volume.
+  /// Stops all engines gracefully, archives the remaining log, and closes the volume.
   func stop() async
 
-  /// The volume as the last writer has it; nil before the first one.
+  /// The state of the most recently opened volume, or nil if there is none.
   var volume: VolumeReport? { get }
-  /// The volume that was taken last, for the replication between Regions, which runs beside the writer.
+  /// The most recently opened volume, for replication between Regions, which runs alongside the writer.
   var openedVolume: Volume? { get }
-  /// How the backup is; nil before the first writer.
+  /// The status of the backup, or nil before the first writer.
   var backup: BackupStatus? { get }
-  /// What an engine has done.
+  /// Returns an engine's address and statistics.
   func report(of run: InstanceRun) -> InstanceReport
-  /// Where a reader stands in the volume; nil for a writer.
+  /// Returns a reader's position in the log, or nil for a writer.
   func position(of run: InstanceRun) -> ReaderPosition?
-  /// What clients of this process connect to; nil where the run is forgotten.
+  /// Returns the engine to which clients in this process connect, or nil if the run is unknown.
   func engine(of run: InstanceRun) -> (any EngineInstance)?
 }

@@ -5,16 +5,17 @@ import BorealisComputeEngine
 import BorealisCore
 import BorealisVolume
 
-/// What an instance is to be.
+/// A command from the cluster to its `InstanceHost` to run an instance with a given role and capacity.
 package struct InstanceOrder: Hashable, Sendable {
-  /// What it does with the volume.
+  /// How the instance uses the volume.
   package enum Duty: Hashable, Sendable {
-    /// It writes the volume that its host has taken at this epoch.
+    /// The instance writes to the volume that its host has opened in this epoch.
     case write(VolumeEpoch)
-    /// It follows the writer of this epoch, whose engine listens at `writer`, and shows at least `upTo` from the start.
+    /// The instance follows this epoch's writer, which listens at `writer`, and applies the log to `upTo` before
+    /// serving.
     case follow(VolumeEpoch, upTo: LSN, writer: EngineAddress?)
   }
-  /// Counted up by the cluster, which may withdraw the order by it.
+  /// A sequence number with which the cluster can withdraw the order.
   package let number: UInt64
   package let instance: InstanceIdentifier
   package let zone: ZoneID
@@ -31,26 +32,26 @@ package struct InstanceOrder: Hashable, Sendable {
   }
 }
 
-/// How a host comes by the volume for a writer.
+/// How a host opens or creates the volume for a writer.
 package enum VolumeTaking: Sendable {
   case open
   case openOrCreate
-  /// It is created, and shows a state of some backup.
+  /// Creates the volume from a point in a backup.
   case create(from: VolumeOrigin)
-  /// It is opened, and shows an earlier state of its own from then on.
+  /// Opens the volume, and backtracks it to a point in its own backup.
   case backtrack(to: VolumeOrigin)
 }
 
-/// What came of taking the volume.
+/// The result of opening the volume for a writer.
 package struct TakenVolume: Sendable {
   package let epoch: VolumeEpoch
-  /// After a backtrack, the position in the backup that the volume has left.
+  /// After a backtrack, the position in the backup at which the volume was before.
   package var left: ArchivePosition?
 }
 
-/// One engine of an instance, from its start to its end.
+/// Identifies one run of an instance's engine, from its start to its termination.
 ///
-/// An instance that is started again has another run.
+/// A restarted instance has a new run.
 package struct InstanceRun: Hashable, Sendable {
   package let instance: InstanceIdentifier
   /// The number of the order that started it.
@@ -58,29 +59,29 @@ package struct InstanceRun: Hashable, Sendable {
 }
 
 extension InstanceRun {
-  /// A run that no host knows.
+  /// Creates a placeholder that matches no run of any host.
   package init(unstarted instance: InstanceIdentifier) { self.init(instance: instance, number: 0) }
 }
 
-/// What a running engine can be told to do; `EngineInstance` has a method for each.
+/// An operation on a running engine; `EngineInstance` has a method for each case.
 package enum InstanceStep: Hashable, Sendable {
   case prepareHandover
   case drain(milliseconds: UInt64)
   case finishHandover(milliseconds: UInt64)
-  /// Its page cache gets that size, too.
+  /// Resizes the engine and its page cache.
   case resize(InstanceCapacity, within: ClosedRange<InstanceCapacity>)
-  /// It ends in good order, and its host forgets it.
+  /// Stops the engine gracefully, and removes the run from its host.
   case stop
 }
 
 /// Why an order was not carried out.
 package enum InstanceError: Error, Sendable {
-  /// The volume could not be opened or followed; the engine is as it was.
+  /// The volume could not be opened or followed; the engine is unchanged.
   case volume(VolumeError)
-  /// The backup that the volume was to be taken back in, or made from, has failed; the volume is closed and as it was.
+  /// The backup for a backtrack or a restore has failed; the volume is closed and unchanged.
   case backup(BackupError)
-  /// The cluster withdrew the order before the engine heard of it.
+  /// The cluster withdrew the order before it reached the engine.
   case withdrawn
-  /// The engine failed at it, and has to be started anew.
+  /// The engine has failed, and has to be restarted.
   case engine(EngineError)
 }

@@ -5,31 +5,31 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// What a host tells its cluster without being asked.
+/// A notification from an `InstanceHost` to its cluster.
 package enum InstanceNotice: Sendable {
   /// An engine is being started.
   case starting(InstanceIdentifier, InstanceRole)
   /// A server has written a line to its log.
   case log(InstanceIdentifier, LogLevel, String)
-  /// An instance waits for something; the text is empty when it does not any more.
+  /// An instance is waiting for what the text describes; an empty text means that the wait has ended.
   case waits(InstanceIdentifier, String)
   /// An event of an engine, with its name and a message for operators.
   case event(InstanceIdentifier, String, LogLevel, String)
-  /// The volume's writer tells something.
+  /// An event of the volume's writer.
   case volume(VolumeEvent)
-  /// The archiver tells something.
+  /// An event of the archiver.
   case backup(BackupEvent)
   /// The archiver reports what it has found in the backup destination.
   case backupNotice(BackupNotice)
 }
 
-/// What an engine has done, and where it is found.
+/// An engine's address, statistics and problems.
 package struct InstanceReport: Sendable {
   package var address: EngineAddress?
   package var statistics = EngineStatistics()
-  /// The age of what a reader shows, in milliseconds; nil where it shows what its storage does.
+  /// The replica lag that the engine reports, in milliseconds; nil if it equals the lag of its volume reader.
   package var lagMilliseconds: Double?
-  /// Why a reader should restart when it is its turn.
+  /// The reason why a reader requests a restart, or nil if it does not.
   package var restartReason: String?
   /// Why the CPU or memory limit of the instance could not be set.
   package var limitProblem: String?
@@ -38,9 +38,9 @@ package struct InstanceReport: Sendable {
   package init() {}
 }
 
-/// What an instance takes of its machine and of storage.
+/// An instance's use of CPU, memory and storage I/O.
 package struct InstanceMeasurement: Sendable {
-  /// The number of the order that gave it its storage: counters begin anew with each.
+  /// The number of the order that attached the instance to storage; the counters restart with each order.
   package let order: UInt64
   package let engine: EngineUsage
   package let cache: CacheUse
@@ -48,27 +48,27 @@ package struct InstanceMeasurement: Sendable {
   package var throttledNanoseconds: UInt64 = 0
 }
 
-/// Where a reader stands in the volume.
+/// A reader's position in the volume's log.
 package struct ReaderPosition: Sendable {
-  /// The LSN up to which it shows the volume.
+  /// The VDL up to which the reader has applied the log.
   package let applied: LSN
-  /// The lowest LSN at which somebody reads there.
+  /// The lowest read point that is in use on the reader.
   package let lowestReadPoint: LSN
-  /// When the last mini-transaction that it shows was committed, in nanoseconds since 1970.
+  /// The commit time of the last applied mini-transaction, in nanoseconds since 1970.
   package let timestamp: UInt64
-  /// Bytes of pages that it has read from storage, or a few more.
+  /// The bytes of pages that the reader has read from storage, which may be slightly overcounted.
   package let bytesRead: UInt64
 }
 
-/// The volume as a writer has it.
+/// The state of the volume as its writer sees it.
 package struct VolumeReport: Sendable {
   package let epoch: VolumeEpoch
   package let vdl: LSN
   /// Whether the writer has closed it.
   package let hasEnded: Bool
-  /// Whether somebody else has opened it since.
+  /// Whether another writer has opened the volume since.
   package let isFenced: Bool
-  /// Whether the nodes that run are a write quorum of each group.
+  /// Whether the running nodes form a write quorum in every protection group.
   package let hasWriteQuorum: Bool
   package let groups: [GroupConfiguration]
   package let statistics: VolumeWriterStatistics

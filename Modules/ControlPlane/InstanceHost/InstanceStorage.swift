@@ -7,14 +7,14 @@ import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost
 
-/// Opens the volume for instances of this process, each time on a thread of its own.
+/// Opens the volume for the instances of this process; each blocking call runs on its own thread.
 struct InstanceStorage: Sendable {
-  /// How long a new reader is waited for while it comes no nearer to the writer, in milliseconds.
+  /// The time without progress after which attaching a new reader fails, in milliseconds.
   private static let patience: UInt64 = 10_000
   let access: VolumeAccess
   let options: VolumeOptions
 
-  /// Becomes the volume's one writer.
+  /// Opens or creates the volume for writing, which fences any other writer.
   func openWriter(
     _ capacity: InstanceCapacity, _ taking: VolumeTaking, succeeding former: Volume?
   ) async throws(InstanceError) -> Volume {
@@ -38,9 +38,9 @@ struct InstanceStorage: Sendable {
     do { return try Volume.isMissing(on: access) } catch { throw VolumeError(error, operation: "open") }
   }
 
-  /// Attaches a reader, and waits until it shows `lsn`; a writer that ends meanwhile is not waited for.
+  /// Attaches a reader and waits until it has applied `lsn`, or fails if the writer stops first.
   ///
-  /// It gives up when `isWanted` returns false, because a change of roles may be waiting for the reader to end.
+  /// It also fails when `isWanted` returns false, because a role change may be waiting for this call to end.
   func openReader(
     _ capacity: InstanceCapacity, following epoch: VolumeEpoch, upTo lsn: LSN, isWanted: @escaping @Sendable () -> Bool
   ) async throws(InstanceError) -> VolumeReaderHost {

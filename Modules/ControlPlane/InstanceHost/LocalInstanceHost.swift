@@ -8,24 +8,24 @@ import BorealisVolume
 import BorealisVolumeHost
 import Synchronization
 
-/// Runs instances in this process, or as its children where the engine is a server.
+/// Runs instances in this process, or as child processes if the engine is a server.
 package final class LocalInstanceHost: InstanceHost {
   private struct Running: Sendable {
     let run: InstanceRun
     let engine: any EngineInstance
     var storage: EngineStorage
-    /// The number of the order that gave it this storage.
+    /// The number of the order that attached the engine to `storage`.
     var order: UInt64
     var isTerminated = false
   }
   private struct State: Sendable {
-    /// The engines, the oldest first.
+    /// The engines, oldest first.
     ///
-    /// One that was terminated stays until its instance has another.
+    /// A terminated engine remains in the list until its instance has a new one.
     var running: [Running] = []
-    /// The orders under way, with their storage once that is open.
+    /// The orders in progress, each with its storage once that is open.
     var orders: [UInt64: EngineStorage?] = [:]
-    /// The volume that was opened last, in use or closed: the next writer takes over its cache.
+    /// The most recently opened volume, which is kept even if closed, because the next writer takes over its cache.
     var writer: Volume?
     var archiver: LogArchiverHost?
     var resources: [InstanceIdentifier: InstanceResources] = [:]
@@ -45,11 +45,11 @@ package final class LocalInstanceHost: InstanceHost {
   private let tell: @Sendable (InstanceNotice) -> Void
   private let state = Mutex(State())
 
-  /// Makes a host that runs nothing yet.
+  /// Creates a host without any instances.
   ///
   /// - Parameters:
-  ///   - options: those of a writer; the size of its cache comes from its capacity.
-  ///   - onNotice: called on any thread; it must not block.
+  ///   - options: The writer's options, except for the cache size, which is derived from its capacity.
+  ///   - onNotice: Receives notifications. It is called on any thread and must not block.
   package init(
     cluster: String, engine: any ComputeEngine, access: VolumeAccess, options: VolumeOptions,
     archiving: ArchiverSettings, features: EngineFeatures = EngineFeatures(),
@@ -70,7 +70,7 @@ package final class LocalInstanceHost: InstanceHost {
     -> TakenVolume
   {
     let previous = state.withLock { $0.writer }
-    // This process fences its own previous opening, which is not worth an event.
+    // This process is about to fence its own previous epoch, which should not be reported as an event.
     previous?.onEvent { [tell] event in
       if case .fenced = event { return }
       tell(.volume(event))
@@ -90,7 +90,7 @@ package final class LocalInstanceHost: InstanceHost {
     await archiver.startCopying()
     return taken
   }
-  /// Has the volume inherit an earlier state of its own, once the state that it leaves is in the backup.
+  /// Archives the volume's current state, and then makes the volume inherit the pages of the target state.
   private func backtrack(_ volume: Volume, to target: VolumeOrigin, _ archiver: LogArchiverHost)
     async throws(InstanceError) -> ArchivePosition?
   {
@@ -163,7 +163,7 @@ package final class LocalInstanceHost: InstanceHost {
     }
   }
 
-  /// Opens the storage that an order names, and has `body` give it to an engine.
+  /// Opens the storage for an order, and passes it to `body`, which attaches an engine to it.
   private func carryOut(
     _ order: InstanceOrder, _ body: (EngineStorage) async throws(EngineError) -> Void
   ) async throws(InstanceError) {
@@ -201,7 +201,7 @@ package final class LocalInstanceHost: InstanceHost {
   }
 
   package func withdraw(order number: UInt64) {
-    // An engine whose storage is closed gives up soon (contract 1 of `ComputeEngine`).
+    // Closing the storage makes the engine's pending call fail promptly (contract 1 of `ComputeEngine`).
     state.withLock { $0.orders.removeValue(forKey: number) }??.close()
   }
 
@@ -338,7 +338,7 @@ package final class LocalInstanceHost: InstanceHost {
   package func position(of run: InstanceRun) -> ReaderPosition? {
     guard case .reader(let reader, _)? = running(run)?.storage else { return nil }
     let statistics = reader.statistics
-    // A page that was waited for while it came ahead is counted twice.
+    // A page that is requested while it is being prefetched is counted twice.
     return ReaderPosition(
       applied: reader.appliedVDL, lowestReadPoint: reader.lowestReadPoint, timestamp: statistics.lastTimestamp,
       bytesRead: (statistics.cacheMisses + statistics.pagesAhead) * UInt64(reader.pageSize))
