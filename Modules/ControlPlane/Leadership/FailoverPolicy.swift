@@ -1,11 +1,12 @@
 public import BorealisCore
 
-/// Decides when the writer moves to another host; the pure logic of `borealis control`.
+/// Decides when the writer moves to another host; this is the deterministic logic of `borealis controller`.
 ///
-/// Any number of them may run, and none leads: each proposes by a compare-and-swap of the appointment in the cluster's
-/// store, which lets the first one through. So no lease has to end before a lost machine is replaced.
+/// Any number of failover controllers can run without electing a leader. Each proposes a writer assignment by
+/// compare-and-swap in the cluster store, and only the first proposal succeeds. A failover therefore never has to wait
+/// for a lease to expire.
 public struct FailoverPolicy: Sendable {
-  /// Why a host is appointed.
+  /// The reason for a new writer assignment.
   public enum Reason: String, Hashable, Sendable {
     case first = "no host was appointed yet"
     case ended = "the writer's process has ended"
@@ -30,47 +31,50 @@ public struct FailoverPolicy: Sendable {
       }
     }
   }
-  /// A compare-and-swap that is to be tried.
+  /// A compare-and-swap of the writer assignment that the caller should attempt.
   public struct Proposal: Hashable, Sendable {
-    /// What the store has to have.
+    /// The assignment that the store must currently have.
     public var expected: WriterAssignment?
-    /// What it gets; hosts are told once the store has taken it.
+    /// The new assignment, which is announced to the hosts only after the store has accepted it.
     public var appointment: WriterAssignment
-    /// Why.
+    /// The reason for the new assignment.
     public var reason: Reason
   }
   private static let second: UInt64 = 1_000_000_000
-  /// How long a trouble has to last, in nanoseconds, and how long hosts have to tell of an appointment that they know.
+  /// The thresholds for decisions, in nanoseconds.
+  ///
+  /// In order, they limit how long the assigned host may report a problem, how long it may be unreachable from this
+  /// controller alone, and how long hosts may take to report an assignment.
   private static let (troubleMax, unreachableMax, settling) = (3 * second, 30 * second, 2 * second)
 
-  /// What it has heard.
+  /// The failure detector, which holds the hosts' reports.
   public var roll: FailureDetector
-  /// What the store had when it was read last; the outer nil: it was not read, or did not answer.
+  /// The result of the last read of the store; the outer optional is nil if there was none or it failed.
   private var stored: WriterAssignment??
-  /// The appointed host has told of trouble since then.
+  /// The assignment whose host reports a problem, and the time from which the problem is counted.
   private var trouble: (appointment: WriterAssignment, since: Instant)?
   private var firstHeardAt: Instant?
-  /// The appointment that `decide` saw last.
+  /// The assignment that `decide` saw last.
   private var watched: WriterAssignment?
-  /// Whether its host was silent here when it was appointed, and has been ever since.
+  /// Whether the assigned host has been unreachable from this controller ever since it was assigned.
   private var isStranger = false
-  /// How many such hosts were appointed lately; each makes this control wait four times as long.
+  /// The number of recent assignments to such hosts; each one quadruples this controller's timeout.
   private var strangers = 0
   /// The number of assignments in a row under which the engine did not start, and the last of them.
   private var engineFailures: (count: Int, last: WriterAssignment?) = (0, nil)
 
-  /// Knows nothing yet.
+  /// Creates a policy that has no reports and has not read the store.
   public init(now: Instant) { roll = FailureDetector(now: now) }
 
-  /// Takes in what the store has, after a read or a swap.
+  /// Records the stored assignment, after a read or a successful compare-and-swap.
   public mutating func read(_ appointment: WriterAssignment?, now: Instant) {
     stored = .some(appointment)
     roll.learn(appointment, now: now)
   }
-  /// Notes that the store does not answer, or has refused a swap: nothing is proposed before the next `read`.
+  /// Records that the store is unreachable or has rejected a swap, which suspends proposals until the next `read`.
   public mutating func loseStore() { stored = nil }
 
-  /// What is to be tried now; called at least ten times a second.
+  /// Returns the assignment to propose now, if any; call it at least ten times a second.
   public mutating func decide(now: Instant) -> Proposal? {
     roll.tick(now: now)
     let hosts = roll.heard(now: now)
@@ -88,7 +92,7 @@ public struct FailoverPolicy: Sendable {
 
   private mutating func reasonToMove(_ hosts: [HostState], _ now: Instant) -> Reason? {
     guard let current = roll.appointment else {
-      // Hosts may know of one that the store has forgotten.
+      // Wait for reports first, because the hosts may know an assignment that the store has lost.
       return firstHeardAt.map { now.nanoseconds(since: $0) >= Self.settling } == true ? .first : nil
     }
     let writer = hosts.first { $0.name == current.host }
@@ -100,7 +104,7 @@ public struct FailoverPolicy: Sendable {
     if writer.appointment == current, writer.duty == .writes { engineFailures = (0, nil) }
     let engineFailed = writer.appointment == current && writer.duty == .failed && writer.engineFailed == true
     if engineFailed, engineFailures.last != current { engineFailures = (engineFailures.count + 1, current) }
-    // A host that speaks and hears nothing never learns that it is appointed.
+    // A host that can send but not receive never learns that it is assigned the writer.
     let isDeaf = writer.appointment != current
     let hasFailed = writer.duty == .failed && roll.plantedBug != .ignoreFailure
     guard isDeaf ? roll.plantedBug != .waitForDeafHost : !writer.reachesQuorum || hasFailed || !writer.isCandidate
@@ -108,9 +112,9 @@ public struct FailoverPolicy: Sendable {
       trouble = nil
       return nil
     }
-    // Nodes that come back are heard by one host a moment before the other: that must not count as a difference.
+    // When nodes return, one host reaches them slightly before the others, which must not cause a failover.
     let isAlone = !writer.reachesQuorum && !hosts.contains { $0.isCandidate && $0.reachesQuorum }
-    // No host can open the volume without the store, so the appointed one gets its time once the store is back.
+    // No host can open the volume without the store, so the timeout starts only when the store is reachable again.
     let lacksStore = writer.reachesQuorum && stored == nil
     if trouble?.appointment != current || isAlone || lacksStore { trouble = (current, now) }
     // Once the engine has failed on every host, each further round takes four times as long, up to 48 s for a host.
@@ -121,7 +125,7 @@ public struct FailoverPolicy: Sendable {
     return writer.reachesQuorum ? .failed : .cutOff
   }
 
-  /// Counts the appointments of hosts that this control does not hear, until one appointment has lasted.
+  /// Counts the assignments to hosts that this controller cannot reach, until one assignment lasts for a minute.
   private mutating func watch(_ current: WriterAssignment, isHeard: Bool, _ now: Instant) {
     if current != watched {
       isStranger = !isHeard && watched != nil && now.nanoseconds(since: roll.listeningSince) >= FailureDetector.silence
@@ -132,12 +136,14 @@ public struct FailoverPolicy: Sendable {
     if now.nanoseconds(since: roll.appointedAt) >= 2 * Self.unreachableMax { strangers = 0 }
   }
 
-  /// Judges an appointed host that this control does not hear; the control may be the one that is cut off.
+  /// Decides whether to replace an unreachable assigned host, given that this controller may be the partitioned one.
+  ///
+  /// A *witness* is a reachable host that knows the current assignment and reaches a write quorum.
   private func reasonToMove(fromSilent current: WriterAssignment, _ hosts: [HostState], _ now: Instant) -> Reason? {
     guard let silence = roll.silence(of: current.host, now: now) else { return .ended }
     let age = now.nanoseconds(since: roll.appointedAt)
-    // A network that comes back brings one host a moment before the other. So silence counts only for the time in
-    // which a witness was heard, and reached the nodes.
+    // After a partition ends, hosts reconnect at slightly different times. Missing heartbeats therefore count only for
+    // the time in which a witness was continuously available.
     let witnessed = hosts.filter { $0.appointment == current && $0.reachesQuorum }.map {
       roll.plantedBug == .trustNewcomers ? .max : roll.steadiness(of: $0.name, now: now)
     }
@@ -145,14 +151,17 @@ public struct FailoverPolicy: Sendable {
     if doubt >= FailureDetector.silence + Self.unreachableMax { return .unreachable }
     let isHeard = hosts.contains { $0.appointment == current ? $0.hearsWriter : age < Self.settling }
     guard !isHeard || roll.plantedBug == .ignoreWitnesses else { return nil }
-    // Whoever has appointed a stranger hears it. Two such controls would take the writer from each other every second.
+    // The controller that made this assignment can reach the host. Without a back-off, two controllers that reach
+    // different hosts would move the writer back and forth every second.
     let backOff = isStranger && roll.plantedBug != .neverBackOff ? 2 * strangers : 0
-    // A witness that is cut off itself misses the writer a moment before it misses the nodes, so a minority waits.
+    // A partitioned witness loses the writer slightly before it loses the nodes, so wait longer without a majority.
     let margin = 2 * hosts.count > roll.count ? 0 : FailureDetector.silence / 2
     return doubt >= min((FailureDetector.silence << backOff) + margin, Self.unreachableMax) ? .silent : nil
   }
 
-  /// The best tier first, and within that the hosts in turn; one that has failed only where there is no other.
+  /// Chooses the eligible host with the lowest promotion tier, and rotates by name among equal ones.
+  ///
+  /// Tiers are ignored after a failure to start the writer. The current host is chosen only if there is no other.
   private func successor(among hosts: [HostState], _ reason: Reason) -> String? {
     let current = roll.appointment?.host ?? ""
     func rank(_ host: HostState) -> (Int, Int, Int, String) {

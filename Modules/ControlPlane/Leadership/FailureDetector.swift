@@ -1,45 +1,45 @@
 public import BorealisCore
 
-/// The hosts that somebody has heard, and the highest appointment that anybody has named.
+/// Tracks which hosts are reachable from their heartbeats, and the highest writer assignment that has been reported.
 public struct FailureDetector: Sendable {
-  /// After so many nanoseconds without a word a host counts as silent.
+  /// The time without a heartbeat after which a host counts as unreachable, in nanoseconds.
   public static let silence: UInt64 = 1_200_000_000
-  /// A gap of so many nanoseconds between two ticks means that the listener itself did not run.
+  /// A longer gap between two ticks means that this process was suspended; the unit is nanoseconds.
   private static let pause: UInt64 = 500_000_000
 
   private struct Entry: Sendable {
     var state: HostState
     var heardAt: Instant
-    /// When its machine last said that its process is gone; nil where it has spoken since.
+    /// The last time at which the host's machine refused a connection to it; nil if a heartbeat has arrived since.
     var endedAt: Instant?
-    /// Since when it has been heard without a gap, and has always said that it reaches a quorum.
+    /// The time since which the host has been continuously reachable and has reported a write quorum.
     var steadySince: Instant?
   }
-  /// The highest appointment so far.
+  /// The highest writer assignment that is known.
   public private(set) var appointment: WriterAssignment?
-  /// Since when that is known.
+  /// The time at which that assignment became known.
   public private(set) var appointedAt: Instant
-  /// Since when the listener has run without a pause.
+  /// The time since which this process has run without being suspended.
   public private(set) var listeningSince: Instant
   private var tickedAt: Instant
-  /// By name.
+  /// The known hosts, sorted by name.
   private var entries: [Entry] = []
   package var plantedBug: LeadershipBug?
 
-  /// Knows nobody yet.
+  /// Creates a detector that knows no hosts.
   public init(now: Instant) { (appointedAt, listeningSince, tickedAt) = (now, now, now) }
 
-  /// Notes that the listener runs; called at least ten times a second.
+  /// Records that this process is running; call it at least ten times a second.
   public mutating func tick(now: Instant) {
     if now.nanoseconds(since: tickedAt) > Self.pause { listeningSince = now }
     tickedAt = now
   }
-  /// Takes an appointment in, where it is higher than the one that is known.
+  /// Adopts a writer assignment if it is higher than the known one.
   public mutating func learn(_ other: WriterAssignment?, now: Instant) {
     guard let other, appointment.map({ $0 < other }) ?? true else { return }
     (appointment, appointedAt) = (other, now)
   }
-  /// Takes in what a host says.
+  /// Records a host's heartbeat.
   public mutating func hear(_ state: HostState, now: Instant) {
     learn(state.appointment, now: now)
     let since = entries.first { $0.state.name == state.name && Self.isHeard($0, now) }?.steadySince ?? now
@@ -47,36 +47,38 @@ public struct FailureDetector: Sendable {
     let place = entries.firstIndex { $0.state.name > state.name } ?? entries.count
     entries.insert(Entry(state: state, heardAt: now, steadySince: state.reachesQuorum ? since : nil), at: place)
   }
-  /// Notes that a host's machine says that its process is gone.
+  /// Records that a host's process has terminated, as shown by its machine refusing connections.
   ///
-  /// That counts from the last tick, and for as long as `silence`: the process may be back by then.
+  /// This evidence is valid for `silence` nanoseconds from the last tick, because the process may restart.
   public mutating func noteEnd(of name: String) {
     for i in entries.indices where entries[i].state.name == name { entries[i].endedAt = tickedAt }
   }
-  /// Forgets a host that is not appointed.
+  /// Forgets a host, unless it is assigned the writer.
   public mutating func forget(_ name: String) {
     if name != appointment?.host { entries.removeAll { $0.state.name == name } }
   }
 
-  /// How many hosts it knows, silent ones too.
+  /// The number of known hosts, including unreachable ones.
   var count: Int { entries.count }
   /// The names of the known hosts that can run the writer, including unreachable ones.
   var candidates: [String] { entries.filter(\.state.isCandidate).map(\.state.name) }
-  /// What the hosts that are not silent have said last, by name.
+  /// Returns the last reported state of each reachable host, sorted by name.
   public func heard(now: Instant) -> [HostState] {
     entries.filter { Self.isHeard($0, now) }.map(\.state)
   }
   private static func isHeard(_ entry: Entry, _ now: Instant) -> Bool {
     entry.endedAt == nil && now.nanoseconds(since: entry.heardAt) < silence
   }
-  /// For how many nanoseconds a host has been heard to reach a quorum, without a gap and while the listener ran.
+  /// Returns the nanoseconds for which a host has continuously reported a write quorum while this process was running.
   func steadiness(of name: String, now: Instant) -> UInt64 {
     guard let since = entries.first(where: { $0.state.name == name && Self.isHeard($0, now) })?.steadySince else {
       return 0
     }
     return now.nanoseconds(since: max(since, listeningSince))
   }
-  /// For how many nanoseconds a host has said nothing while the listener ran; nil where it has just ended.
+  /// Returns the nanoseconds without a heartbeat from a host while this process was running.
+  ///
+  /// The result is nil if the host's process is known to have terminated.
   public func silence(of name: String, now: Instant) -> UInt64? {
     guard let entry = entries.first(where: { $0.state.name == name }) else {
       return now.nanoseconds(since: max(listeningSince, appointedAt))
@@ -86,15 +88,16 @@ public struct FailureDetector: Sendable {
   }
 }
 
-// What a host makes of its roll.
+// The decisions that a host derives from its own failure detector.
 extension FailureDetector {
-  /// How long a host that hands the role over may take for that, in nanoseconds.
+  /// The timeout for the predecessor to stop its writer in a planned failover, in nanoseconds.
   private static let handover: UInt64 = 10_000_000_000
 
-  /// Whether the host of that name is to run the writer now.
+  /// Returns whether the named host may start the writer now.
   ///
-  /// It lets a predecessor end its transactions first, unless that is silent or takes too long. The answer can turn
-  /// false again when a silent predecessor is heard: a host closes its writer only where another host is appointed.
+  /// In a planned failover, the predecessor first finishes its transactions, unless it is unreachable or times out. The
+  /// result can become false again if the predecessor becomes reachable, so a host stops a running writer only when
+  /// another host is assigned.
   public func isToWrite(_ name: String, now: Instant) -> Bool {
     guard let appointment, appointment.host == name else { return false }
     guard now.nanoseconds(since: appointedAt) < Self.handover, plantedBug != .skipDrain,
@@ -102,7 +105,7 @@ extension FailureDetector {
     else { return true }
     return former.duty == .follows
   }
-  /// Whether the appointed host has lately said that it reaches a quorum.
+  /// Returns whether the assigned host is reachable and reports a write quorum.
   public func hearsWriter(now: Instant) -> Bool {
     heard(now: now).contains { $0.name == appointment?.host && $0.reachesQuorum }
   }

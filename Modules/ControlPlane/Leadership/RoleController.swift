@@ -32,14 +32,14 @@ package struct RoleController: Sendable {
     /// Stop the writer, if there is one, and close the volume. If it is graceful, open transactions may finish.
     case demote(isGraceful: Bool)
   }
-  /// What an action has failed on.
+  /// The component that caused an action to fail.
   package enum Failure: Sendable { case store, engine, other }
   /// What a process knows of its Region, from the volume or from the host that holds it.
   package struct Region: Sendable {
     package enum Role: Sendable { case unknown, secondary, primary }
     package enum Reach: Sendable { case noRegion, someRegions, allRegions }
 
-    /// What the current opening of the volume says; a volume that has not joined counts as a secondary's.
+    /// The role as read from the volume in the current epoch; a Region that has not joined counts as a secondary.
     package var role = Role.unknown
     /// Identifies the term of the global database, if it is known.
     package var term: UInt64?
@@ -78,7 +78,7 @@ package struct RoleController: Sendable {
   package private(set) var state = State.following
   /// The assignment under which the process holds the volume or is opening it.
   package private(set) var served: WriterAssignment?
-  /// How long a primary that starts waits to hear of a later term from Regions that are unreachable, in milliseconds.
+  /// The time that a starting primary waits for unreachable Regions to report a later term, in milliseconds.
   package var listening: UInt64 = 3000
   package var plantedBug: LeadershipBug?
   private let host: String
@@ -95,7 +95,7 @@ package struct RoleController: Sendable {
 
   // MARK: Transitions
 
-  /// Takes in the current situation, and returns the action that it requires.
+  /// Records the current inputs, and returns the action that they require.
   package mutating func step(_ inputs: Inputs, now: Instant) -> Action? {
     self.inputs = inputs
     observe(now)
@@ -179,7 +179,7 @@ package struct RoleController: Sendable {
   }
   /// What the host reports to the failover controllers.
   package var duty: HostState.Duty {
-    // It stays failed while it tries again, or no failover controller would see the failure last.
+    // Keep reporting the failure during retries, or it would never last long enough for a controller to act.
     let isHidden = failure?.kind == .store && plantedBug == .waitSilently
     let hasFailed = inputs.assignment?.host == host && (failure != nil && !isHidden || inputs.isExcluded)
     switch state {

@@ -1,59 +1,60 @@
-/// Which host of a cluster is to run the writer.
+/// The numbered record that names the host that runs a cluster's writer.
 ///
-/// Controls replace it in the cluster's store by compare-and-swap, and everybody passes on the highest one that they
-/// know. No commit rests on it: where two hosts believe that they are appointed, the volume's epoch fences one.
+/// Failover controllers replace it in the cluster store by compare-and-swap, and every process reports the highest one
+/// that it knows. The safety of commits does not depend on it: if two hosts both act as the writer, the volume epoch
+/// fences one of them.
 public struct WriterAssignment: Hashable, Comparable, Sendable, Codable {
-  /// Counted up with each appointment, from 1.
+  /// A number that starts at 1 and increases with each assignment.
   public var term: UInt64
   /// The host's name.
   public var host: String
-  /// The host that hands the role over in good order; nil where the writer has failed.
+  /// The host that hands the writer over in a planned failover, or nil for any other assignment.
   public var predecessor: String?
-  /// The instance that is to write; nil leaves that to the host.
+  /// The instance to promote, or nil to let the host choose.
   public var instance: String?
 
-  /// Makes an appointment.
+  /// Creates a writer assignment.
   public init(term: UInt64, host: String, predecessor: String? = nil, instance: String? = nil) {
     (self.term, self.host, self.predecessor, self.instance) = (term, host, predecessor, instance)
   }
-  /// By term; the rest decides between two that a forgetful store has given the same one.
+  /// Orders assignments by term; the other fields break ties, which can occur after the store has lost its data.
   public static func < (lhs: WriterAssignment, rhs: WriterAssignment) -> Bool {
     (lhs.term, lhs.host, lhs.predecessor ?? "", lhs.instance ?? "")
       < (rhs.term, rhs.host, rhs.predecessor ?? "", rhs.instance ?? "")
   }
 }
 
-/// What a host tells all others ten times a second.
+/// The state that a host reports in its heartbeat, ten times a second.
 public struct HostState: Hashable, Sendable, Codable {
-  /// What it does with the volume.
+  /// A host's role with respect to the volume.
   public enum Duty: String, Hashable, Sendable, Codable {
-    /// It has no writer.
+    /// The host has no writer.
     case follows
-    /// It is appointed, and its writer takes no connections yet; or it hands the role over.
+    /// The host is starting its writer, or is handing the role over.
     case changes
-    /// Its writer takes connections.
+    /// The host's writer accepts connections, or the host replicates into the volume of a secondary Region.
     case writes
-    /// It is appointed, and could not start a writer, or somebody else has opened the volume since.
+    /// The host is assigned the writer but could not start it, or another process has opened the volume since.
     case failed
   }
-  /// Its name, which no other host of the cluster has.
+  /// The host's name, which is unique in the cluster.
   public var name: String
-  /// The highest appointment that it knows.
+  /// The highest writer assignment that the host knows.
   public var appointment: WriterAssignment?
-  /// What it does with the volume.
+  /// The host's current role.
   public var duty = Duty.follows
-  /// Whether it may be appointed; an application that only joins may not.
+  /// Whether the host can be assigned the writer; false for an application that only joins the cluster.
   public var isCandidate = true
-  /// Whether a write quorum of storage nodes has been heard there lately.
+  /// Whether the host has recently received reports from a write quorum of storage nodes.
   public var reachesQuorum = false
-  /// Whether it has lately heard the appointed host say that it reaches a quorum.
+  /// Whether the assigned host is reachable from this one and reports a write quorum.
   public var hearsWriter = false
-  /// The best promotion tier of its instances: lower ones are appointed first.
+  /// The lowest promotion tier of the host's instances; hosts with lower tiers are preferred.
   public var tier = 1
   /// True if it has opened the volume but its engine did not start, which is likely to happen on other hosts too.
   package var engineFailed: Bool?
 
-  /// A host that has just started.
+  /// Creates the state of a host that has just started.
   public init(name: String) { self.name = name }
 
   /// Decodes the state of a host of any release.

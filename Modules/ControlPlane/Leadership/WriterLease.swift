@@ -13,7 +13,7 @@ import BorealisCore
 package struct WriterLease: Sendable {
   /// The time without evidence after which the host is cut off, in nanoseconds.
   package static let duration: UInt64 = 4_000_000_000
-  /// The longest gap between two ticks in which the host cannot have been replaced for its silence, in nanoseconds.
+  /// The longest gap between two ticks in which missed heartbeats cannot have caused a failover, in nanoseconds.
   package static let pauseMax: UInt64 = 1_000_000_000
   /// The greatest assumed age of a report that still counts, including the time for which it was queued.
   private static let reportAge = FailureDetector.silence + 300_000_000
@@ -53,7 +53,8 @@ package struct WriterLease: Sendable {
     let assigned = others.first { $0.name == assignment.host }
     let hasEvidence: Bool
     if assignment.host == host {
-      // A silent host is forgotten after some minutes, so agreement extends a lease but does not renew an expired one.
+      // An unreachable host is forgotten after some minutes, so agreement extends a lease but cannot renew an expired
+      // one.
       let candidates = detector.candidates.filter { $0 != host }
       let agreeing = others.filter { $0.isCandidate && $0.appointment == assignment }
       hasEvidence = nodesAgree || !isExpired && !candidates.isEmpty && agreeing.count == candidates.count
