@@ -1,16 +1,18 @@
-/// What an operator asks of a global database, in any of its Regions.
+/// A management request for a global database, which any of its Regions accepts.
 public enum GlobalRequest: Hashable, Sendable, Codable {
-  /// Describe it; answered with `.global`.
+  /// Describes the global database; the reply is `.global`.
   case status
-  /// Make a secondary the primary without any loss; nil: the one that is asked, or else the most advanced one.
-  case switchover(to: String?)
-  /// Make a secondary the primary without waiting for the old one; nil: the most advanced one.
+  /// Promotes a secondary without data loss.
   ///
-  /// Unless loss is allowed, it is refused with the words that say what would be lost.
+  /// The default is the receiving Region if it is a secondary, and otherwise the most up-to-date secondary.
+  case switchover(to: String?)
+  /// Promotes a secondary, by default the most up-to-date one, without waiting for the old primary.
+  ///
+  /// Unless `allowsLoss` is set, the request is refused with a description of what would be lost.
   case failover(to: String?, allowsLoss: Bool)
-  /// Make a secondary a database of its own, or forget one that is gone; nil: the one that is asked.
+  /// Makes a secondary a standalone database, or removes an unreachable one; the default is the receiving Region.
   case detach(String?)
-  /// Set the recovery point, in milliseconds; nil: none.
+  /// Sets the recovery point objective in milliseconds, or removes it for nil.
   case recoveryPoint(milliseconds: UInt64?)
 }
 
@@ -18,19 +20,19 @@ public enum GlobalRequest: Hashable, Sendable, Codable {
 public struct GlobalStatus: Hashable, Sendable, Codable {
   /// One Region.
   public struct Region: Hashable, Sendable, Codable {
-    /// What a Region does.
+    /// The replication state of a Region.
     public enum State: String, Hashable, Sendable, Codable {
-      /// It is the primary, and its writer takes connections.
+      /// It is the primary, and its writer accepts connections.
       case writing
       /// It is the primary, and has no writer at the moment.
       case changing
-      /// It has not had all pages yet, and cannot be read or take over.
+      /// It has not completed its initial copy, so it cannot serve reads or be promoted.
       case copying
       /// It compares its pages with the primary's.
       case comparing
       /// It applies the primary's log.
       case following
-      /// It has all pages of some earlier moment, and gets nothing from the primary.
+      /// It has a complete earlier state, but is not receiving anything from the primary.
       case waiting
       /// It is unreachable from the Region that was asked.
       case silent
@@ -77,7 +79,7 @@ public struct GlobalStatus: Hashable, Sendable, Codable {
   public var generation: UInt32 = 0
   /// The recovery point objective (RPO) in milliseconds; nil if none is set.
   public var recoveryPointMilliseconds: UInt64?
-  /// Whether commits wait at the moment, so that the recovery point holds.
+  /// Whether commits are currently waiting in order to meet the recovery point objective.
   public var areCommitsWaiting = false
   /// The Regions, the primary first.
   public var regions: [Region] = []
@@ -87,13 +89,13 @@ public struct GlobalStatus: Hashable, Sendable, Codable {
   package init(identifier: String, region: String) { (self.identifier, self.region) = (identifier, region) }
 }
 
-/// What a switchover or a failover has done.
+/// The result of a switchover or a failover between Regions.
 public struct RegionChange: Hashable, Sendable, Codable, CustomStringConvertible {
-  /// The primary before.
+  /// The name of the old primary.
   public let from: String
-  /// The primary now.
+  /// The name of the new primary.
   public let to: String
-  /// The time from the request until the new writer took connections.
+  /// The time from the request until the new writer accepted connections.
   public let milliseconds: UInt64
   /// A description of the commits that may have been lost; nil after a switchover.
   public let loss: String?

@@ -201,7 +201,7 @@ extension HealthCheck {
   private static let regionRules: [Rule] = [
     Rule("commits-waiting", .critical) { _, seen in
       guard let global = seen.global else { return [] }
-      // While a secondary is following, commits wait only briefly and as a matter of course.
+      // While a secondary is following, brief waits are normal.
       return problem(
         if: global.areCommitsWaiting && !global.regions.contains { $0.state == .following },
         "commits wait for a secondary Region in order to meet the recovery point objective")

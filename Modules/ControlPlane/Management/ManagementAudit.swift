@@ -10,7 +10,7 @@ package struct ManagementAudit: Sendable {
   /// Receives the error of a request, or nil if it has succeeded.
   package typealias Completion = @Sendable (ManagementError?) async -> Void
 
-  /// Who has sent the request that the current task handles.
+  /// The sender of the request that the current task handles.
   @TaskLocal package static var caller: String?
 
   /// Records that a request begins, and returns nil if it is one that only reads.

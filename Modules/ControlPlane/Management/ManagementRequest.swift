@@ -43,7 +43,7 @@ public enum ManagementRequest: Hashable, Sendable, Codable {
     public var staticMembers: [String]?
     /// The instances to which the endpoint does not route.
     public var excludedMembers: [String]?
-    /// Makes a rule.
+    /// Creates a rule.
     public init(kind: CustomEndpoint.Kind? = nil, staticMembers: [String]? = nil, excludedMembers: [String]? = nil) {
       (self.kind, self.staticMembers, self.excludedMembers) = (kind, staticMembers, excludedMembers)
     }
@@ -54,13 +54,13 @@ public enum ManagementRequest: Hashable, Sendable, Codable {
     case killWriter = "kill-writer"
     /// Kills the current writer during its next commit.
     case killDuringCommit = "kill-during-commit"
-    /// Ends the target, an instance.
+    /// Kills the target instance.
     case kill
     /// Makes the target instance unreachable for health checks.
     case isolate
-    /// Ends the target, a storage node.
+    /// Kills the target storage node.
     case killNode = "kill-node"
-    /// Starts the target, a storage node.
+    /// Starts the target storage node.
     case startNode = "start-node"
     /// Stops the storage nodes and instances of the target zone.
     case zoneDown = "zone-down"
@@ -73,15 +73,15 @@ public enum ManagementRequest: Hashable, Sendable, Codable {
 public enum ManagementReply: Hashable, Sendable, Codable {
   /// The cluster's state.
   case status(ClusterStatus)
-  /// The failover has ended.
+  /// The failover has completed.
   case failover(FailoverReport)
-  /// The backup is complete up to here.
+  /// The backup is complete up to this position.
   case archived(BackupEnd)
-  /// The backtrack has ended.
+  /// The backtrack has completed.
   case backtrack(BacktrackReport)
   /// The state of the global database.
   case global(GlobalStatus)
-  /// The switchover, or the failover to another Region, has ended.
+  /// The switchover, or the failover to another Region, has completed.
   case regionChange(RegionChange)
   /// The request has completed; the value names the affected object, or is empty.
   case done(String)

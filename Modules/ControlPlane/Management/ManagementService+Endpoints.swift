@@ -2,8 +2,8 @@ import BorealisCluster
 import BorealisClusterModel
 import BorealisEndpointResolver
 
-// Custom endpoints, by Aurora's terms (Source: `CreateDBClusterEndpoint`, `ModifyDBClusterEndpoint`). Each changes
-// together with what listens for it, or not at all.
+// Custom endpoints with Aurora's semantics (Source: `CreateDBClusterEndpoint`, `ModifyDBClusterEndpoint`). An addition
+// or a modification is rolled back if the endpoint's listener cannot be updated.
 extension ManagementService {
   func addEndpoint(_ name: String, _ rule: ManagementRequest.EndpointRule, port: UInt16?) async throws {
     if cluster.customEndpoints.contains(where: { $0.name == name }) {

@@ -28,7 +28,7 @@ public actor ManagementService {
     public var onStop: @Sendable () -> Void = {}
     /// Called on a request to bring the backup up to date, after the commits have been stored.
     package var onArchive: @Sendable () async -> Void = {}
-    /// Carries out what concerns other hosts of the cluster; it gives nil for this one's own affairs.
+    /// Performs a request that concerns other hosts of the cluster, and returns nil for a purely local request.
     package var forward: @Sendable (ManagementRequest) async throws(ManagementError) -> ManagementReply? = { _ in nil }
     /// The handlers of the operations that this process supports, by the name of the operation.
     public var operations: [String: ManagementOperation.Handler] = [:]
@@ -65,7 +65,7 @@ public actor ManagementService {
       }
     }
   }
-  /// Carries a request out on this host alone.
+  /// Performs a request on this host, without forwarding it.
   package func handleHere(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
     do {
       let reply = try await carryOut(request)
@@ -87,7 +87,7 @@ public actor ManagementService {
       return .done(added.name)
     case .removeInstance(let name):
       try await cluster.remove(InstanceIdentifier(name))
-      // It has left the endpoints' lists, too.
+      // The removal has also changed the member lists of custom endpoints.
       try await inTurn { try await self.hooks.onEndpoints([:]) }
       return .done(name)
     case .modifyInstance(let name, let size, let tier):
