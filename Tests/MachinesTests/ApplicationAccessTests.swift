@@ -11,15 +11,15 @@ private final class Peer: MessageReceiver {
   static let reader = PeerID(rawValue: 1 << 63 | 77 << 32 | 1)
   let link: NodeLink
   let replies = Guarded(0)
-  var desk: RPCEndpoint { link.desk }
+  var rpc: RPCEndpoint { link.rpc }
 
   init(_ machines: TestMachines, _ role: ClusterAuthority.Role?, host: ClusterHost) async throws {
     link = try NodeLink(cluster: "orders", machines.addresses, machines.security(role), allowsApplicationBundle: true)
-    machines.atEnd { [link] in link.desk.close() }
-    desk.transport.register(Self.reader, self)
-    desk.transport.dial(try #require(host.link.desk.transport.address))
+    machines.atEnd { [link] in link.rpc.close() }
+    rpc.transport.register(Self.reader, self)
+    rpc.transport.dial(try #require(host.link.rpc.transport.address))
     try await eventually("the peer is connected") {
-      self.link.heard().count == 3 && self.desk.others().contains(host.link.desk.peer)
+      self.link.heard().count == 3 && self.rpc.others().contains(host.link.rpc.peer)
     }
   }
   func receive(_ bytes: [UInt8]) { replies.withLock { $0 += 1 } }
@@ -81,12 +81,12 @@ private final class Peer: MessageReceiver {
   func hostRequests() async throws {
     try await TestMachines.with(encrypted: true) { machines in
       let host = try await machines.writingHost()
-      let (peer, target) = (try await Peer(machines, nil, host: host), host.link.desk.peer)
+      let (peer, target) = (try await Peer(machines, nil, host: host), host.link.rpc.peer)
       let requests: [HostRequest] = [
         .secrets, .lastFailover, .manage(.failover(to: nil)), .manage(.removeInstance("orders-one-1")),
       ]
       for request in requests {
-        let reply: HostReply? = await peer.desk.call(target, .host, request, patience: 120_000)
+        let reply: HostReply? = await peer.rpc.call(target, .host, request, patience: 120_000)
         guard case .failed(let error)? = reply else { throw ManagementError(.failed, "\(request) was not refused") }
         #expect(error.description == ApplicationAccess.refusal)
       }
@@ -94,15 +94,15 @@ private final class Peer: MessageReceiver {
       // A host that heeded these would give up the writer.
       var report = HostReport(state: HostState(name: "shop"), startedAt: 0)
       report.state.appointment = WriterAssignment(term: 9, host: "shop")
-      peer.desk.tell(.hostReport, report)
-      peer.desk.tell(.controlReport, ControlReport(appointment: report.state.appointment))
-      let reply: HostReply? = await peer.desk.call(target, .host, HostRequest.manage(.status), patience: 120_000)
+      peer.rpc.tell(.hostReport, report)
+      peer.rpc.tell(.controlReport, ControlReport(appointment: report.state.appointment))
+      let reply: HostReply? = await peer.rpc.call(target, .host, HostRequest.manage(.status), patience: 120_000)
       guard case .managed(.status)? = reply else { throw ManagementError(.failed, "the status was refused") }
       #expect(host.watch.hosts.isEmpty && host.state.withLock { $0.roll.appointment?.term } == 1)
 
       // Nothing is asked of an application, so it cannot supply secrets either.
-      peer.desk.serve(.host) { (_: HostRequest) in HostReply.secrets(["superuser-password": "chosen"]) }
-      let offered: HostReply? = await host.link.desk.call(peer.desk.peer, .host, HostRequest.secrets, patience: 300)
+      peer.rpc.serve(.host) { (_: HostRequest) in HostReply.secrets(["superuser-password": "chosen"]) }
+      let offered: HostReply? = await host.link.rpc.call(peer.rpc.peer, .host, HostRequest.secrets, patience: 300)
       #expect(offered == nil)
     }
   }
@@ -115,10 +115,10 @@ private final class Peer: MessageReceiver {
       let roster = try #require(host.link.roster)
       let nodes = roster.nodes(of: 0, generation: 0).map(\.node)
       let address = try #require(host.link.address(ofMachine: 0, in: roster))
-      let machine = try #require(peer.desk.others(at: address).first)
+      let machine = try #require(peer.rpc.others(at: address).first)
       func send(_ message: Message, epoch: UInt32, to node: NodeID) {
         let header = MessageHeader(volume: roster.volumeID, sender: Peer.reader, volumeEpoch: VolumeEpoch(epoch))
-        peer.desk.transport.send(message.encoded(header), to: .node(node))
+        peer.rpc.transport.send(message.encoded(header), to: .node(node))
       }
       func state() async throws -> [MachineState.Node] {
         try await onThread(throwing: { try host.link.ask(address, .learn(roster)).nodes })
@@ -132,7 +132,7 @@ private final class Peer: MessageReceiver {
         send(read, epoch: 0, to: nodes[1])
         return peer.replies.withLock { $0 } > 0
       }
-      let _: MachineReply? = await peer.desk.call(machine, .machine, MachineRequest.learn(roster))
+      let _: MachineReply? = await peer.rpc.call(machine, .machine, MachineRequest.learn(roster))
       if role == nil {
         #expect(try await state().map { $0.running?.promisedEpoch == 99 } == [false, false])
       } else {
@@ -141,7 +141,7 @@ private final class Peer: MessageReceiver {
         }
       }
       let stop = MachineRequest.run(node: nodes[0].value, isRunning: false)
-      let _: MachineReply? = await peer.desk.call(machine, .machine, stop, patience: 120_000)
+      let _: MachineReply? = await peer.rpc.call(machine, .machine, stop, patience: 120_000)
       #expect(try await (state()[0].running != nil) == (role == nil))
     }
   }

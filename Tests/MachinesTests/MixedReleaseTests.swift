@@ -84,13 +84,13 @@ import Testing
       #expect(await application.status().processes?.map(\.name) == machines.addresses)
 
       // One message has an unknown topic, and one is a report that does not decode.
-      let (sender, node) = (second.link.desk, try #require(machines.server(0)))
+      let (sender, node) = (second.link.rpc, try #require(machines.server(0)))
       var unknown = RPCMessage(kind: .notice, topic: .hostReport, sender: sender.peer, number: 0).encoded
       unknown[2] = 200
       try await eventually("the message is sent") {
-        sender.transport.send(unknown, to: node.desk.peer, isBulk: false, mayReachApplications: false)
+        sender.transport.send(unknown, to: node.rpc.peer, isBulk: false, mayReachApplications: false)
       }
-      sender.tell(node.desk.peer, .machineState, bytes: Array("[]".utf8))
+      sender.tell(node.rpc.peer, .machineState, bytes: Array("[]".utf8))
       let release = "(release \(ProcessStatus.currentRelease))"
       try await eventually("another host shows the problem") {
         await first.status().hostTroubles?.contains {
@@ -117,8 +117,8 @@ import Testing
       }
       #expect(eu.status.formatLevel == FormatLevel.supported)
       #expect(eu.status.regions.allSatisfy { $0.highestFormatLevel == FormatLevel.supported })
-      let unknown = RPCMessage(kind: .notice, topic: .replication, sender: eu.desk.peer, number: 0, body: [1, 200])
-      eu.desk.transport.send(unknown.encoded, to: us.desk.peer, isBulk: true, mayReachApplications: false)
+      let unknown = RPCMessage(kind: .notice, topic: .replication, sender: eu.rpc.peer, number: 0, body: [1, 200])
+      eu.rpc.transport.send(unknown.encoded, to: us.rpc.peer, isBulk: true, mayReachApplications: false)
       try await eventually("the primary shows the problem") {
         eu.status.regions.last?.trouble?.contains("dropped 1 unreadable message from region eu") == true
       }

@@ -82,7 +82,7 @@ import Testing
         // Each opener finds an empty store, and does not wait for the end of the writer before it.
         func fleet() throws -> StorageFleet {
           let link = try NodeLink(cluster: "orders", machines.addresses, .loopback)
-          machines.atEnd { link.desk.close() }
+          machines.atEnd { link.rpc.close() }
           return try link.open(Storage(.inMemory), InMemoryMetadataStore(), mayCreate: true)
         }
         func write(_ byte: UInt8, to volume: Volume) -> Bool {

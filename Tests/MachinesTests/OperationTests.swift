@@ -36,7 +36,7 @@ import Testing
       operation.arguments = ["key": "k1"]
       await #expect(throws: Self.failure) { try await far.perform(operation) }
 
-      writer.link.desk.serve(.host) { (_: ReleasedRequest) in HostReply.secrets([:]) }
+      writer.link.rpc.serve(.host) { (_: ReleasedRequest) in HostReply.secrets([:]) }
       let error = await #expect(throws: ManagementError.self) { try await far.perform(operation) }
       #expect(error?.code == .refused && error?.reason == .unsupportedOperation)
       #expect(error?.description.hasPrefix("host one does not support the operation 'where'") == true)

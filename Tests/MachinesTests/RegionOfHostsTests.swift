@@ -39,7 +39,7 @@ import Testing
   }
   private func lose(_ host: ClusterHost, on machines: TestMachines) throws {
     host.vanish()
-    host.region?.desk.close()
+    host.region?.rpc.close()
     try machines.startControl()
   }
 
@@ -49,7 +49,7 @@ import Testing
         let eu = try await start("eu", on: first)
         try await eu[1].cluster.makeTable()
         try await eu[1].cluster.insert(1)
-        let address = try #require(eu[1].region?.desk.transport.address)
+        let address = try #require(eu[1].region?.rpc.transport.address)
         let us = try await start("us", on: second, following: ["\(address)"])
         let (asked, other) = (try #require(us[1].region), try #require(eu[1].region))
         try await us[1].cluster.insert(2)

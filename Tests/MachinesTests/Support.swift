@@ -122,6 +122,6 @@ extension Cluster {
 
 extension ClusterHost {
   /// Loses all its connections at once, and says goodbye to nobody.
-  func vanish() { link.desk.close() }
+  func vanish() { link.rpc.close() }
   var isWriting: Bool { state.withLock { $0.report.state.duty == .writes } }
 }

@@ -42,9 +42,9 @@ extension ClusterHost {
     // Release 0.2.0 sends no process report, and has no definition.
     let peers = watch.hosts.filter {
       $0.report.state.name != name && $0.report.state.isCandidate && $0.report.process != nil
-        && link.desk.transport.isListening($0.peer)
+        && link.rpc.transport.isListening($0.peer)
     }
-    return await link.desk.exchange(HostRequest.definition(text), .host, with: peers.map(\.peer))
+    return await link.rpc.exchange(HostRequest.definition(text), .host, with: peers.map(\.peer))
   }
 }
 
@@ -65,20 +65,20 @@ extension RegionHost {
     guard let record = replicator.view.state?.record else { return [] }
     let peers = record.members.filter { $0.name != name }.compactMap { watch.member($0.name, of: record) }
       .filter { $0.report.process != nil }
-    return await desk.exchange(RegionRequest.definition(text), .region, with: peers.map(\.peer))
+    return await rpc.exchange(RegionRequest.definition(text), .region, with: peers.map(\.peer))
   }
 
   /// Returns the definition and the name of the Region that `options` follows, or nil if it provides none.
   package static func definition(of cluster: String, followedBy options: Options) async -> (String, region: String)? {
     guard let address = options.following.first.flatMap({ try? TCPAddress($0) }),
-      let desk = await onThread({ try? RPCEndpoint(cluster: cluster, options.security, listening: nil) })
+      let rpc = await onThread({ try? RPCEndpoint(cluster: cluster, options.security, listening: nil) })
     else { return nil }
-    defer { desk.close() }
-    let watch = RegionWatch(desk)
-    desk.transport.dial(address)
+    defer { rpc.close() }
+    let watch = RegionWatch(rpc)
+    rpc.transport.dial(address)
     for _ in 0..<500 where watch.present.isEmpty { try? await Task.sleep(for: .milliseconds(20)) }
     guard let other = watch.present.first, other.report.process != nil else { return nil }
-    return await desk.exchange(RegionRequest.definition(""), .region, with: [other.peer]).first.map {
+    return await rpc.exchange(RegionRequest.definition(""), .region, with: [other.peer]).first.map {
       ($0, other.report.name)
     }
   }

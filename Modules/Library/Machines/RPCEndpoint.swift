@@ -84,7 +84,7 @@ final class RPCEndpoint: MessageReceiver {
         // Without calls, the thread only has to discard expired replies, so it wakes less often.
         if state.withLock({ $0.calls.isEmpty }) { called.wait(milliseconds: 1000) }
         if !state.withLock({ $0.calls.isEmpty }) { ThreadSignal().wait(milliseconds: Self.round) }
-        askAfterCalls()
+        probeCalls()
       }
     }
   }
@@ -242,7 +242,7 @@ final class RPCEndpoint: MessageReceiver {
   /// Runs one probe round: discards expired replies, retries unsent requests, and probes or fails the other calls.
   ///
   /// Timeouts count rounds instead of elapsed time, so that a suspension of this process does not expire its calls.
-  private func askAfterCalls() {
+  private func probeCalls() {
     let now = SystemClock.now
     let calls = state.withLock { state in
       state.work = state.work.filter { if case .done(_, let until, _) = $0.value { now < until } else { true } }
@@ -329,10 +329,10 @@ final class RPCEndpoint: MessageReceiver {
       case nil: send(message.answer(.unknown, from: peer), to: key.caller)
       }
     case .taken: state.withLock { $0.work[key] = nil }
-    case .working, .unknown, .reply: heed(message)
+    case .working, .unknown, .reply: handleResponse(message)
     }
   }
-  private func heed(_ message: RPCMessage) {
+  private func handleResponse(_ message: RPCMessage) {
     let call = state.withLock { state -> Call? in
       guard let call = state.calls[message.number], call.peer == message.sender else { return nil }
       if message.kind == .working { state.calls[message.number]?.rounds = call.patience }

@@ -8,7 +8,7 @@ import BorealisSystem
 /// replaces the other one, and if it accepts neither, both files stay as they are.
 final class SecretReplica: Sendable {
   /// The time before two passwords that the database rejected are tried again, in milliseconds.
-  private static let retrying: UInt64 = 60_000
+  private static let retryDelay: UInt64 = 60_000
 
   private let cluster: Cluster
   private let engine: any SecretKeepingEngine
@@ -68,7 +68,9 @@ final class SecretReplica: Sendable {
     guard let isAccepted = accepts(own, at: writer) else { return false }
     if isAccepted { return true }
     let isNews = comparison.withLock { state in
-      defer { (state.rejected, state.until) = ([own, other], SystemClock.now.advanced(byMilliseconds: Self.retrying)) }
+      defer {
+        (state.rejected, state.until) = ([own, other], SystemClock.now.advanced(byMilliseconds: Self.retryDelay))
+      }
       return state.rejected != [own, other]
     }
     if isNews {

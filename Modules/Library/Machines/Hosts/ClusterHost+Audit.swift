@@ -4,7 +4,7 @@ import BorealisTCP
 
 // Records the requests of other processes in this host's audit trail.
 extension ClusterHost {
-  private var audit: ManagementAudit { desk.withLock { $0 }?.hooks.audit ?? ManagementAudit() }
+  private var audit: ManagementAudit { managementService.withLock { $0 }?.hooks.audit ?? ManagementAudit() }
 
   /// Answers a request, and records it if it changes something.
   func audited(_ request: HostRequest) async -> HostReply {
@@ -17,7 +17,7 @@ extension ClusterHost {
   /// Records a request that an application may not make.
   func auditRefusal(of request: HostRequest, from peer: PeerID) async {
     let subject = request.subject ?? .operation(ManagementOperation("read-or-change-configuration"))
-    await audit.begin(subject, link.desk.name(of: peer))?(ManagementError(.refused, ApplicationAccess.refusal))
+    await audit.begin(subject, link.rpc.name(of: peer))?(ManagementError(.refused, ApplicationAccess.refusal))
   }
 }
 

@@ -13,7 +13,7 @@ extension ClusterHost {
       policy.roll = state.roll
       state.proposal = policy.decide(now: now)
       state.policy = policy
-      state.controlHeardAt = now
+      state.controllerSeenAt = now
       return state.proposal != nil
     }
   }

@@ -9,7 +9,7 @@ extension ClusterHost {
   func startMonitoring() {
     guard keys != nil else { return }
     Task { [self] in
-      while !link.desk.isClosed {
+      while !link.rpc.isClosed {
         let address = writerReport?.writer?.address
         await monitor.tick(writer: address.map { TCPAddress(host: $0.host, port: $0.port) })
         try? await Task.sleep(for: .seconds(1))
@@ -23,7 +23,7 @@ extension ClusterHost {
     let now = SystemClock.now
     return watch.hosts.first {
       $0.report.state.name == assigned && now.nanoseconds(since: $0.at) < FailureDetector.silence
-        && link.desk.transport.isListening($0.peer)
+        && link.rpc.transport.isListening($0.peer)
     }?.report
   }
   /// The epoch of the writer, if its host reports that it accepts connections and reaches a write quorum.
@@ -34,7 +34,7 @@ extension ClusterHost {
   /// Why this host's endpoints may have no writer, in words that a client without a password may see.
   package var reasonForNoWriter: String {
     let (reachesQuorum, assigned, lacksStore) = state.withLock {
-      ($0.report.state.reachesQuorum, $0.roll.appointment?.host, $0.storeTrouble != nil)
+      ($0.report.state.reachesQuorum, $0.roll.appointment?.host, $0.storeProblem != nil)
     }
     guard reachesQuorum else { return "host \(name) cannot reach a write quorum of storage nodes" }
     let failover = lacksStore ? ", and etcd is unavailable" : ""
@@ -59,9 +59,9 @@ extension ClusterHost {
   func fleet(_ replies: [String: ClusterStatus], etcd: [StoreMemberHealth]?) -> FleetStatus {
     let (own, assigned, controllers) = state.withLock { ($0.report, $0.roll.appointment?.host, $0.controllers) }
     let others = watch.expectedHosts.filter { $0.report.state.name != name }.map { (peer: $0.peer, report: $0.report) }
-    let reports = (others + [(peer: link.desk.peer, report: own)]).filter { $0.report.state.isCandidate }
+    let reports = (others + [(peer: link.rpc.peer, report: own)]).filter { $0.report.state.isCandidate }
     let nodes = replies[name]?.nodes ?? []
-    let remote = link.desk.transport.remoteProcesses
+    let remote = link.rpc.transport.remoteProcesses
     // The services of a machine share one certificate, which identifies the machine of a process without an address.
     var owners: [String: Set<String>] = [:]
     for machine in link.heard().values {
@@ -70,7 +70,7 @@ extension ClusterHost {
       owners[certificate, default: []].formUnion(nodes.filter { names.contains($0.identifier) }.compactMap(\.machine))
     }
     func certificate(_ peer: PeerID) -> String? {
-      peer == link.desk.peer ? (link.desk.transport as? TCPTransport)?.certificateName : remote[peer]?.certificateName
+      peer == link.rpc.peer ? (link.rpc.transport as? TCPTransport)?.certificateName : remote[peer]?.certificateName
     }
     func owner(_ peer: PeerID) -> String? {
       certificate(peer).flatMap { owners[$0]?.count == 1 ? owners[$0]?.first : nil }
@@ -97,7 +97,7 @@ extension ClusterHost {
     }
     let connected =
       included
-      + controllers.filter { link.desk.transport.isListening($0.key) }.map { peer, report in
+      + controllers.filter { link.rpc.transport.isListening($0.key) }.map { peer, report in
         FleetStatus.Controller(
           machine: owner(peer), hostName: report.machine, release: report.process?.release ?? FormatLevel.firstRelease,
           reachesEtcd: report.reachesStore)

@@ -5,21 +5,21 @@ import BorealisSystem
 // Planned moves of the writer to another host.
 extension ClusterHost {
   /// How long a stopping host waits for its last checkpoint, and for the whole handover, in milliseconds.
-  private static let (preparing, handingOver): (UInt64, UInt64) = (15_000, 30_000)
+  private static let (checkpointTimeout, stopTimeout): (UInt64, UInt64) = (15_000, 30_000)
 
   /// Hands the writer over to another host if this host runs it, so that stopping causes no unplanned failover.
   package func handOverBeforeStopping() async {
-    guard await holdsVolume, state.withLock({ $0.storeTrouble == nil }), !link.desk.isClosed,
+    guard await holdsVolume, state.withLock({ $0.storeProblem == nil }), !link.rpc.isClosed,
       (try? successor(nil)) != nil
     else { return }
     cluster.post("handoverBeforeStop", "host \(name) hands the writer over to another host before it stops")
-    let failure = await withTimeLimit(milliseconds: Self.handingOver) { [self] () -> String in
+    let failure = await withTimeLimit(milliseconds: Self.stopTimeout) { [self] () -> String in
       do { _ = try await handOver(to: nil, isStopping: true) } catch { return "\(error)" }
       return ""
     }
     guard failure != "" else { return }
     cluster.tell(
-      "host \(name) stops without a complete handover: \(failure ?? "it took more than \(Self.handingOver / 1000) s")",
+      "host \(name) stops without a complete handover: \(failure ?? "it took more than \(Self.stopTimeout / 1000) s")",
       .warning)
   }
 
@@ -52,7 +52,7 @@ extension ClusterHost {
     }
     let askedAt = SystemClock.wallClock
     if isStopping {
-      _ = await withTimeLimit(milliseconds: Self.preparing) { [cluster] in await cluster.prepareHandover() }
+      _ = await withTimeLimit(milliseconds: Self.checkpointTimeout) { [cluster] in await cluster.prepareHandover() }
     } else {
       await cluster.prepareHandover()
     }
@@ -70,7 +70,7 @@ extension ClusterHost {
   }
   /// Stores a new assignment, waits until its host runs the writer, and returns the time at which it was stored.
   private func assign(
-    _ new: WriterAssignment, after current: WriterAssignment, to next: HostWatch.Heard, _ keys: ClusterKeys
+    _ new: WriterAssignment, after current: WriterAssignment, to next: HostWatch.Received, _ keys: ClusterKeys
   )
     async throws(ManagementError) -> UInt64
   {
@@ -90,7 +90,7 @@ extension ClusterHost {
     while !watch.hosts.contains(where: {
       $0.report.state.appointment == new && $0.report.state.duty == .writes && $0.peer == next.peer
     }) {
-      guard state.withLock({ $0.roll.appointment }) == new, link.desk.transport.isListening(next.peer),
+      guard state.withLock({ $0.roll.appointment }) == new, link.rpc.transport.isListening(next.peer),
         !watch.hosts.contains(where: { $0.peer == next.peer && $0.report.state.duty == .failed }),
         (try? await Task.sleep(for: .milliseconds(10))) != nil
       else {
@@ -100,7 +100,7 @@ extension ClusterHost {
     }
     return preparedAt
   }
-  private func successor(_ target: String?) throws(ManagementError) -> HostWatch.Heard? {
+  private func successor(_ target: String?) throws(ManagementError) -> HostWatch.Received? {
     let able = Set(
       state.withLock { $0.roll.heard(now: SystemClock.now) }.filter { $0.isCandidate && $0.reachesQuorum }.map(\.name))
     guard let target else {

@@ -12,7 +12,7 @@ extension ClusterHost {
     return (link.addresses + hosts).map(\.host)
   }
   /// Whether `borealis machine remove` has removed the machine on which this host listens.
-  package var isMachineRemoved: Bool { link.hasRemoved(link.desk.transport.address?.description) }
+  package var isMachineRemoved: Bool { link.hasRemoved(link.rpc.transport.address?.description) }
   /// The available instances of the other hosts, of which only the assigned one can have the writer.
   package var otherInstances: [(name: String, isWriter: Bool)] {
     let heard = state.withLock { $0.roll.heard(now: SystemClock.now) }.map(\.name)
@@ -33,7 +33,7 @@ extension ClusterHost {
     guard let own = await onThread({ [secrets] in secrets?.read() }) else { return [] }
     var names: [String] = []
     for other in watch.hosts where other.report.state.name != name && other.report.state.isCandidate {
-      let reply: HostReply? = await link.desk.call(other.peer, .host, HostRequest.secrets, patience: 1000)
+      let reply: HostReply? = await link.rpc.call(other.peer, .host, HostRequest.secrets, patience: 1000)
       if case .secrets(own)? = reply { continue }
       names.append(other.report.state.name)
     }

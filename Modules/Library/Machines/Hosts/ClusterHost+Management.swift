@@ -5,7 +5,7 @@ import BorealisSystem
 // Management requests that concern the whole cluster. Any host accepts them, and forwards them if necessary.
 extension ClusterHost {
   /// The time without a report from any failover controller after which the status shows a problem, in milliseconds.
-  private static let controlSilence: UInt64 = 3000
+  private static let controllerTimeout: UInt64 = 3000
 
   /// Returns the status of the whole cluster.
   ///
@@ -17,11 +17,11 @@ extension ClusterHost {
     var status = await cluster.status()
     var replies = [name: status]
     let (now, others) = (SystemClock.now, watch.expectedHosts.filter { $0.report.state.name != name })
-    let (appointment, controlHeardAt, storeTrouble) = state.withLock {
-      ($0.roll.appointment, $0.controlHeardAt, $0.storeTrouble)
+    let (appointment, controllerSeenAt, storeProblem) = state.withLock {
+      ($0.roll.appointment, $0.controllerSeenAt, $0.storeProblem)
     }
-    var troubles = [storeTrouble].compactMap(\.self) + writerFailures
-    if now > controlHeardAt.advanced(byMilliseconds: Self.controlSilence), keys != nil {
+    var troubles = [storeProblem].compactMap(\.self) + writerFailures
+    if now > controllerSeenAt.advanced(byMilliseconds: Self.controllerTimeout), keys != nil {
       troubles.append(
         "no failover controller is reachable, so automatic failover is unavailable; start `borealis controller`")
     }
@@ -85,21 +85,21 @@ extension ClusterHost {
   }
   /// The connected processes of the cluster, including this one: nodes, hosts and applications, and controllers.
   private var processes: [KnownProcess] {
-    let desk = link.desk
+    let rpc = link.rpc
     let (own, controllers) = state.withLock { ($0.report, $0.controllers) }
-    let others = watch.hosts.filter { $0.report.state.name != name && desk.transport.isListening($0.peer) }
-    let hosts = ([(desk.peer, own)] + others.map { ($0.peer, $0.report) }).map { peer, report in
+    let others = watch.hosts.filter { $0.report.state.name != name && rpc.transport.isListening($0.peer) }
+    let hosts = ([(rpc.peer, own)] + others.map { ($0.peer, $0.report) }).map { peer, report in
       KnownProcess(
         report.state.isCandidate ? "host" : "application", report.state.name, peer: peer,
-        peer == desk.peer ? desk.processReport : report.process)
+        peer == rpc.peer ? rpc.processReport : report.process)
     }
-    let watching = controllers.filter { desk.transport.isListening($0.key) }.map {
+    let watching = controllers.filter { rpc.transport.isListening($0.key) }.map {
       KnownProcess("controller", $0.value.machine ?? "", peer: $0.key, $0.value.process)
     }
     let byName = { (one: KnownProcess, other: KnownProcess) in
       (one.status.name, one.peer.value) < (other.status.name, other.peer.value)
     }
-    return link.processes + (hosts + desk.applications).sorted(by: byName) + watching.sorted(by: byName)
+    return link.processes + (hosts + rpc.applications).sorted(by: byName) + watching.sorted(by: byName)
   }
 
   /// Performs a planned failover to an instance on any host.
@@ -136,13 +136,13 @@ extension ClusterHost {
     default: return nil
     }
   }
-  func host(of instance: String) -> HostWatch.Heard? {
+  func host(of instance: String) -> HostWatch.Received? {
     watch.hosts.first { $0.report.state.name != name && $0.report.instances.contains { $0.name == instance } }
   }
   private func onWritersHost(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
-    let appointed = state.withLock { $0.roll.appointment?.host }
-    if appointed == name { return try await carryOut(request) }
-    guard let other = watch.hosts.first(where: { $0.report.state.name == appointed }) else {
+    let assignedHost = state.withLock { $0.roll.appointment?.host }
+    if assignedHost == name { return try await carryOut(request) }
+    guard let other = watch.hosts.first(where: { $0.report.state.name == assignedHost }) else {
       throw ManagementError(.refused, "the cluster currently has no writer; `borealis status` shows why")
     }
     return try await ask(other.peer, request)
@@ -155,7 +155,7 @@ extension ClusterHost {
   func reply(of peer: PeerID, to request: HostRequest, patience: UInt64) async throws(ManagementError)
     -> ManagementReply
   {
-    switch await link.desk.call(peer, .host, request, patience: patience) as HostReply? {
+    switch await link.rpc.call(peer, .host, request, patience: patience) as HostReply? {
     case .managed(let reply): return reply
     case .failed(let error): throw error
     case .secrets, .performed, nil:
@@ -184,7 +184,7 @@ extension ClusterHost {
     }
   }
   /// Sets the management service that handles the requests of other hosts and updates this host's cluster directory.
-  package func use(_ desk: ManagementService) { self.desk.withLock { $0 = desk } }
+  package func use(_ service: ManagementService) { self.managementService.withLock { $0 = service } }
 
   private func carryOut(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
     switch request {
@@ -195,7 +195,7 @@ extension ClusterHost {
         "a backtrack needs a backup that all hosts can read; start every host with the same --backup-to destination")
     default: break
     }
-    let reply = try await (desk.withLock { $0 } ?? ManagementService(cluster)).handleHere(request)
+    let reply = try await (managementService.withLock { $0 } ?? ManagementService(cluster)).handleHere(request)
     guard case .status(var status) = reply else { return reply }
     status.hostTroubles = (status.hostTroubles ?? []) + writerFailures
     status.fleet = ownProbes

@@ -46,11 +46,11 @@ extension ClusterHost {
   package var hostCount: Int { 1 + watch.hosts.count { $0.report.state.name != name && $0.report.state.isCandidate } }
 
   private func send(
-    _ operation: ManagementOperation, to other: HostWatch.Heard,
+    _ operation: ManagementOperation, to other: HostWatch.Received,
     while isWanted: @escaping @Sendable () -> Bool = { true }
   ) async throws(ManagementError) -> [String: String] {
     let host = other.report.state.name
-    let bytes = try? await link.desk.call(
+    let bytes = try? await link.rpc.call(
       other.peer, .host, bytes: HostRequest.perform(operation).json, while: isWanted)
     // A host replies to a request that it cannot decode with an empty body.
     if bytes?.isEmpty == true { throw .unsupported(operation, by: "host \(host)") }
@@ -69,7 +69,7 @@ extension ClusterHost {
     guard !operation.runsOnWriterHost || state.withLock({ $0.roll.appointment?.host }) == name else {
       return .failed(ManagementError(.refused, "host \(name) no longer runs the writer; try again"))
     }
-    let service = desk.withLock { $0 } ?? ManagementService(cluster)
+    let service = managementService.withLock { $0 } ?? ManagementService(cluster)
     do { return .performed(try await service.performHere(operation)) } catch { return .failed(error) }
   }
 }

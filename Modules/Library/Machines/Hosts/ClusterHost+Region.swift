@@ -14,7 +14,7 @@ extension ClusterHost {
   ///
   /// This host's commits would be neither replicated nor subject to the recovery point objective.
   var regionMismatch: String? {
-    let other = watch.hosts.first { $0.report.region != nil && link.desk.transport.isListening($0.peer) }?.report
+    let other = watch.hosts.first { $0.report.region != nil && link.rpc.transport.isListening($0.peer) }?.report
     guard region == nil, let other, let name = other.region?.name else { return nil }
     return "host \(other.state.name) is part of Region '\(name)'; start this host with --region \(name) too"
   }

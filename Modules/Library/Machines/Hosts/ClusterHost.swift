@@ -65,13 +65,13 @@ public final class ClusterHost: Sendable {
     var report: HostReport
     var lease: WriterLease
     var remotes: [RemoteInstance] = []
-    var storeTrouble: String?
+    var storeProblem: String?
     /// Why this host last failed to start the writer; nil once any host runs one.
     var writerFailure: String?
-    var controlHeardAt = SystemClock.now
+    var controllerSeenAt = SystemClock.now
     /// The last report of each failover controller that is connected.
     var controllers: [PeerID: ControlReport] = [:]
-    var toldReason: WriterAssignment?
+    var loggedAssignment: WriterAssignment?
     /// The failover policy and its last proposal, if the host is its own failover controller.
     var policy: FailoverPolicy?
     var proposal: FailoverPolicy.Proposal?
@@ -79,7 +79,7 @@ public final class ClusterHost: Sendable {
     var nodesAgree = false
   }
   /// The intervals between reports and between reads of the cluster store, in milliseconds.
-  private static let (reporting, reading): (UInt64, UInt64) = (100, 1000)
+  private static let (reportPeriod, storeReadPeriod): (UInt64, UInt64) = (100, 1000)
 
   /// The instances of this host, and the endpoints of the whole cluster.
   public let cluster: Cluster
@@ -103,18 +103,18 @@ public final class ClusterHost: Sendable {
   /// The management service that handles the requests of other hosts.
   ///
   /// If it is nil, a service with the default hooks is used.
-  let desk = Guarded<ManagementService?>(nil)
+  let managementService = Guarded<ManagementService?>(nil)
   private let sql: SQLService
 
-  private init(_ cluster: Cluster, _ options: Options, _ link: NodeLink, _ keys: ClusterKeys?, regionDesk: RPCEndpoint?)
+  private init(_ cluster: Cluster, _ options: Options, _ link: NodeLink, _ keys: ClusterKeys?, regionRPC: RPCEndpoint?)
   {
     (self.cluster, name, self.link, self.keys) = (cluster, options.name, link, keys)
     let driver = RoleDriver(cluster, name: options.name)
     self.driver = driver
     var part: HostReport.Region?
-    if let options = options.region, let regionDesk, let gate = cluster.configuration.storage.volume.gate {
-      region = RegionHost(driver, options, regionDesk, gate, hasOtherHosts: true)
-      part = HostReport.Region(name: options.name, address: regionDesk.transport.address?.description ?? "")
+    if let options = options.region, let regionRPC, let gate = cluster.configuration.storage.volume.gate {
+      region = RegionHost(driver, options, regionRPC, gate, hasOtherHosts: true)
+      part = HostReport.Region(name: options.name, address: regionRPC.transport.address?.description ?? "")
     } else {
       region = nil
     }
@@ -124,7 +124,7 @@ public final class ClusterHost: Sendable {
     }
     var own = HostState(name: name)
     own.isCandidate = keys != nil
-    let address = link.desk.transport.address?.description
+    let address = link.rpc.transport.address?.description
     var report = HostReport(state: own, startedAt: SystemClock.wallClock, address: address)
     report.region = part
     state = Guarded(State(report: report, lease: WriterLease(host: name, now: SystemClock.now)))
@@ -175,17 +175,17 @@ public final class ClusterHost: Sendable {
     })
     link.relocate(options.failover?.store)
     let keys = options.failover.map { ClusterKeys($0.store, cluster: identifier) }
-    var regionDesk: RPCEndpoint?
+    var regionRPC: RPCEndpoint?
     do throws(ClusterError) {
-      if let region = options.region { regionDesk = try await RegionHost.listen(region, cluster: identifier) }
+      if let region = options.region { regionRPC = try await RegionHost.listen(region, cluster: identifier) }
       let cluster = try await Cluster.startAsHost(
         prepared(configuration, options, link, keys), defaultEngine: SQLiteEngine(), observedBy: start)
-      let host = ClusterHost(cluster, options, link, keys, regionDesk: regionDesk)
+      let host = ClusterHost(cluster, options, link, keys, regionRPC: regionRPC)
       try await host.begin()
       return host
     } catch {
-      link.desk.close()
-      regionDesk?.close()
+      link.rpc.close()
+      regionRPC?.close()
       throw error
     }
   }
@@ -210,23 +210,23 @@ public final class ClusterHost: Sendable {
   }
 
   private func begin() async throws(ClusterError) {
-    let desk = link.desk
-    desk.serve(.sql) { [sql] caller, bytes in await sql.answer(bytes, of: caller) }
-    desk.serve(.host) { [self] (request: HostRequest) in await audited(request) }
-    desk.listen(to: .controlReport) { [self] (sender, report: ControlReport) in hear(report, from: sender) }
-    desk.acceptApplications(with: .host(cluster, sql) { [self] in await auditRefusal(of: $0, from: $1) })
+    let rpc = link.rpc
+    rpc.serve(.sql) { [sql] caller, bytes in await sql.answer(bytes, of: caller) }
+    rpc.serve(.host) { [self] (request: HostRequest) in await audited(request) }
+    rpc.listen(to: .controlReport) { [self] (sender, report: ControlReport) in hear(report, from: sender) }
+    rpc.acceptApplications(with: .host(cluster, sql) { [self] in await auditRefusal(of: $0, from: $1) })
     // Wait briefly for the reports of running hosts, in order to detect a duplicate name.
     for _ in 0..<(link.hosts.isEmpty ? 1 : 10) {
       state.withLock { watch.feed(&$0.roll, except: name, now: SystemClock.now) }
       try? await Task.sleep(for: .milliseconds(30))
     }
-    guard !hasTwin else {
+    guard !hasOlderDuplicate else {
       await cluster.stop()
       throw .refused("another host of the cluster is already named '\(name)'; choose a different name")
     }
     _ = WorkerThread("host report") { [self] in sendReports() }
     if let keys {
-      _ = WorkerThread("host store") { [self] in while !desk.isClosed { readAppointment(keys, thenWait: true) } }
+      _ = WorkerThread("host store") { [self] in while !rpc.isClosed { readAssignment(keys, thenWait: true) } }
     }
     startMonitoring()
     region?.serve()
@@ -234,7 +234,7 @@ public final class ClusterHost: Sendable {
     await cluster.setAtEnd { [self] in
       running.cancel()
       region?.end()
-      self.desk.withLock { $0 = nil }
+      self.managementService.withLock { $0 = nil }
       sql.closeAll()
       for remote in state.withLock({ $0.remotes }) { remote.terminate() }
     }
@@ -251,26 +251,27 @@ public final class ClusterHost: Sendable {
   /// The highest writer assignment that this host knows.
   var assignment: WriterAssignment? { state.withLock { $0.roll.appointment } }
   /// Whether a reachable host process has the same name and started earlier.
-  var hasTwin: Bool {
+  var hasOlderDuplicate: Bool {
     let (now, own) = (SystemClock.now, state.withLock { $0.report.startedAt })
     return watch.hosts.contains {
       $0.report.state.name == name && $0.report.startedAt < own
         && now.nanoseconds(since: $0.at) < FailureDetector.silence
-        && link.desk.transport.isListening($0.peer)
+        && link.rpc.transport.isListening($0.peer)
     }
   }
   private func hear(_ report: ControlReport, from sender: PeerID) {
-    let connected = link.desk.others()
+    let connected = link.rpc.others()
     // The reason in a controller's first report may be from long before this host was started.
     let isCurrent = state.withLock { $0.controllers[sender] != nil }
     let isNews = state.withLock { state in
       state.controllers = state.controllers.filter { connected.contains($0.key) }
       state.controllers[sender] = report
-      state.controlHeardAt = SystemClock.now
+      state.controllerSeenAt = SystemClock.now
       state.roll.learn(report.appointment, now: SystemClock.now)
-      guard report.reason != nil, state.toldReason != report.appointment, report.appointment == state.roll.appointment
+      guard report.reason != nil, state.loggedAssignment != report.appointment,
+        report.appointment == state.roll.appointment
       else { return false }
-      state.toldReason = report.appointment
+      state.loggedAssignment = report.appointment
       return true
     }
     if isNews { driver.wake() }
@@ -285,9 +286,9 @@ public final class ClusterHost: Sendable {
   /// This runs on its own thread, so that a host with a busy task pool is not mistaken for a failed one.
   private func sendReports() {
     var (next, rounds, awaitedEvidence, seen) = (Instant.zero, 0, false, [UInt64]())
-    while !link.desk.isClosed {
+    while !link.rpc.isClosed {
       let now = SystemClock.now
-      let (reachesQuorum, process) = (reachesQuorum(upTo: .max), link.desk.processReport)
+      let (reachesQuorum, process) = (reachesQuorum(upTo: .max), link.rpc.processReport)
       let epoch = cluster.openedVolume?.epoch.value
       let nodesAgree = reachesQuorum && epoch.map { self.reachesQuorum(upTo: $0) } ?? true
       let (report, lease) = state.withLock { state in
@@ -308,7 +309,7 @@ public final class ClusterHost: Sendable {
       cluster.extendLease(until: lease.servesUntil)
       if decideFailover(now: now) || lease.awaitsEvidence && !awaitedEvidence { storeWanted.raise() }
       awaitedEvidence = lease.awaitsEvidence
-      link.desk.tell(.hostReport, report)
+      link.rpc.tell(.hostReport, report)
       // These inputs of the driver change without a notification.
       let heard = state.withLock { $0.roll.heard(now: now).count }
       let inputs = [
@@ -317,9 +318,9 @@ public final class ClusterHost: Sendable {
       ]
       if Swift.exchange(&seen, with: inputs) != inputs { driver.wake() }
       if now >= next {
-        (next, rounds) = (now.advanced(byMilliseconds: Self.reporting), rounds + 1)
-        sql.tick(isConnected: link.desk.transport.isListening)
-        if rounds % 5 == 1, let address = report.address { link.desk.tell(.hostAddress, address) }
+        (next, rounds) = (now.advanced(byMilliseconds: Self.reportPeriod), rounds + 1)
+        sql.tick(isConnected: link.rpc.transport.isListening)
+        if rounds % 5 == 1, let address = report.address { link.rpc.tell(.hostAddress, address) }
       }
       changed.wait(until: next)
     }
@@ -341,7 +342,7 @@ public final class ClusterHost: Sendable {
   /// Reads the writer assignment from the cluster store, and returns a description of the problem if that fails;
   /// blocks.
   @discardableResult
-  func readAppointment(_ keys: ClusterKeys, thenWait: Bool = false) -> String? {
+  func readAssignment(_ keys: ClusterKeys, thenWait: Bool = false) -> String? {
     var trouble: String?
     do throws(MetadataStoreError) {
       let start = SystemClock.now
@@ -355,13 +356,13 @@ public final class ClusterHost: Sendable {
       if isAwaited { changed.raise() }
       try proposeAssignment(after: found, keys)
     } catch { trouble = "\(error.detail); the cluster keeps running, but failover is unavailable" }
-    let wasAway = state.withLock { [trouble] state in
-      defer { state.storeTrouble = trouble }
+    let wasStoreDown = state.withLock { [trouble] state in
+      defer { state.storeProblem = trouble }
       if trouble != nil { state.policy?.loseStore() }
-      return state.storeTrouble != nil
+      return state.storeProblem != nil
     }
-    if wasAway != (trouble != nil) {
-      cluster.tell(trouble ?? "the cluster store is reachable again", wasAway ? .info : .warning)
+    if wasStoreDown != (trouble != nil) {
+      cluster.tell(trouble ?? "the cluster store is reachable again", wasStoreDown ? .info : .warning)
     }
     if thenWait { waitForNextRead() }
     return trouble
@@ -371,8 +372,8 @@ public final class ClusterHost: Sendable {
   /// The many hosts of the API service share one etcd, so they read it less often while their cluster is healthy.
   private func waitForNextRead() {
     for _ in 0..<5 {
-      guard !storeWanted.wait(milliseconds: Self.reading),
-        state.withLock({ $0.policy != nil && $0.nodesAgree && $0.storeTrouble == nil && $0.report.state.hearsWriter })
+      guard !storeWanted.wait(milliseconds: Self.storeReadPeriod),
+        state.withLock({ $0.policy != nil && $0.nodesAgree && $0.storeProblem == nil && $0.report.state.hearsWriter })
       else { return }
     }
   }

@@ -12,14 +12,14 @@ import BorealisSystem
 /// each term. Without a controller or without the store, the cluster keeps running, but cannot fail over between hosts.
 public final class FailoverController: Sendable {
   private struct State: Sendable {
-    var arbiter = FailoverPolicy(now: SystemClock.now)
+    var failoverPolicy = FailoverPolicy(now: SystemClock.now)
     var proposal: FailoverPolicy.Proposal?
     /// The last proposal that this controller has stored successfully.
     var made: FailoverPolicy.Proposal?
     var reachesStore = false
   }
   /// The intervals between decisions, between reports, and between reads of the cluster store, in milliseconds.
-  private static let (deciding, reporting, reading): (UInt64, UInt64, UInt64) = (25, 500, 1000)
+  private static let (decisionInterval, reportPeriod, storeReadPeriod): (UInt64, UInt64, UInt64) = (25, 500, 1000)
 
   private let link: NodeLink
   private let watch: HostWatch
@@ -54,40 +54,42 @@ public final class FailoverController: Sendable {
   ///
   /// A writer assignment that was already sent to the store may still take effect.
   public func stop() {
-    link.desk.close()
+    link.rpc.close()
     proposed.raise()
   }
 
   private func decide() {
     var (nextReport, told) = (Instant.zero, [String]())
-    while !link.desk.isClosed {
+    while !link.rpc.isClosed {
       let now = SystemClock.now
       let (isProposing, hosts) = state.withLock { state in
-        watch.feed(&state.arbiter.roll, now: now)
-        state.proposal = state.arbiter.decide(now: now)
-        return (state.proposal != nil, state.arbiter.roll.heard(now: now).filter(\.isCandidate).map(\.name))
+        watch.feed(&state.failoverPolicy.roll, now: now)
+        state.proposal = state.failoverPolicy.decide(now: now)
+        return (state.proposal != nil, state.failoverPolicy.roll.heard(now: now).filter(\.isCandidate).map(\.name))
       }
       if isProposing { proposed.raise() }
       if now >= nextReport {
-        nextReport = now.advanced(byMilliseconds: Self.reporting)
+        nextReport = now.advanced(byMilliseconds: Self.reportPeriod)
         report()
-        let refusals = link.addresses.compactMap(link.desk.transport.trouble).filter { $0.code == .refused }
+        let refusals = link.addresses.compactMap(link.rpc.transport.trouble).filter { $0.code == .refused }
         let lines =
           ["reachable hosts: \(hosts.isEmpty ? "none" : hosts.joined(separator: ", "))"] + refusals.map(\.description)
         for (i, line) in lines.enumerated() where !told.contains(line) { onEvent(i == 0 ? .info : .warning, line) }
         told = lines
       }
-      ThreadSignal().wait(milliseconds: Self.deciding)
+      ThreadSignal().wait(milliseconds: Self.decisionInterval)
     }
   }
   private func report() {
-    let (appointment, made, reachesStore) = state.withLock { ($0.arbiter.roll.appointment, $0.made, $0.reachesStore) }
+    let (appointment, made, reachesStore) = state.withLock {
+      ($0.failoverPolicy.roll.appointment, $0.made, $0.reachesStore)
+    }
     let reason = made?.appointment == appointment ? made?.reason.message : nil
-    link.desk.tell(
+    link.rpc.tell(
       .controlReport,
       ControlReport(
         appointment: appointment, reason: reason, machine: Self.machine, reachesStore: reachesStore,
-        process: link.desk.processReport))
+        process: link.rpc.processReport))
   }
   private static let machine: String = {
     var name = [CChar](repeating: 0, count: 256)
@@ -99,31 +101,31 @@ public final class FailoverController: Sendable {
   ///
   /// This runs on its own thread, because a call to the store can block for seconds.
   private func useStore() {
-    var isAway = false
-    while !link.desk.isClosed {
+    var isStoreDown = false
+    while !link.rpc.isClosed {
       do throws(MetadataStoreError) {
         let stored = try keys.appointment()
-        if isAway { onEvent(.info, "the cluster store is reachable again") }
-        isAway = false
+        if isStoreDown { onEvent(.info, "the cluster store is reachable again") }
+        isStoreDown = false
         // A proposal is valid only if it was based on the assignment that is currently stored.
         let proposal = state.withLock { state in
-          state.arbiter.read(stored.value, now: SystemClock.now)
+          state.failoverPolicy.read(stored.value, now: SystemClock.now)
           return state.proposal.take()
         }
         if let proposal, proposal.expected == stored.value { try appoint(proposal, after: stored.text) }
       } catch {
-        state.withLock { $0.arbiter.loseStore() }
-        if !isAway { onEvent(.warning, "\(error.detail); the cluster keeps running, but failover is unavailable") }
-        isAway = true
+        state.withLock { $0.failoverPolicy.loseStore() }
+        if !isStoreDown { onEvent(.warning, "\(error.detail); the cluster keeps running, but failover is unavailable") }
+        isStoreDown = true
       }
-      state.withLock { [isAway] in $0.reachesStore = !isAway }
-      proposed.wait(milliseconds: isAway ? 100 : Self.reading)
+      state.withLock { [isStoreDown] in $0.reachesStore = !isStoreDown }
+      proposed.wait(milliseconds: isStoreDown ? 100 : Self.storeReadPeriod)
     }
   }
   private func appoint(_ proposal: FailoverPolicy.Proposal, after text: String?) throws(MetadataStoreError) {
     guard try keys.appoint(proposal.appointment, after: text) else { return proposed.raise() }
     state.withLock { state in
-      state.arbiter.read(proposal.appointment, now: SystemClock.now)
+      state.failoverPolicy.read(proposal.appointment, now: SystemClock.now)
       state.proposal = nil
       if proposal.reason != .forgotten { state.made = proposal }
     }

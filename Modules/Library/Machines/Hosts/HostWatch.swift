@@ -7,29 +7,29 @@ import BorealisTCP
 ///
 /// It learns the hosts' addresses from the storage machines, and connects to them.
 final class HostWatch: Sendable {
-  struct Heard: Sendable {
+  struct Received: Sendable {
     let peer: PeerID
     let report: HostReport
     let at: Instant
     /// Whether the report has been passed to the failure detector.
-    fileprivate var isFed = false
+    fileprivate var isDelivered = false
   }
   /// The time without a report after which a host is forgotten unless it is assigned the writer, in milliseconds.
   private static let memory: UInt64 = 600_000
   private static let hostsMax = 1024
 
   private let link: NodeLink
-  private let heard = Guarded<[PeerID: Heard]>([:])
+  private let heard = Guarded<[PeerID: Received]>([:])
   private let dialed = Guarded<Set<TCPAddress>>([])
 
   /// - Parameter onReport: Called with each report and whether it concerns roles or routing; it must not block.
   init(_ link: NodeLink, onReport: @escaping @Sendable (PeerID, HostReport, Bool) -> Void = { _, _, _ in }) {
     self.link = link
-    link.desk.listen(to: .hostReport) { [heard] (sender, report: HostReport) in
+    link.rpc.listen(to: .hostReport) { [heard] (sender, report: HostReport) in
       let isNews = heard.withLock { heard in
         let old = heard[sender]?.report
         guard old.map({ $0.number < report.number }) ?? (heard.count < Self.hostsMax) else { return false }
-        heard[sender] = Heard(peer: sender, report: report, at: SystemClock.now)
+        heard[sender] = Received(peer: sender, report: report, at: SystemClock.now)
         // The readers' lag is measured against the position of the volume.
         return old.map { report.changesRoles(since: $0) || (report.writer, report.replica) != ($0.writer, $0.replica) }
           ?? true
@@ -41,27 +41,27 @@ final class HostWatch: Sendable {
   /// The last report of each host, sorted by name.
   ///
   /// If several processes have the same name, the oldest reachable one is chosen, or else the one that reported last.
-  var hosts: [Heard] {
+  var hosts: [Received] {
     let now = SystemClock.now
-    func rank(_ one: Heard) -> (Int, UInt64) {
-      let isHeard =
-        now.nanoseconds(since: one.at) < FailureDetector.silence && link.desk.transport.isListening(one.peer)
-      return isHeard ? (0, one.report.startedAt) : (1, .max - one.at.nanoseconds)
+    func rank(_ one: Received) -> (Int, UInt64) {
+      let isAlive =
+        now.nanoseconds(since: one.at) < FailureDetector.silence && link.rpc.transport.isListening(one.peer)
+      return isAlive ? (0, one.report.startedAt) : (1, .max - one.at.nanoseconds)
     }
     return Dictionary(grouping: heard.withLock { $0.values }, by: \.report.state.name).values
       .compactMap { $0.min { rank($0) < rank($1) } }.sorted { $0.report.state.name < $1.report.state.name }
   }
 
   /// The entries of `hosts`, except for hosts that have stopped because their machine was removed.
-  var expectedHosts: [Heard] {
-    hosts.filter { !link.hasRemoved($0.report.address) || link.desk.transport.isListening($0.peer) }
+  var expectedHosts: [Received] {
+    hosts.filter { !link.hasRemoved($0.report.address) || link.rpc.transport.isListening($0.peer) }
   }
 
   /// Forgets the disconnected hosts whose names match, except the assigned one, and stops dialing them.
   func forget(_ roll: inout FailureDetector, where isGone: (String) -> Bool) {
     let gone = heard.withLock { $0.values }.filter { one in
       let name = one.report.state.name
-      return isGone(name) && name != roll.appointment?.host && !link.desk.transport.isListening(one.peer)
+      return isGone(name) && name != roll.appointment?.host && !link.rpc.transport.isListening(one.peer)
     }
     for one in gone {
       roll.forget(one.report.state.name)
@@ -70,7 +70,7 @@ final class HostWatch: Sendable {
     let known =
       link.hosts + heard.withLock { $0.values }.compactMap { $0.report.address.flatMap { try? TCPAddress($0) } }
     dialed.withLock { dialed in
-      for address in dialed.subtracting(known) { link.desk.transport.hangUp(address) }
+      for address in dialed.subtracting(known) { link.rpc.transport.hangUp(address) }
       dialed.formIntersection(known)
     }
   }
@@ -79,24 +79,24 @@ final class HostWatch: Sendable {
   func feed(_ roll: inout FailureDetector, except own: String? = nil, now: Instant) {
     let addresses = link.hosts
     dialed.withLock { $0.formUnion(addresses) }
-    for address in addresses { link.desk.transport.dial(address) }
+    for address in addresses { link.rpc.transport.dial(address) }
     let hosts = hosts.filter { $0.report.state.name != own }
     for host in hosts {
       let (name, address) = (host.report.state.name, host.report.address.flatMap { try? TCPAddress($0) })
-      if !host.isFed { roll.hear(host.report.state, now: host.at) }
-      guard !link.desk.transport.isListening(host.peer) else { continue }
-      if address.flatMap(link.desk.transport.trouble)?.code == .nobodyListens { roll.noteEnd(of: name) }
+      if !host.isDelivered { roll.hear(host.report.state, now: host.at) }
+      guard !link.rpc.transport.isListening(host.peer) else { continue }
+      if address.flatMap(link.rpc.transport.trouble)?.code == .nobodyListens { roll.noteEnd(of: name) }
       if now > host.at.advanced(byMilliseconds: Self.memory) { roll.forget(name) }
     }
-    let appointed = roll.appointment?.host
+    let assignedHost = roll.appointment?.host
     heard.withLock { heard in
-      for host in hosts where heard[host.peer]?.at == host.at { heard[host.peer]?.isFed = true }
+      for host in hosts where heard[host.peer]?.at == host.at { heard[host.peer]?.isDelivered = true }
       heard = heard.filter { _, one in
         let isLast = hosts.contains { $0.peer == one.peer }
         // The absence of an application or of a removed machine is not a problem to report.
         let isExpected = one.report.state.isCandidate && !link.hasRemoved(one.report.address)
         let memory = isLast && isExpected ? Self.memory : 10_000
-        return now < one.at.advanced(byMilliseconds: memory) || isLast && one.report.state.name == appointed
+        return now < one.at.advanced(byMilliseconds: memory) || isLast && one.report.state.name == assignedHost
       }
     }
   }

@@ -39,7 +39,7 @@ package final class FleetEditor: Sendable {
       let (heard, addresses) = (link.heard(), link.addresses)
       let silent = addresses.filter { heard[$0] == nil }
       let isSettled =
-        silent.allSatisfy { link.desk.transport.trouble(with: $0) != nil }
+        silent.allSatisfy { link.rpc.transport.trouble(with: $0) != nil }
         || SystemClock.now > begin.advanced(byMilliseconds: 5000)
       if let roster = link.reportedRoster, roster.metadata != nil, isSettled,
         voters(of: roster).count >= roster.majority
@@ -54,15 +54,15 @@ package final class FleetEditor: Sendable {
         advice: "start the storage nodes of a majority of the machines")
     }
   }
-  deinit { link.desk.close() }
+  deinit { link.rpc.close() }
 
   private var roster: Roster {
     guard let roster = link.roster else { preconditionFailure("the initializer adopts a roster") }
     return roster
   }
   /// Returns the members that respond and whose disks have not been replaced, by their index in the roster.
-  private func voters(of roster: Roster) -> [Int: (address: TCPAddress, heard: NodeLink.Heard)] {
-    var voters: [Int: (address: TCPAddress, heard: NodeLink.Heard)] = [:]
+  private func voters(of roster: Roster) -> [Int: (address: TCPAddress, heard: NodeLink.Received)] {
+    var voters: [Int: (address: TCPAddress, heard: NodeLink.Received)] = [:]
     for (address, heard) in link.heard() {
       guard let own = heard.state.membership, own.roster.volume == roster.volume, roster.members.contains(own.machine),
         own.generation == roster.machines[own.machine].generation
@@ -137,7 +137,7 @@ package final class FleetEditor: Sendable {
       let others = voters(of: roster).values.compactMap { voter in
         voter.heard.state.membership.map { (voter.heard.peer, $0) }
       }
-      return try link.desk.newGeneration(of: machine.index, in: roster, from: Dictionary(others) { first, _ in first })
+      return try link.rpc.newGeneration(of: machine.index, in: roster, from: Dictionary(others) { first, _ in first })
     }
     _ = try directory.format(membership)
   }
@@ -167,7 +167,7 @@ package final class FleetEditor: Sendable {
       // Each machine keeps the first reservation of an index, so only one can be on a majority.
       try store(new) { $0.machines.indices.contains(index) && $0.machines[index].claim == claim }
       new.set(nil, of: index)
-      return Membership(format: link.desk.transport.formatLevel, roster: new, machine: index, generation: 0)
+      return Membership(format: link.rpc.transport.formatLevel, roster: new, machine: index, generation: 0)
     }
     _ = try directory.format(membership)
   }
@@ -248,7 +248,7 @@ package final class FleetEditor: Sendable {
   }
 
   private func requireLevel(for change: String) throws(MachinesError) {
-    let level = link.desk.transport.formatLevel
+    let level = link.rpc.transport.formatLevel
     guard level < Roster.changeLevel else { return }
     throw MachinesError(
       .invalidArgument, "\(change) needs format level \(Roster.changeLevel), and the cluster runs at level \(level)",

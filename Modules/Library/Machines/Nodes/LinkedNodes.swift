@@ -10,7 +10,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
     self.link = link
     let settings = roster.settings
     access = VolumeAccess(
-      volume: roster.volumeID, topology: roster.topology, transport: link.desk.transport, metadataStore: store,
+      volume: roster.volumeID, topology: roster.topology, transport: link.rpc.transport, metadataStore: store,
       limits: .init(pageSize: settings.pageSize, logBytes: settings.logLimit, stagedBytes: settings.stagedLimit))
     access.changingTopology = { link.topology }
     access.zonesAreMachines = { link.roster.map { $0.members.count == $0.zones } ?? false }
@@ -21,8 +21,8 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
 
   var room: (total: ByteCount, free: ByteCount)? { link.room }
   var alerts: [StorageAlert] { link.heard().values.flatMap { $0.state.alerts ?? [] } }
-  var isOpen: Bool { !link.desk.isClosed }
-  func close() { link.desk.close() }
+  var isOpen: Bool { !link.rpc.isClosed }
+  func close() { link.rpc.close() }
   func failure(of node: NodeID) -> StorageBackendError? {
     link.whyDown(node).map { StorageBackendError(.cannotOpen, operation: "open", file: nil, detail: $0) }
   }
@@ -38,8 +38,8 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
 
   var processSummary: (formatLevel: Int, processes: [ProcessStatus], problems: [String]) {
     let nodes = link.processes
-    let all = nodes + [KnownProcess("this process", "", peer: link.desk.peer, link.desk.processReport)]
-    return (link.desk.transport.formatLevel, nodes.map(\.status), all.flatMap { $0.problems(among: all) })
+    let all = nodes + [KnownProcess("this process", "", peer: link.rpc.peer, link.rpc.processReport)]
+    return (link.rpc.transport.formatLevel, nodes.map(\.status), all.flatMap { $0.problems(among: all) })
   }
 
   var reports: [NodeReport] {

@@ -3,7 +3,7 @@ import BorealisTCP
 
 // The disks of a volume to which machines have been added, from the last report of each machine.
 extension NodeLink {
-  private static func report(of machine: Int, in roster: Roster, _ heard: [TCPAddress: Heard]) -> MachineState? {
+  private static func report(of machine: Int, in roster: Roster, _ heard: [TCPAddress: Received]) -> MachineState? {
     heard.values.first {
       $0.state.membership?.machine == machine && $0.state.membership?.roster.volume == roster.volume
     }?
@@ -11,7 +11,7 @@ extension NodeLink {
   }
 
   /// Describes the members of a roster for the rebalancer.
-  static func machines(of roster: Roster, _ heard: [TCPAddress: Heard]) -> [StorageMachine] {
+  static func machines(of roster: Roster, _ heard: [TCPAddress: Received]) -> [StorageMachine] {
     let largest = heard.values.lazy.flatMap(\.state.nodes).compactMap(\.running).flatMap(\.segments).map(\.usedBytes)
       .max()
     return roster.members.map { machine in
@@ -28,7 +28,7 @@ extension NodeLink {
   /// Returns the total and the free space for one copy of the volume, in the zone with the median free space.
   ///
   /// The free fraction of a zone is that of its fullest machine.
-  static func room(of roster: Roster, _ heard: [TCPAddress: Heard]) -> (total: ByteCount, free: ByteCount)? {
+  static func room(of roster: Roster, _ heard: [TCPAddress: Received]) -> (total: ByteCount, free: ByteCount)? {
     let serving = roster.members.filter { roster.machines[$0].state == nil }
     let zones = Dictionary(grouping: serving) { roster.machines[$0].zone }
     let shares = zones.compactMap { zone, machines -> (total: ByteCount, free: ByteCount)? in

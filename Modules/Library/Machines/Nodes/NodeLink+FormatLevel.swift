@@ -27,10 +27,10 @@ extension FormatLevel {
   /// The caller checks the hosts, failover controllers and applications first. The call blocks.
   package static func raise(cluster: String, nodes: [String], security: TCPOptions.Security) throws(MachinesError) {
     let link = try NodeLink(cluster: cluster, nodes, security)
-    defer { link.desk.close() }
+    defer { link.rpc.close() }
     let deadline = SystemClock.now.advanced(byMilliseconds: 20_000)
     func isAwaited(_ address: TCPAddress) -> Bool {
-      link.heard()[address] == nil && link.desk.transport.trouble(with: address)?.code != .nobodyListens
+      link.heard()[address] == nil && link.rpc.transport.trouble(with: address)?.code != .nobodyListens
     }
     while link.addresses.contains(where: isAwaited), SystemClock.now < deadline {
       ThreadSignal().wait(milliseconds: 20)

@@ -6,7 +6,7 @@ import BorealisTCP
 extension NodeLink {
   /// The timeout for finding the volume, and the wait for the remaining machines if some have reported, in
   /// milliseconds.
-  private static let (patience, lateness): (UInt64, UInt64) = (20_000, 1000)
+  private static let (patience, gracePeriod): (UInt64, UInt64) = (20_000, 1000)
   /// The longest time for which a writer appears connected after its machine has failed, in milliseconds.
   private static let writerMilliseconds: UInt64 = 7500
 
@@ -55,20 +55,20 @@ extension NodeLink {
     while true {
       let (heard, waited) = (heard(), SystemClock.now.nanoseconds(since: begin) / 1_000_000)
       let (silent, known) = (addresses.filter { heard[$0] == nil }, try commonRoster(heard))
-      let troubles = silent.compactMap(desk.transport.trouble)
+      let troubles = silent.compactMap(rpc.transport.trouble)
       if let known, known.metadata != nil {
-        if troubles.count == silent.count || waited >= Self.lateness { return known }
+        if troubles.count == silent.count || waited >= Self.gracePeriod { return known }
       } else if silent.isEmpty, mayCreate {
         return try prepare(storage, store, heard)
-      } else if silent.isEmpty, waited >= Self.lateness {
+      } else if silent.isEmpty, waited >= Self.gracePeriod {
         throw MachinesError(
           .invalidArgument, "the storage nodes hold no volume",
           advice:
             "for a new cluster, start a host first; otherwise mount the nodes' disks, or run `borealis restore --nodes` if the disks are lost"
         )
       }
-      let isRefused = waited >= Self.lateness && troubles.contains { $0.code == .refused }
-      guard waited < Self.patience, !isRefused, !desk.isClosed else {
+      let isRefused = waited >= Self.gracePeriod && troubles.contains { $0.code == .refused }
+      guard waited < Self.patience, !isRefused, !rpc.isClosed else {
         throw MachinesError(
           .network,
           "\(heard.count) of \(addresses.count) machines with storage nodes are reachable"
@@ -80,7 +80,7 @@ extension NodeLink {
     }
   }
   /// Returns the merged rosters of the machines, or nil if all machines are empty.
-  private func commonRoster(_ heard: [TCPAddress: Heard]) throws(MachinesError) -> Roster? {
+  private func commonRoster(_ heard: [TCPAddress: Received]) throws(MachinesError) -> Roster? {
     let members = addresses.compactMap { address in heard[address]?.state.membership.map { (address, $0.roster) } }
     guard var roster = members.first?.1 else { return nil }
     for (address, other) in members {
@@ -103,12 +103,12 @@ extension NodeLink {
   ///
   /// Concurrent callers agree on one roster, because they all visit the machines in the same order and adopt the roster
   /// that the first machine has stored.
-  private func prepare(_ storage: Storage, _ store: any MetadataStore, _ heard: [TCPAddress: Heard])
+  private func prepare(_ storage: Storage, _ store: any MetadataStore, _ heard: [TCPAddress: Received])
     throws(MachinesError) -> Roster
   {
     // The members of a new etcd come up with their machines, and have no leader at first.
     let deadline = SystemClock.now.advanced(byMilliseconds: 20_000)
-    while SystemClock.now < deadline, !desk.isClosed, case .failure = Result(catching: { try store.load() }) {
+    while SystemClock.now < deadline, !rpc.isClosed, case .failure = Result(catching: { try store.load() }) {
       ThreadSignal().wait(milliseconds: 200)
     }
     let stored: VolumeMetadata?

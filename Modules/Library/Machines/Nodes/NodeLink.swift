@@ -10,13 +10,13 @@ package protocol RelocatableStore: ClusterStore {
 
 /// A process's connections to the storage machines of a volume, and the latest report of each machine.
 final class NodeLink: Sendable {
-  struct Heard: Sendable {
+  struct Received: Sendable {
     let peer: PeerID
     let state: MachineState
     let at: Instant
   }
   private struct State: Sendable {
-    var heard: [TCPAddress: Heard] = [:]
+    var heard: [TCPAddress: Received] = [:]
     /// Nil until the volume is found.
     var roster: Roster?
     var topology: [NodePlacement] = []
@@ -31,7 +31,7 @@ final class NodeLink: Sendable {
   /// The time without a report after which a machine's nodes are shown as down, in milliseconds.
   private static let silence: UInt64 = 3000
 
-  let desk: RPCEndpoint
+  let rpc: RPCEndpoint
   /// The addresses that the user has listed, through which the other machines are found.
   private let seeds: [TCPAddress]
   private let state = Guarded(State())
@@ -50,25 +50,25 @@ final class NodeLink: Sendable {
     guard !seeds.isEmpty, Set(seeds).count == seeds.count else {
       throw MachinesError(.invalidArgument, "list the address of every machine with storage nodes exactly once")
     }
-    desk = try RPCEndpoint(
+    rpc = try RPCEndpoint(
       cluster: cluster, security, listening: listening, allowsApplicationBundle: allowsApplicationBundle)
     state.withLock { [seeds] in $0.addresses = seeds }
-    desk.listen(to: .machineState) { [self] sender, state in hear(state, from: sender) }
-    for address in seeds { desk.transport.dial(address) }
+    rpc.listen(to: .machineState) { [self] sender, state in hear(state, from: sender) }
+    for address in seeds { rpc.transport.dial(address) }
   }
 
   private func hear(_ told: MachineState, from sender: PeerID) {
     guard told.membership?.isSound != false else { return }
     let known = state.withLock { $0.heard.first { $0.value.peer == sender }?.key }
-    guard let address = known ?? addresses.first(where: { desk.others(at: $0).contains(sender) }) else { return }
-    if let level = told.membership?.format { desk.transport.raiseFormatLevel(to: level) }
+    guard let address = known ?? addresses.first(where: { rpc.others(at: $0).contains(sender) }) else { return }
+    if let level = told.membership?.format { rpc.transport.raiseFormatLevel(to: level) }
     state.withLock { state in
       // A reply can overtake an older report. A process never loses its membership, so a report without one is stale if
       // the same process has already reported one.
       guard
         told.membership != nil || state.heard[address]?.peer != sender || state.heard[address]?.state.membership == nil
       else { return }
-      state.heard[address] = Heard(peer: sender, state: told, at: SystemClock.now)
+      state.heard[address] = Received(peer: sender, state: told, at: SystemClock.now)
       guard let other = told.membership?.roster else { return }
       if other != state.reported { learn(other, &state) }
       if let roster = state.roster, roster.hasChanged { state.machines = Self.machines(of: roster, state.heard) }
@@ -91,10 +91,10 @@ final class NodeLink: Sendable {
     let isListed = roster.metadata != nil && members.allSatisfy(seeds.contains)
     let wanted = roster.hasChanged ? members : isListed ? seeds.filter(members.contains) : seeds
     for address in state.addresses where !wanted.contains(address) {
-      desk.transport.hangUp(address)
+      rpc.transport.hangUp(address)
       state.heard[address] = nil
     }
-    for address in wanted where !state.addresses.contains(address) { desk.transport.dial(address) }
+    for address in wanted where !state.addresses.contains(address) { rpc.transport.dial(address) }
     state.addresses = wanted
   }
   /// Keeps a store's endpoints in step with the etcd members in the roster, which lists them once a member has moved.
@@ -106,10 +106,10 @@ final class NodeLink: Sendable {
     }
   }
   /// Returns the machines that have reported within `milliseconds` and are still connected.
-  func heard(within milliseconds: UInt64 = silence) -> [TCPAddress: Heard] {
+  func heard(within milliseconds: UInt64 = silence) -> [TCPAddress: Received] {
     let now = SystemClock.now
     return state.withLock { $0.heard }.filter {
-      now < $0.value.at.advanced(byMilliseconds: milliseconds) && desk.transport.isListening($0.value.peer)
+      now < $0.value.at.advanced(byMilliseconds: milliseconds) && rpc.transport.isListening($0.value.peer)
     }
   }
   /// The reachable node processes, in the order of their addresses.
@@ -121,7 +121,7 @@ final class NodeLink: Sendable {
   }
   /// Why a machine is unreachable.
   func silence(of address: TCPAddress) -> String {
-    desk.transport.trouble(with: address)?.description ?? "\(address): the machine does not respond"
+    rpc.transport.trouble(with: address)?.description ?? "\(address): the machine does not respond"
   }
   /// Sends a request to a machine, and returns the machine's state after the change has become durable; blocks.
   @discardableResult
@@ -130,9 +130,9 @@ final class NodeLink: Sendable {
   }
   /// Returns the whole reply to a request; blocks.
   func reply(of address: TCPAddress, to request: MachineRequest) throws(MachinesError) -> MachineReply {
-    guard !desk.transport.isApplication else { throw MachinesError(.invalidArgument, ApplicationAccess.refusal) }
-    guard let peer = desk.others(at: address).first,
-      let reply: MachineReply = blocking(on: { [desk] in await desk.call(peer, .machine, request) })
+    guard !rpc.transport.isApplication else { throw MachinesError(.invalidArgument, ApplicationAccess.refusal) }
+    guard let peer = rpc.others(at: address).first,
+      let reply: MachineReply = blocking(on: { [rpc] in await rpc.call(peer, .machine, request) })
     else { throw MachinesError(.network, silence(of: address), advice: "check that machine and try again") }
     hear(reply.state, from: peer)
     if let failure = reply.failure { throw failure }

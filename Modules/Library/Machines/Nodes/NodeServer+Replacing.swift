@@ -28,7 +28,7 @@ extension NodeServer {
         .invalidArgument, "cannot determine which machine of '\(roster.cluster)' this one replaces: \(known)",
         advice: "use the zone and the address of the lost machine")
     }
-    try become(desk.newGeneration(of: machine, in: roster, from: voters))
+    try become(rpc.newGeneration(of: machine, in: roster, from: voters))
   }
 }
 

@@ -63,7 +63,7 @@ public final class NodeServer: Sendable {
   /// The address that the server listens on, with the actual port.
   public let address: TCPAddress
   let options: Options
-  let desk: RPCEndpoint
+  let rpc: RPCEndpoint
   private let directory: NodeDirectory
   private let rollbacks: RollbackWatch
   private let state = Guarded(State())
@@ -89,34 +89,34 @@ public final class NodeServer: Sendable {
       throw MachinesError(
         .invalidArgument, "the nodes in \(options.directory) belong to zone \(zone)", advice: "use --zone \(zone)")
     }
-    desk = try RPCEndpoint(cluster: membership?.roster.cluster ?? "", options.security, listening: options.listening)
-    address = desk.transport.address ?? TCPAddress(host: "", port: 0)
-    desk.acceptApplications(
+    rpc = try RPCEndpoint(cluster: membership?.roster.cluster ?? "", options.security, listening: options.listening)
+    address = rpc.transport.address ?? TCPAddress(host: "", port: 0)
+    rpc.acceptApplications(
       with: .storageNodes { [self] node in state.withLock { $0.fleet }?.host(node)?.promisedEpoch })
     do throws(MachinesError) { if let membership { try become(membership) } } catch {
-      desk.close()
+      rpc.close()
       throw error
     }
-    desk.listen(to: .machineState) { [self] (sender, other: MachineState) in
+    rpc.listen(to: .machineState) { [self] (sender, other: MachineState) in
       guard let membership = other.membership, membership.isSound else { return }
       state.withLock { $0.machines[sender] = (membership, SystemClock.now) }
       guard membership.roster.volume == self.membership?.roster.volume else { return }
       for alert in rollbacks.observe(other) { options.onEvent(.error, alert.message) }
     }
-    desk.listen(to: .hostAddress) { [self] (_, address: String) in
+    rpc.listen(to: .hostAddress) { [self] (_, address: String) in
       state.withLock {
         if $0.hosts.count < Self.hostsMax || $0.hosts[address] != nil { $0.hosts[address] = SystemClock.now }
       }
     }
-    desk.serve(.machine) { [self] (request: MachineRequest) in await onThread { [self] in answer(request) } }
-    every("machine report") { [self] in desk.tell(.machineState, report) }
-    every("machine roster") { [self] in heedOthers() }
+    rpc.serve(.machine) { [self] (request: MachineRequest) in await onThread { [self] in answer(request) } }
+    every("machine report") { [self] in rpc.tell(.machineState, report) }
+    every("machine roster") { [self] in mergePeerRosters() }
   }
   /// Stops the nodes immediately and releases the directory.
   ///
   /// No acknowledged record is lost. The call blocks.
   public func stop() {
-    desk.close()
+    rpc.close()
     directory.keys.stop()
     turn.withLock { _ in state.withLock { $0.fleet.take() }?.stop() }
     directory.release()
@@ -134,12 +134,12 @@ public final class NodeServer: Sendable {
 
   /// Whether a host or a writer is connected.
   package var hasClients: Bool {
-    !state.withLock { $0.hosts.isEmpty } || desk.transport.peers(at: nil).contains(where: \.isWriter)
+    !state.withLock { $0.hosts.isEmpty } || rpc.transport.peers(at: nil).contains(where: \.isWriter)
   }
   private var membership: Membership? { state.withLock { $0.membership } }
   private func every(_ name: String, _ body: @escaping @Sendable () -> Void) {
     _ = WorkerThread(name) { [self] in
-      while !desk.isClosed {
+      while !rpc.isClosed {
         body()
         // Use the default interval while no host is connected, because a starting host waits for the next report.
         ThreadSignal().wait(milliseconds: state.withLock { $0.hosts.isEmpty } ? Self.interval : options.reportInterval)
@@ -162,12 +162,12 @@ public final class NodeServer: Sendable {
   /// The membership is durable before the nodes become reachable.
   func become(_ new: Membership) throws(MachinesError) {
     try turn.withLock { _ throws(MachinesError) in
-      guard membership == nil, !desk.isClosed else { return }
+      guard membership == nil, !rpc.isClosed else { return }
       let new = try directory.format(new)
-      desk.transport.adopt(cluster: new.roster.cluster)
-      desk.transport.raiseFormatLevel(to: new.format)
-      let fleet = try directory.start(new, on: desk.transport, scrubPeriod: options.scrubPeriod)
-      desk.transport.flush(through: fleet.transport)
+      rpc.transport.adopt(cluster: new.roster.cluster)
+      rpc.transport.raiseFormatLevel(to: new.format)
+      let fleet = try directory.start(new, on: rpc.transport, scrubPeriod: options.scrubPeriod)
+      rpc.transport.flush(through: fleet.transport)
       state.withLock { [new] in ($0.membership, $0.fleet) = (new, fleet) }
       fleet.saveLostCommits(in: options.directory) { [options] in options.onEvent(.error, $0.message) }
       fleet.onEvent { [options] in options.onEvent(.warning, "\($0)") }
@@ -191,7 +191,7 @@ public final class NodeServer: Sendable {
   /// Changes this machine's copy of the roster; the change is durable on return.
   private func change(_ body: (inout Roster) throws(MachinesError) -> Void) throws(MachinesError) {
     try turn.withLock { _ throws(MachinesError) in
-      guard var new = membership, !desk.isClosed else {
+      guard var new = membership, !rpc.isClosed else {
         throw MachinesError(.invalidArgument, "\(address) has no storage nodes")
       }
       try body(&new.roster)
@@ -200,7 +200,7 @@ public final class NodeServer: Sendable {
       if new.roster.needsChangeLevel { new.format = max(new.format, Roster.changeLevel) }
       try directory.save(new)
       state.withLock { [new] in $0.membership = new }
-      desk.transport.raiseFormatLevel(to: new.format)
+      rpc.transport.raiseFormatLevel(to: new.format)
       dialMembers(of: new)
     }
   }
@@ -210,27 +210,27 @@ public final class NodeServer: Sendable {
     for (i, other) in own.roster.machines.enumerated() where i != own.machine {
       guard let address = try? TCPAddress(other.address) else { continue }
       if !members.contains(other.address) {
-        desk.transport.hangUp(address)
+        rpc.transport.hangUp(address)
       } else if other.isMember {
-        desk.transport.dial(address)
+        rpc.transport.dial(address)
       }
     }
   }
   /// Stores a higher format level, and then disconnects the processes that do not support it.
   private func raiseFormatLevel(to level: Int, of volume: String) throws(MachinesError) {
     try turn.withLock { _ throws(MachinesError) in
-      guard var new = membership, new.roster.volume == volume, level <= FormatLevel.supported, !desk.isClosed else {
+      guard var new = membership, new.roster.volume == volume, level <= FormatLevel.supported, !rpc.isClosed else {
         throw MachinesError(.invalidArgument, "\(address) cannot raise volume \(volume) to format level \(level)")
       }
       guard level > new.format else { return }
       new.format = level
       try directory.save(new)
       state.withLock { [new] in $0.membership = new }
-      desk.transport.raiseFormatLevel(to: level)
+      rpc.transport.raiseFormatLevel(to: level)
       options.onEvent(.info, "the cluster runs at format level \(level)")
     }
   }
-  private func heedOthers() {
+  private func mergePeerRosters() {
     let now = SystemClock.now
     let others = state.withLock { state in
       state.machines = state.machines.filter { now < $0.value.at.advanced(byMilliseconds: Self.memory) }
@@ -243,7 +243,7 @@ public final class NodeServer: Sendable {
       for other in others.values where other.roster.volume == membership?.roster.volume {
         try raiseFormatLevel(to: other.format, of: other.roster.volume)
       }
-      turn.withLock { _ in if !desk.isClosed { rollbacks.saveIfDue() } }
+      turn.withLock { _ in if !rpc.isClosed { rollbacks.saveIfDue() } }
       if membership?.isRemoved == true {
         warn("this machine has been removed from the cluster; disable its services, and delete \(options.directory)")
       } else if membership?.isReplaced == true {
@@ -251,7 +251,7 @@ public final class NodeServer: Sendable {
           "this disk has been replaced and its nodes are obsolete; to rejoin the cluster, empty the directory, and run "
             + "`borealis machine replace` or restart with --replace")
       }
-    } catch { if !desk.isClosed { warn("\(error)") } }
+    } catch { if !rpc.isClosed { warn("\(error)") } }
   }
 
   // MARK: Requests
@@ -281,7 +281,7 @@ public final class NodeServer: Sendable {
       }
     } catch { failure = error }
     let state = report
-    desk.tell(.machineState, state)
+    rpc.tell(.machineState, state)
     return MachineReply(state: state, failure: failure, groups: groups)
   }
   private static func groups(of fleet: StorageFleet) -> [MachineReply.Group]? {
@@ -307,9 +307,9 @@ public final class NodeServer: Sendable {
 
   private var report: MachineState {
     let (membership, fleet, hosts) = state.withLock { ($0.membership, $0.fleet, $0.hosts.keys.sorted()) }
-    let hasWriter = desk.transport.peers(at: nil).contains(where: \.isWriter)
+    let hasWriter = rpc.transport.peers(at: nil).contains(where: \.isWriter)
     var report = MachineState(zone: options.zone, membership: membership, hasWriter: hasWriter, hosts: hosts)
-    report.process = desk.processReport
+    report.process = rpc.processReport
     guard let fleet else { return report }
     (report.keyProbe, report.keyProblem) = directory.keys.report
     let alerts = fleet.alerts + rollbacks.alerts

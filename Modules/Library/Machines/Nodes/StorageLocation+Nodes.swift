@@ -35,7 +35,7 @@ extension StorageLocation {
           try link.waitForEndOfWriter()
           return fleet
         } catch {
-          link.desk.close()
+          link.rpc.close()
           throw error
         }
       } catch { throw StorageBackendError(error) }

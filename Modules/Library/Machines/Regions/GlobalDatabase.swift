@@ -27,7 +27,7 @@ public final class GlobalDatabase: Sendable {
   public var writer: ClusterEndpoint { floating.endpoint }
   private let floating: FloatingEndpoint
   private let clusters: [ClusterConfiguration]
-  private let lines: MemoryLines
+  private let lines: RegionNetwork
   /// The running Regions, the names of the partitioned ones, and whether the database has been stopped.
   private let running = Guarded<(hosts: [RegionHost], isolated: Set<String>, isStopped: Bool)>(([], [], false))
   private let detached = Guarded<Set<String>>([])
@@ -35,7 +35,7 @@ public final class GlobalDatabase: Sendable {
   private init(_ configuration: ClusterConfiguration) {
     let all = configuration.regionalClusters
     (regions, clusters) = (all.map(\.name), all.map(\.cluster))
-    (floating, lines) = (FloatingEndpoint(for: configuration), MemoryLines(configuration.link))
+    (floating, lines) = (FloatingEndpoint(for: configuration), RegionNetwork(configuration.link))
   }
 
   /// Starts all Regions.
@@ -88,12 +88,12 @@ public final class GlobalDatabase: Sendable {
     running.withLock { $0.hosts.append(host) }
   }
   private func awaitInstances() async throws(ClusterError) {
-    var troubledSince: Instant?
+    var problemSince: Instant?
     while !hosts.allSatisfy({ $0.cluster.offered.allSatisfy(\.member.isAvailable) }) {
       let failure = hosts.flatMap(\.cluster.recentEvents).last { $0.level != .info }
       let trouble = hosts.compactMap(\.report.trouble).first ?? failure.map { "\($0)" }
-      troubledSince = trouble == nil ? nil : troubledSince ?? SystemClock.now
-      if let trouble, let troubledSince, SystemClock.now > troubledSince.advanced(byMilliseconds: 60_000) {
+      problemSince = trouble == nil ? nil : problemSince ?? SystemClock.now
+      if let trouble, let problemSince, SystemClock.now > problemSince.advanced(byMilliseconds: 60_000) {
         throw .refused(trouble)
       }
       do { try await Task.sleep(for: .milliseconds(5)) } catch { throw .stopped }

@@ -23,7 +23,7 @@ extension RegionHost {
     guard let other = record.flatMap({ watch.member(region, of: $0) }) else {
       throw ManagementError(.refused, "Region \(region) is unreachable from \(name)")
     }
-    switch await desk.call(other.peer, .region, RegionRequest.perform(operation)) as HostReply? {
+    switch await rpc.call(other.peer, .region, RegionRequest.perform(operation)) as HostReply? {
     case .performed(let results): return results
     case .failed(let error): throw error
     default:

@@ -5,7 +5,7 @@ import BorealisSystem
 // Switchover, failover and detach. Any Region accepts these requests, and forwards them if necessary.
 extension RegionHost {
   /// The timeouts for the successor to catch up in a switchover, and for a new writer to start, in milliseconds.
-  private static let (catchingUp, starting): (UInt64, UInt64) = (10_000, 300_000)
+  private static let (catchUpTimeout, writerStartTimeout): (UInt64, UInt64) = (10_000, 300_000)
 
   /// Promotes a secondary Region to primary.
   ///
@@ -114,7 +114,7 @@ extension RegionHost {
       let advice = region == record.primary ? "; if it is lost, run `borealis global failover`" : ""
       throw ManagementError(.refused, "\(region) is unreachable from \(name)\(advice)")
     }
-    switch await desk.call(other.peer, .region, RegionRequest.carryOut(request)) as HostReply? {
+    switch await rpc.call(other.peer, .region, RegionRequest.carryOut(request)) as HostReply? {
     case .managed(let reply): return reply
     case .failed(let error): throw error
     case .secrets, .performed, nil:
@@ -189,12 +189,12 @@ extension RegionHost {
     }
   }
   private func awaitWriter(in region: String) async throws(ManagementError) {
-    let deadline = SystemClock.now.advanced(byMilliseconds: Self.starting)
+    let deadline = SystemClock.now.advanced(byMilliseconds: Self.writerStartTimeout)
     while true {
       let record = try joined().record
       let other = region == name ? report : watch.member(region, of: record)?.report
       if other?.record?.term == record.term, other?.writer?.isAvailable == true { return }
-      guard let other, record.primary == region, other.trouble == nil, SystemClock.now < deadline, !desk.isClosed else {
+      guard let other, record.primary == region, other.trouble == nil, SystemClock.now < deadline, !rpc.isClosed else {
         throw ManagementError(
           .failed, "\(region) is now the primary, but has no writer yet: \(other?.trouble ?? "it is unreachable")")
       }
@@ -225,7 +225,7 @@ extension RegionHost {
     for other in following where other != successor { try? await awaitCommits(in: other, upTo: end, milliseconds: 500) }
     try await replicator.perform { machine throws(VolumeError) in try machine.handOver(to: successor, after: end) }
   }
-  private func awaitCommits(in region: String, upTo lsn: LSN, milliseconds: UInt64 = catchingUp) async throws {
+  private func awaitCommits(in region: String, upTo lsn: LSN, milliseconds: UInt64 = catchUpTimeout) async throws {
     let deadline = SystemClock.now.advanced(byMilliseconds: milliseconds)
     while true {
       let view = replicator.view

@@ -11,12 +11,12 @@ extension RegionHost {
   public var status: GlobalStatus {
     let own = report
     var status = GlobalStatus(identifier: cluster.identifier, region: name)
-    status.formatLevel = cluster.openedVolume?.metadata.formatLevel ?? desk.transport.formatLevel
+    status.formatLevel = cluster.openedVolume?.metadata.formatLevel ?? rpc.transport.formatLevel
     let processes =
-      [KnownProcess("region", name, peer: desk.peer, own.process)]
+      [KnownProcess("region", name, peer: rpc.peer, own.process)]
       + watch.present.map { KnownProcess("region", $0.report.name, peer: $0.peer, $0.report.process) }
     func describe(_ region: inout GlobalStatus.Region, by report: RegionReport) {
-      let process = KnownProcess("region", report.name, peer: desk.peer, report.process)
+      let process = KnownProcess("region", report.name, peer: rpc.peer, report.process)
       (region.release, region.highestFormatLevel) = (process.status.release, process.status.highestFormatLevel)
       let problems = [report.trouble].compactMap(\.self) + process.problems(among: processes)
       region.trouble = problems.isEmpty ? nil : problems.joined(separator: "; ")

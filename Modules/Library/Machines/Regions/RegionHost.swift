@@ -67,14 +67,14 @@ public final class RegionHost: Sendable {
     var lastRecord: GlobalRecord?
   }
   /// The interval between reports, in milliseconds.
-  private static let reporting: UInt64 = 100
+  private static let reportPeriod: UInt64 = 100
 
   /// The instances of this Region; its writer endpoint routes to the primary.
   public let cluster: Cluster
   /// The Region's name.
   public var name: String { options.name }
   let options: Options
-  let desk: RPCEndpoint
+  let rpc: RPCEndpoint
   let gate: CommitGate
   let watch: RegionWatch
   let replicator: Replicator
@@ -91,22 +91,22 @@ public final class RegionHost: Sendable {
   let changed = ThreadSignal()
   private let sql: SQLService
 
-  init(_ driver: RoleDriver, _ options: Options, _ desk: RPCEndpoint, _ gate: CommitGate, hasOtherHosts: Bool) {
+  init(_ driver: RoleDriver, _ options: Options, _ rpc: RPCEndpoint, _ gate: CommitGate, hasOtherHosts: Bool) {
     let cluster = driver.cluster
-    (self.cluster, self.driver, self.options, self.desk, self.gate) = (cluster, driver, options, desk, gate)
+    (self.cluster, self.driver, self.options, self.rpc, self.gate) = (cluster, driver, options, rpc, gate)
     let engine = cluster.configuration.engine ?? SQLiteEngine()
     secrets = SecretReplica(of: cluster)
     var report = RegionReport(
-      name: options.name, address: desk.transport.address?.description ?? "", cluster: cluster.identifier,
+      name: options.name, address: rpc.transport.address?.description ?? "", cluster: cluster.identifier,
       engine: engine.name, pageSize: cluster.configuration.storage.nodes.pageSize)
     report.isEncrypted = cluster.configuration.encryption?.keyName == nil ? nil : true
     state = Guarded(State(report: report, isHolder: !hasOtherHosts))
     sql = SQLService(cluster)
-    watch = RegionWatch(desk) { [sql] sender, report, isNews in
+    watch = RegionWatch(rpc) { [sql] sender, report, isNews in
       sql.claim(report.sessions, of: sender)
       if isNews { driver.wake() }
     }
-    replicator = Replicator(options.name, driver, gate, desk, watch, hasOtherHosts: hasOtherHosts)
+    replicator = Replicator(options.name, driver, gate, rpc, watch, hasOtherHosts: hasOtherHosts)
   }
 
   /// Starts a Region.
@@ -123,8 +123,8 @@ public final class RegionHost: Sendable {
   public static func start(
     _ configuration: ClusterConfiguration, _ options: Options, observedBy start: ClusterStart = ClusterStart()
   ) async throws(ClusterError) -> RegionHost {
-    let desk = try await listen(options, cluster: configuration.identifier)
-    let host = try await begin(configuration, options, on: desk, observedBy: start)
+    let rpc = try await listen(options, cluster: configuration.identifier)
+    let host = try await begin(configuration, options, on: rpc, observedBy: start)
     try await host.awaitRole(start)
     return host
   }
@@ -147,7 +147,7 @@ public final class RegionHost: Sendable {
   }
   /// Starts a Region that takes ownership of an RPC endpoint, and returns before the Region has a role.
   static func begin(
-    _ described: ClusterConfiguration, _ options: Options, on desk: RPCEndpoint, observedBy start: ClusterStart
+    _ described: ClusterConfiguration, _ options: Options, on rpc: RPCEndpoint, observedBy start: ClusterStart
   )
     async throws(ClusterError) -> RegionHost
   {
@@ -159,7 +159,7 @@ public final class RegionHost: Sendable {
         throw .refused("'\(options.name)' is not a valid Region name: it \(problem)")
       }
       let cluster = try await Cluster.startAsHost(configuration, defaultEngine: SQLiteEngine(), observedBy: start)
-      let host = RegionHost(RoleDriver(cluster, name: options.name), options, desk, gate, hasOtherHosts: false)
+      let host = RegionHost(RoleDriver(cluster, name: options.name), options, rpc, gate, hasOtherHosts: false)
       host.serve()
       let running = Task { await host.driver.run(host: nil, region: host) }
       await cluster.setAtEnd {
@@ -168,14 +168,14 @@ public final class RegionHost: Sendable {
       }
       return host
     } catch {
-      desk.close()
+      rpc.close()
       throw error
     }
   }
   /// Starts to answer other Regions and to send reports.
   func serve() {
-    desk.serve(.sql) { [sql] caller, bytes in await sql.answer(bytes, of: caller) }
-    desk.serve(.region) { [self] (request: RegionRequest) in await answer(request) }
+    rpc.serve(.sql) { [sql] caller, bytes in await sql.answer(bytes, of: caller) }
+    rpc.serve(.region) { [self] (request: RegionRequest) in await answer(request) }
     cluster.setForwarded { [self] in await awaitForwarded(milliseconds: $0) }
     _ = WorkerThread("region report") { [self] in sendReports() }
   }
@@ -183,7 +183,7 @@ public final class RegionHost: Sendable {
   func end() {
     sql.closeAll()
     state.withLock { $0.remote.take() }?.terminate()
-    desk.close()
+    rpc.close()
     replicator.wake()
     gate.reset()
   }
@@ -217,8 +217,8 @@ public final class RegionHost: Sendable {
   // MARK: Reports
 
   /// The other host of this Region that holds its volume; nil if this process does, or no reachable host does.
-  var holder: RegionWatch.Heard? {
-    guard !state.withLock({ $0.isHolder }), let own = desk.transport.address?.description else { return nil }
+  var holder: RegionWatch.Received? {
+    guard !state.withLock({ $0.isHolder }), let own = rpc.transport.address?.description else { return nil }
     return watch.present.filter {
       $0.report.name == name && $0.report.record != nil && $0.report.address.split(separator: ",").contains(own[...])
     }.max { $0.report.epoch < $1.report.epoch }
@@ -230,7 +230,7 @@ public final class RegionHost: Sendable {
     holder?.report.record ?? replicator.view.state?.record ?? state.withLock { $0.lastRecord }
   }
   /// The primary, if it is another Region, is reachable, and is in the same term as this one.
-  var primary: RegionWatch.Heard? {
+  var primary: RegionWatch.Received? {
     guard let record, record.primary != name, let other = watch.member(record.primary, of: record) else { return nil }
     return other.report.record?.term == record.term ? other : nil
   }
@@ -250,21 +250,21 @@ public final class RegionHost: Sendable {
     report.areCommitsWaiting = gate.isHolding
     report.sessions = state.withLock { $0.remote }?.sessions ?? []
     report.trouble = report.trouble ?? view.trouble
-    report.process = desk.processReport
+    report.process = rpc.processReport
     return report
   }
   private func sendReports() {
     var (next, seen) = (Instant.zero, [UInt64]())
-    while !desk.isClosed {
+    while !rpc.isClosed {
       state.withLock { $0.report.number += 1 }
       let report = ownReport
-      desk.tell(.regionReport, report)
+      rpc.tell(.regionReport, report)
       // These inputs of the driver change without a notification.
       let inputs = [report.vdl, report.areCommitsWaiting ? 1 : 0] + watch.present.map(\.peer.value)
       if Swift.exchange(&seen, with: inputs) != inputs { driver.wake() }
       if SystemClock.now >= next {
-        next = SystemClock.now.advanced(byMilliseconds: Self.reporting)
-        sql.tick(isConnected: desk.transport.isListening)
+        next = SystemClock.now.advanced(byMilliseconds: Self.reportPeriod)
+        sql.tick(isConnected: rpc.transport.isListening)
       }
       changed.wait(until: next)
     }
@@ -304,16 +304,16 @@ extension RegionHost {
   {
     let address: TCPAddress
     do throws(TCPError) { address = try TCPAddress(written) } catch { throw MachinesError(error) }
-    let desk = try RPCEndpoint(cluster: "", security, listening: nil)
-    defer { desk.close() }
-    let watch = RegionWatch(desk)
-    desk.transport.dial(address)
-    for _ in 0..<500 where desk.transport.trouble(with: address)?.code != .refused {
+    let rpc = try RPCEndpoint(cluster: "", security, listening: nil)
+    defer { rpc.close() }
+    let watch = RegionWatch(rpc)
+    rpc.transport.dial(address)
+    for _ in 0..<500 where rpc.transport.trouble(with: address)?.code != .refused {
       if let report = watch.present.first?.report { return (report.cluster, report.engine) }
       ThreadSignal().wait(milliseconds: 20)
     }
     throw MachinesError(
-      .network, desk.transport.trouble(with: address)?.description ?? "\(address): no Region responds at this address",
+      .network, rpc.transport.trouble(with: address)?.description ?? "\(address): no Region responds at this address",
       advice: "use the listening address of a running Region, and pass --bundle if that Region uses TLS")
   }
 }

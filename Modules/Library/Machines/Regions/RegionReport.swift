@@ -72,7 +72,7 @@ enum RegionRequest: Sendable, Codable {
 
 /// Keeps the latest report of each process in the other Regions, and of the other hosts in this one.
 final class RegionWatch: Sendable {
-  struct Heard: Sendable {
+  struct Received: Sendable {
     let peer: PeerID
     let report: RegionReport
     let at: Instant
@@ -82,17 +82,17 @@ final class RegionWatch: Sendable {
   /// The maximum number of processes whose reports are kept.
   private static let peersMax = 256
 
-  private let desk: RPCEndpoint
-  private let heard = Guarded<[PeerID: Heard]>([:])
+  private let rpc: RPCEndpoint
+  private let heard = Guarded<[PeerID: Received]>([:])
 
   /// - Parameter onReport: Called with each report and whether it concerns roles or routing; it must not block.
-  init(_ desk: RPCEndpoint, onReport: @escaping @Sendable (PeerID, RegionReport, Bool) -> Void = { _, _, _ in }) {
-    self.desk = desk
-    desk.listen(to: .regionReport) { [heard] (sender, report: RegionReport) in
+  init(_ rpc: RPCEndpoint, onReport: @escaping @Sendable (PeerID, RegionReport, Bool) -> Void = { _, _, _ in }) {
+    self.rpc = rpc
+    rpc.listen(to: .regionReport) { [heard] (sender, report: RegionReport) in
       let isNews = heard.withLock { heard in
         let old = heard[sender]?.report
         guard old.map({ $0.number < report.number }) ?? true else { return false }
-        heard[sender] = Heard(peer: sender, report: report, at: SystemClock.now)
+        heard[sender] = Received(peer: sender, report: report, at: SystemClock.now)
         if heard.count > Self.peersMax, let oldest = heard.values.min(by: { $0.at < $1.at }) {
           heard[oldest.peer] = nil
         }
@@ -103,19 +103,19 @@ final class RegionWatch: Sendable {
   }
 
   /// The last reports of the reachable processes, sorted by Region name.
-  var present: [Heard] {
+  var present: [Received] {
     let now = SystemClock.now
     return heard.withLock { Array($0.values) }
-      .filter { now < $0.at.advanced(byNanoseconds: Self.silence) && desk.transport.isListening($0.peer) }
+      .filter { now < $0.at.advanced(byNanoseconds: Self.silence) && rpc.transport.isListening($0.peer) }
       .sorted { ($0.report.name, $0.peer.value) < ($1.report.name, $1.peer.value) }
   }
   /// Returns the reachable process of a member Region that has the highest volume epoch.
-  func member(_ name: String, of record: GlobalRecord) -> Heard? {
+  func member(_ name: String, of record: GlobalRecord) -> Received? {
     present.filter { $0.report.name == name && $0.report.record?.identity == record.identity }
       .max { $0.report.epoch < $1.report.epoch }
   }
   /// Returns the last report of a member Region, regardless of its age.
-  func last(_ name: String, of record: GlobalRecord) -> Heard? {
+  func last(_ name: String, of record: GlobalRecord) -> Received? {
     heard.withLock { $0.values.filter { $0.report.name == name && $0.report.record?.identity == record.identity } }
       .max { $0.at < $1.at }
   }

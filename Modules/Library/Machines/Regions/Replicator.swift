@@ -38,14 +38,14 @@ final class Replicator: Sendable {
   }
   /// The delays between the steps of a primary with secondaries, between other steps, and after a failure, in
   /// milliseconds.
-  private static let (sending, idling, resting): (UInt64, UInt64, UInt64) = (5, 20, 500)
+  private static let (sendInterval, idleInterval, failureDelay): (UInt64, UInt64, UInt64) = (5, 20, 500)
   /// The maximum number of queued messages; the flow control of the sessions keeps the queue far shorter.
   private static let messagesMax = 1 << 16
 
   private let name: String
   private let cluster: Cluster
   private let gate: CommitGate
-  private let desk: RPCEndpoint
+  private let rpc: RPCEndpoint
   private let watch: RegionWatch
   private let mail = Guarded(Mail())
   private let published = Guarded(View())
@@ -57,12 +57,12 @@ final class Replicator: Sendable {
   private let reopening = Guarded(false)
 
   init(
-    _ name: String, _ driver: RoleDriver, _ gate: CommitGate, _ desk: RPCEndpoint, _ watch: RegionWatch,
+    _ name: String, _ driver: RoleDriver, _ gate: CommitGate, _ rpc: RPCEndpoint, _ watch: RegionWatch,
     hasOtherHosts: Bool
   ) {
-    (self.name, cluster, self.gate, self.desk, self.watch) = (name, driver.cluster, gate, desk, watch)
+    (self.name, cluster, self.gate, self.rpc, self.watch) = (name, driver.cluster, gate, rpc, watch)
     (self.driver, self.hasOtherHosts) = (driver, hasOtherHosts)
-    desk.listen(to: .replication) { [mail, changed] sender, bytes in
+    rpc.listen(to: .replication) { [mail, changed] sender, bytes in
       mail.withLock { if $0.messages.count < Self.messagesMax { $0.messages.append((sender, bytes)) } }
       changed.raise()
     }
@@ -118,10 +118,10 @@ final class Replicator: Sendable {
 
   private func run() {
     var (opened, replicated, machine): (Volume?, ReplicatedVolume?, Machine?)
-    var (pause, retryAt) = (Self.idling, Instant.zero)
-    while !desk.isClosed {
+    var (pause, retryAt) = (Self.idleInterval, Instant.zero)
+    while !rpc.isClosed {
       if pause > 0 { changed.wait(milliseconds: pause) }
-      pause = Self.idling
+      pause = Self.idleInterval
       if mail.withLock({ exchange(&$0.forgets, with: false) }) {
         (opened, replicated, machine, retryAt) = (nil, nil, nil, .zero)
         published.withLock { $0 = View() }
@@ -136,12 +136,12 @@ final class Replicator: Sendable {
         try runJobs(&machine)
         guard let replicated, machine != nil else {
           mail.withLock { $0.messages = [] }
-          if current == nil { pause = Self.resting }
+          if current == nil { pause = Self.failureDelay }
           continue
         }
         pause = try step(&machine!, replicated)
       } catch {
-        (replicated, machine, retryAt) = (nil, nil, SystemClock.now.advanced(byMilliseconds: Self.resting))
+        (replicated, machine, retryAt) = (nil, nil, SystemClock.now.advanced(byMilliseconds: Self.failureDelay))
         // Fencing is expected, because each new writer of this Region reopens the volume.
         let isEnd = opened?.hasEnded != false || error.code == .fenced || error.code == .closed
         let trouble = !isEnd ? "replication failed and is restarting: \(error)" : nil
@@ -154,7 +154,7 @@ final class Replicator: Sendable {
   }
   private func begin(on volume: Volume) throws(VolumeError) -> (ReplicatedVolume, Machine) {
     // Levels 2 and 3 change nothing between Regions, so a new Region can still join one of release 0.2.0.
-    if volume.metadata.formatLevel > 3 { desk.transport.raiseFormatLevel(to: volume.metadata.formatLevel) }
+    if volume.metadata.formatLevel > 3 { rpc.transport.raiseFormatLevel(to: volume.metadata.formatLevel) }
     let replicated = ReplicatedVolume(volume) { [self] epoch in
       published.withLock { ($0.isReadable, $0.interruptions) = (false, $0.interruptions &+ 1) }
       driver.wake()
@@ -203,7 +203,7 @@ final class Replicator: Sendable {
         report.record?.identity == record.identity, watch.member(report.name, of: record)?.peer ?? peer == peer
       else { continue }
       guard let message = RegionMessage(bytes) else {
-        desk.countDropped(from: peer)
+        rpc.countDropped(from: peer)
         continue
       }
       machine.receive(message, from: report.name, now: SystemClock.now, into: &out)
@@ -218,10 +218,10 @@ final class Replicator: Sendable {
     publish(machine)
     for (other, message) in out {
       guard let record = machine.state?.record, let peer = watch.member(other, of: record)?.peer else { continue }
-      desk.tell(peer, .replication, bytes: message.encoded)
+      rpc.tell(peer, .replication, bytes: message.encoded)
     }
     if isBusy || !messages.isEmpty { return 0 }
-    return machine.isPrimary && machine.state?.record.members.count != 1 ? Self.sending : Self.idling
+    return machine.isPrimary && machine.state?.record.members.count != 1 ? Self.sendInterval : Self.idleInterval
   }
 
   private func tell(_ interruption: Machine.Interruption, at position: GlobalPosition?) {

@@ -37,7 +37,7 @@ extension RoleDriver {
     }
     let own = region.state.withLock { $0.report.address }
     let known = region.options.following + (record?.members.map(\.address) ?? [])
-    for address in (known + [own]).flatMap(RegionReport.addresses) { region.desk.transport.dial(address) }
+    for address in (known + [own]).flatMap(RegionReport.addresses) { region.rpc.transport.dial(address) }
     var inputs = RoleController.Region()
     (inputs.isChanging, inputs.isSwitchingOver) = (membership.isChanging, membership.isSwitchingOver)
     inputs.waitsForSecondary = region.options.waitsForSecondary
@@ -135,8 +135,8 @@ extension RoleDriver {
     let (own, others) = (region.state.withLock { $0.report }, region.watch.present)
     let addresses = region.options.following.flatMap(RegionReport.addresses)
     // An address may belong to a host that does not hold the volume of its Region.
-    let dialed = others.filter { other in addresses.contains { region.desk.others(at: $0).contains(other.peer) } }
-    for address in dialed.map(\.report.address).flatMap(RegionReport.addresses) { region.desk.transport.dial(address) }
+    let dialed = others.filter { other in addresses.contains { region.rpc.others(at: $0).contains(other.peer) } }
+    for address in dialed.map(\.report.address).flatMap(RegionReport.addresses) { region.rpc.transport.dial(address) }
     let followed = others.filter { other in dialed.contains { $0.report.name == other.report.name } }
     guard let first = followed.first(where: { $0.report.record != nil })?.report, let record = first.record else {
       let isSure = dialed.count >= addresses.count && dialed.allSatisfy { $0.report.epoch > 0 }
@@ -150,13 +150,13 @@ extension RoleDriver {
         }
         return nil
       }
-      return addresses.compactMap(region.desk.transport.trouble).first.map { "the Region cannot join: \($0)" }
+      return addresses.compactMap(region.rpc.transport.trouble).first.map { "the Region cannot join: \($0)" }
     }
-    if let refusal = whyNot(own, view, joining: first, others) {
+    if let refusal = joinRefusal(own, view, joining: first, others) {
       region.state.withLock { $0.refusal = refusal }
       return refusal
     }
-    for address in record.members.map(\.address).flatMap(RegionReport.addresses) { region.desk.transport.dial(address) }
+    for address in record.members.map(\.address).flatMap(RegionReport.addresses) { region.rpc.transport.dial(address) }
     region.state.withLock { $0.report.joining = record.identity }
     if record.members.contains(where: { $0.name == own.name && $0.address == own.address }) {
       change { try await region.adopt(record) }
@@ -164,8 +164,8 @@ extension RoleDriver {
     return region.watch.member(record.primary, of: record) == nil
       ? "the Region cannot join: \(record.primary) is unreachable" : nil
   }
-  private func whyNot(
-    _ own: RegionReport, _ view: Replicator.View, joining other: RegionReport, _ all: [RegionWatch.Heard]
+  private func joinRefusal(
+    _ own: RegionReport, _ view: Replicator.View, joining other: RegionReport, _ all: [RegionWatch.Received]
   )
     -> String?
   {

@@ -21,24 +21,24 @@ struct Routing: Sendable {
 // Updates the targets of the endpoints, and the writer that the readers follow.
 extension RoleDriver {
   /// The time without a report after which a host's readers are removed from the endpoints, in nanoseconds.
-  private static let readerSilence = 2 * FailureDetector.silence
+  private static let readerTimeout = 2 * FailureDetector.silence
   /// The interval between copies of the secrets, and the time that a host without secrets waits for them, in
   /// milliseconds.
-  private static let copying: UInt64 = 10_000
+  private static let secretsInterval: UInt64 = 10_000
 
   /// Routes the endpoints to the instances of other hosts and of the primary Region, and closes other connections.
-  func offer(_ others: [HostWatch.Heard], _ assignment: WriterAssignment?, isCutOff: Bool, _ now: Instant) {
+  func offer(_ others: [HostWatch.Received], _ assignment: WriterAssignment?, isCutOff: Bool, _ now: Instant) {
     let known = (host?.state.withLock { $0.remotes } ?? []) + [region?.state.withLock { $0.remote }].compactMap(\.self)
     var offered: [OfferedInstance] = []
     func add(
-      _ instance: HostReport.Instance, as name: String, of peer: PeerID, _ desk: RPCEndpoint,
+      _ instance: HostReport.Instance, as name: String, of peer: PeerID, _ rpc: RPCEndpoint,
       onPosition: (@Sendable (LSN) -> Void)? = nil
     ) -> RemoteInstance {
       let remote =
         known.first {
           ($0.host, $0.name.name, $0.run, $0.role) == (peer, instance.name, instance.run, instance.role)
             && ($0.role == .reader || $0.address == instance.address?.value)
-        } ?? RemoteInstance(instance, of: peer, desk, onPosition: onPosition)
+        } ?? RemoteInstance(instance, of: peer, rpc, onPosition: onPosition)
       if remote.note(address: instance.address?.value), let address = remote.address {
         cluster.tell("reader \(name) now listens on \(address)", .info)
       }
@@ -52,13 +52,13 @@ extension RoleDriver {
       return remote
     }
     if let host {
-      let desk = host.link.desk
+      let rpc = host.link.rpc
       var names = Set(cluster.offered.map(\.member.instance.name))
-      let remotes = others.filter { $0.report.address != nil && desk.transport.isListening($0.peer) }.flatMap { other in
+      let remotes = others.filter { $0.report.address != nil && rpc.transport.isListening($0.peer) }.flatMap { other in
         Self.usable(other, assignment, now).map { instance in
           // While the API service moves an instance, two hosts have an instance of that name.
           let isTaken = !names.insert(instance.name).inserted
-          return add(instance, as: instance.name + (isTaken ? "@\(other.report.state.name)" : ""), of: other.peer, desk)
+          return add(instance, as: instance.name + (isTaken ? "@\(other.report.state.name)" : ""), of: other.peer, rpc)
         }
       }
       host.state.withLock { $0.remotes = remotes }
@@ -67,7 +67,7 @@ extension RoleDriver {
     if let region {
       var remote: RemoteInstance?
       if let primary = region.primary, let instance = primary.report.writer, let term = primary.report.record?.term {
-        remote = add(instance, as: "\(instance.name)@\(primary.report.name)", of: primary.peer, region.desk) {
+        remote = add(instance, as: "\(instance.name)@\(primary.report.name)", of: primary.peer, region.rpc) {
           [weak region] in region?.noteForwarded($0, in: term)
         }
       }
@@ -78,7 +78,7 @@ extension RoleDriver {
     if let writer, writer != routing.told.writer { cluster.tell("the endpoints route to writer \(writer)", .info) }
     routing.told.writer = writer
     for other in others where other.report.state.isCandidate {
-      tell("host \(other.report.state.name)", isReachable: now.nanoseconds(since: other.at) < Self.readerSilence)
+      tell("host \(other.report.state.name)", isReachable: now.nanoseconds(since: other.at) < Self.readerTimeout)
     }
     guard let host, isCutOff != cluster.isCutOff else { return }
     cluster.setCutOff(isCutOff)
@@ -86,12 +86,12 @@ extension RoleDriver {
     cluster.post("hostReconnected", "host \(host.name) accepts clients of the writer endpoint again")
   }
   /// The instances of another host that clients may use.
-  private static func usable(_ other: HostWatch.Heard, _ assignment: WriterAssignment?, _ now: Instant)
+  private static func usable(_ other: HostWatch.Received, _ assignment: WriterAssignment?, _ now: Instant)
     -> [HostReport.Instance]
   {
     other.report.instances.filter { $0.run != 0 }.compactMap { reported in
       var instance = reported
-      if instance.role == .reader { return now.nanoseconds(since: other.at) < readerSilence ? instance : nil }
+      if instance.role == .reader { return now.nanoseconds(since: other.at) < readerTimeout ? instance : nil }
       guard instance.isAvailable || instance.isDraining else { return nil }
       if other.report.state.name == assignment?.host { return instance }
       (instance.isAvailable, instance.isDraining) = (false, true)
@@ -107,7 +107,7 @@ extension RoleDriver {
   // MARK: Readers
 
   /// Attaches the readers to the host that has the volume open, or to this process's replicator in a secondary Region.
-  func follow(_ holder: HostWatch.Heard?, _ now: Instant) async {
+  func follow(_ holder: HostWatch.Received?, _ now: Instant) async {
     routing.replica = nil
     if let region, controller.state == .holding { return await followPrimary(of: region) }
     guard let host, let holder, controller.state == .following else { return await cluster.follow(nil) }
@@ -118,7 +118,7 @@ extension RoleDriver {
     routing.lastWriter = name.map { ($0, source.epoch, heardAt, holder.peer) }
     note(failure: nil)
     let key = UInt64(source.epoch) &+ (source.revision ?? 0)
-    let hasSecrets = copySecrets(key, from: holder.peer, host.link.desk, .host, writer: source.address?.value)
+    let hasSecrets = copySecrets(key, from: holder.peer, host.link.rpc, .host, writer: source.address?.value)
     await cluster.follow(hasSecrets ? source.followed : nil)
   }
   private func followPrimary(of region: RegionHost) async {
@@ -131,7 +131,7 @@ extension RoleDriver {
     let isServer = region.secrets != nil
     var isReady = !isServer
     if let primary, let writer {
-      isReady = copySecrets(term.nonce, from: primary.peer, region.desk, .region, writer: writer.address?.value)
+      isReady = copySecrets(term.nonce, from: primary.peer, region.rpc, .region, writer: writer.address?.value)
     }
     let revision = isServer ? term.nonce &+ UInt64(primary?.report.epoch ?? 0) : 0
     let source: @Sendable (Replicator.View) -> FollowedWriter? = { [isReady, history = view.history] view in
@@ -154,15 +154,15 @@ extension RoleDriver {
 
   /// Copies the passwords and the certificate authority of a writer regularly; returns whether this process has them.
   private func copySecrets(
-    _ source: UInt64, from peer: PeerID, _ desk: RPCEndpoint, _ topic: RPCMessage.Topic, writer: EngineAddress?
+    _ source: UInt64, from peer: PeerID, _ rpc: RPCEndpoint, _ topic: RPCMessage.Topic, writer: EngineAddress?
   ) -> Bool {
     guard host?.secrets ?? region?.secrets != nil else { return true }
     if !routing.isCopying, routing.copied.map({ $0.source != source || SystemClock.now >= $0.until }) ?? true {
       routing.isCopying = true
       Task {
         defer { routing.isCopying = false }
-        guard await fetchSecrets(from: peer, desk, topic, writer: writer) else { return }
-        routing.copied = (source, SystemClock.now.advanced(byMilliseconds: Self.copying))
+        guard await fetchSecrets(from: peer, rpc, topic, writer: writer) else { return }
+        routing.copied = (source, SystemClock.now.advanced(byMilliseconds: Self.secretsInterval))
         wake()
       }
     }
@@ -173,18 +173,18 @@ extension RoleDriver {
     wake()
   }
   /// Copies the secrets of another host or Region, and returns false if it does not reply or has none.
-  private func fetchSecrets(from peer: PeerID, _ desk: RPCEndpoint, _ topic: RPCMessage.Topic, writer: EngineAddress?)
+  private func fetchSecrets(from peer: PeerID, _ rpc: RPCEndpoint, _ topic: RPCMessage.Topic, writer: EngineAddress?)
     async -> Bool
   {
     // `RegionRequest` encodes this case in the same way.
-    let reply: HostReply? = await desk.call(peer, topic, HostRequest.secrets, patience: topic == .host ? 1000 : 5000)
+    let reply: HostReply? = await rpc.call(peer, topic, HostRequest.secrets, patience: topic == .host ? 1000 : 5000)
     guard case .secrets(let texts)? = reply, !texts.isEmpty else { return false }
     await (host?.secrets ?? region?.secrets)?.adopt(texts, writer: writer) { [region] password in
       // Only the process that runs the writer can check a password.
       if let region, let primary = region.primary {
-        _ = await region.desk.call(primary.peer, .region, RegionRequest.password(password)) as HostReply?
+        _ = await region.rpc.call(primary.peer, .region, RegionRequest.password(password)) as HostReply?
       } else {
-        _ = await desk.call(peer, topic, HostRequest.password(password)) as HostReply?
+        _ = await rpc.call(peer, topic, HostRequest.password(password)) as HostReply?
       }
     }
     return true
@@ -194,11 +194,11 @@ extension RoleDriver {
     guard let host, let secrets = host.secrets, host.link.roster?.metadata != nil, !routing.hasSoughtSecrets,
       await onThread({ secrets.read().isEmpty })
     else { return }
-    let deadline = SystemClock.now.advanced(byMilliseconds: Self.copying)
-    while SystemClock.now < deadline, !host.link.desk.isClosed {
+    let deadline = SystemClock.now.advanced(byMilliseconds: Self.secretsInterval)
+    while SystemClock.now < deadline, !host.link.rpc.isClosed {
       for other in host.watch.hosts where other.report.state.name != host.name {
         let writer = other.report.writer?.address?.value
-        if await fetchSecrets(from: other.peer, host.link.desk, .host, writer: writer) { return }
+        if await fetchSecrets(from: other.peer, host.link.rpc, .host, writer: writer) { return }
       }
       try? await Task.sleep(for: .milliseconds(500))
     }

@@ -47,7 +47,7 @@ actor RoleDriver {
 
   private func reconcile() async {
     let standing = await cluster.standing
-    let (now, hasTwin) = (SystemClock.now, host?.hasTwin == true)
+    let (now, hasOlderDuplicate) = (SystemClock.now, host?.hasOlderDuplicate == true)
     var inputs = RoleController.Inputs(region.map { WriterAssignment(term: 1, host: $0.name) })
     var isCutOff = false
     if let host {
@@ -57,13 +57,13 @@ actor RoleDriver {
       }
       (inputs.assignment, isCutOff) = (roll.appointment, isExpired)
       (inputs.mayBegin, inputs.isExcluded) = (
-        roll.isToWrite(host.name, now: now), isCutOff || hasTwin || host.keys == nil
+        roll.isToWrite(host.name, now: now), isCutOff || hasOlderDuplicate || host.keys == nil
       )
     }
     let others = host.map { host in host.watch.hosts.filter { $0.report.state.name != host.name } } ?? []
     let holder = others.first { other in
       other.report.state.name == inputs.assignment?.host && now.nanoseconds(since: other.at) < FailureDetector.silence
-        && host?.link.desk.transport.isListening(other.peer) == true
+        && host?.link.rpc.transport.isListening(other.peer) == true
     }
     (inputs.hasWriter, inputs.hasFailed) = (standing.writer != nil, standing.hasFailed)
     inputs.hasWriterElsewhere = holder?.report.writer != nil
@@ -113,7 +113,7 @@ actor RoleDriver {
   private func promote() async throws(ClusterError) {
     let (assignment, detectedAt) = (controller.served, SystemClock.wallClock)
     let last = routing.lastWriter
-    let hasEnded = last.map { host?.link.desk.transport.isListening($0.peer) != true } ?? true
+    let hasEnded = last.map { host?.link.rpc.transport.isListening($0.peer) != true } ?? true
     if let region { await adopt(history: region.replicator.view.history) } else { await findSecrets() }
     let (writer, fencedAt) = try await cluster.takeOver(assignment?.instance.map { InstanceIdentifier($0) })
     routing.lastWriter = nil
@@ -146,7 +146,7 @@ actor RoleDriver {
   }
   /// Records why the last action or change has failed, or that none has, and reports a new reason as an event.
   func note(failure new: String?) {
-    if let new, new != failure, region?.desk.isClosed != true {
+    if let new, new != failure, region?.rpc.isClosed != true {
       cluster.tell(
         region.map { "Region \($0.name): \(new)" } ?? "this host cannot start the writer yet: \(new)", .error)
     }
@@ -158,7 +158,7 @@ actor RoleDriver {
   /// Returns why the cluster must not open the volume, or start a writer on the volume that it has just opened.
   private func objection(isOpen: Bool) async -> String? {
     if let host, let keys = host.keys, !isOpen {
-      let problem = await onThread { host.readAppointment(keys) }
+      let problem = await onThread { host.readAssignment(keys) }
       lacksStore = problem != nil
       if let problem { return problem }
       controller.noteStoreResponded()

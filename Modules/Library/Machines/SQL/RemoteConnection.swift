@@ -36,7 +36,7 @@ final class RemoteConnection: SQLBatchConnection {
     guard asks else { return text }
     let bytes = SQLCall(step: .progress, session: session).encoded
     Task { [self] in
-      let answer = try? await remote.desk.call(remote.host, .sql, bytes: bytes)
+      let answer = try? await remote.rpc.call(remote.host, .sql, bytes: bytes)
       let said: String? = try? answer.flatMap { SQLReply($0, of: instance, to: nil) }?.rows.first?.get(0)
       state.withLock { ($0.progress, $0.isAsking) = (turns.isBusy ? said : nil, false) }
     }
@@ -173,7 +173,7 @@ final class RemoteConnection: SQLBatchConnection {
     }
     let answer: [UInt8]
     do throws(RPCEndpoint.Failure) {
-      answer = try await remote.desk.call(remote.host, .sql, bytes: bytes) { [weak self] in self?.isUsable ?? false }
+      answer = try await remote.rpc.call(remote.host, .sql, bytes: bytes) { [weak self] in self?.isUsable ?? false }
     } catch {
       throw lost("the instance's host did not respond", isUnknown: error == .lost && (known ?? mayCommit(statements)))
     }
@@ -188,7 +188,7 @@ final class RemoteConnection: SQLBatchConnection {
   /// Sends a step without waiting for its reply.
   private func post(_ step: SQLCall.Step, number: UInt64 = 0) {
     let bytes = SQLCall(step: step, session: session, number: number).encoded
-    Task { [desk = remote.desk, host = remote.host] in _ = try? await desk.call(host, .sql, bytes: bytes) }
+    Task { [rpc = remote.rpc, host = remote.host] in _ = try? await rpc.call(host, .sql, bytes: bytes) }
   }
   private func inTurn<T>(_ body: () async throws(SQLError) -> T) async throws(SQLError) -> T {
     try await turns.run { () async throws(SQLError) in

@@ -16,7 +16,7 @@ final class RemoteInstance: EngineInstance {
   let name: InstanceIdentifier
   let role: InstanceRole
   let run: UInt64
-  let desk: RPCEndpoint
+  let rpc: RPCEndpoint
   /// The RPC endpoint of the instance's host.
   let host: PeerID
   /// Receives the positions of an instance in another Region, whose LSNs do not apply to the local volume.
@@ -24,11 +24,11 @@ final class RemoteInstance: EngineInstance {
   private let state = Guarded(State())
 
   init(
-    _ instance: HostReport.Instance, of host: PeerID, _ desk: RPCEndpoint, onPosition: (@Sendable (LSN) -> Void)? = nil
+    _ instance: HostReport.Instance, of host: PeerID, _ rpc: RPCEndpoint, onPosition: (@Sendable (LSN) -> Void)? = nil
   ) {
     self.onPosition = onPosition
     (name, role, run) = (InstanceIdentifier(instance.name), instance.role, instance.run)
-    (self.host, self.desk) = (host, desk)
+    (self.host, self.rpc) = (host, rpc)
     _ = note(address: instance.address?.value)
   }
 
@@ -67,7 +67,7 @@ final class RemoteInstance: EngineInstance {
     let call = SQLCall(
       step: .wait, session: 0, number: lsn.value, texts: [name.name],
       values: [.integer(Int64(clamping: timeoutMilliseconds))])
-    let bytes = try? await desk.call(host, .sql, bytes: call.encoded) { [self] in !hasEnded }
+    let bytes = try? await rpc.call(host, .sql, bytes: call.encoded) { [self] in !hasEnded }
     guard bytes.flatMap({ SQLReply($0, of: name, to: nil) })?.count == 1 else { return false }
     note(lsn)
     return true

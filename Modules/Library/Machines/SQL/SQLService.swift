@@ -108,10 +108,10 @@ final class SQLService: Sendable {
 /// The server side of a `RemoteConnection`, which runs its steps on a connection to a local instance.
 private final class ServedSession: Sendable {
   /// The unsent part of a result set: the buffered rows, and the source of further rows.
-  private typealias Rest = (rows: ArraySlice<SQLRow>, source: (any SQLRowSource)?)
+  private typealias PendingRows = (rows: ArraySlice<SQLRow>, source: (any SQLRowSource)?)
   private struct State: Sendable {
     /// The open result sets by the caller's numbers; there are several if a loop over rows runs other statements.
-    var rests: [UInt64: Rest] = [:]
+    var pendingRows: [UInt64: PendingRows] = [:]
     var transaction: ServedTransaction?
     /// The caller's numbers of the last transaction, and of the last one that it has interrupted.
     var begun: UInt64 = 0
@@ -208,9 +208,11 @@ private final class ServedSession: Sendable {
   }
 
   /// Removes a result set and returns it, so that its source is not deinitialized while the lock is held.
-  private func take(_ number: UInt64) -> Rest? { state.withLock { $0.rests.removeValue(forKey: number) } }
-  private func keep(_ rest: Rest, _ number: UInt64) { state.withLock { if !$0.isClosed { $0.rests[number] = rest } } }
-  private func more(of rest: Rest, _ number: UInt64) async throws(SQLError) -> SQLReply {
+  private func take(_ number: UInt64) -> PendingRows? { state.withLock { $0.pendingRows.removeValue(forKey: number) } }
+  private func keep(_ rest: PendingRows, _ number: UInt64) {
+    state.withLock { if !$0.isClosed { $0.pendingRows[number] = rest } }
+  }
+  private func more(of rest: PendingRows, _ number: UInt64) async throws(SQLError) -> SQLReply {
     var (rows, source) = rest
     if rows.isEmpty {
       rows = try await source?.next()[...] ?? []

@@ -5,7 +5,7 @@ import BorealisTCP
 /// A simulated network between the Regions of one process, with the delay and packet loss of a `Link`.
 ///
 /// As with TCP, the messages of each connection (a `Lane`) stay in order, and packet loss only delays them.
-final class MemoryLines: Sendable {
+final class RegionNetwork: Sendable {
   private struct Lane: Hashable {
     let from: String
     let to: PeerID
@@ -23,7 +23,7 @@ final class MemoryLines: Sendable {
     }
   }
   /// The delay that a retransmission adds to one round trip, in nanoseconds.
-  private static let resending: UInt64 = 200_000_000
+  private static let retransmissionDelay: UInt64 = 200_000_000
 
   private let link: Link
   private let state = Guarded(State())
@@ -66,7 +66,7 @@ final class MemoryLines: Sendable {
   }
   private func send(_ bytes: [UInt8], on lane: Lane) -> Bool {
     var delay = link.delay.nanoseconds
-    while Double.random(in: 0..<1) < link.loss { delay += 2 * link.delay.nanoseconds + Self.resending }
+    while Double.random(in: 0..<1) < link.loss { delay += 2 * link.delay.nanoseconds + Self.retransmissionDelay }
     let at = SystemClock.now.advanced(byNanoseconds: delay)
     let waiting: Int = state.withLock { state in
       guard state.connects(lane.from, lane.to) else { return 0 }
@@ -78,7 +78,7 @@ final class MemoryLines: Sendable {
   }
 
   private struct End: RPCChannel {
-    let lines: MemoryLines
+    let lines: RegionNetwork
     let region: String
 
     var address: TCPAddress? { TCPAddress(host: region, port: TCPAddress.standardPort) }
