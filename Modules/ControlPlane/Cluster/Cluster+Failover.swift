@@ -44,7 +44,7 @@ extension Cluster {
     }
   }
   private func checkSuccessor(_ target: InstanceIdentifier?) throws(ClusterError) {
-    if hosts?.isAppointed == false {
+    if hosts?.isAssigned == false {
       throw .refused("the writer is on another host; use `ClusterHost.failover` to move it")
     }
     if isTaken { throw .refused("another writer has opened the volume; restart the cluster to take it back") }
@@ -66,9 +66,9 @@ extension Cluster {
   func replaceWriter() async throws(ClusterError) {
     try await serialized("the replacement of the writer") { () async throws(ClusterError) in
       guard let old = members.first(where: { $0.role == .writer }), old.state == .failed, !isTaken else { return }
-      guard hosts?.isAppointed != false else { return }
+      guard hosts?.isAssigned != false else { return }
       let cause: FailoverReport.Cause =
-        old.isHeld ? .zoneLost : old.silence > 0 ? .writerUnresponsive : .writerEnded
+        old.isHeld ? .zoneLost : old.failureScore > 0 ? .writerUnresponsive : .writerEnded
       _ = try await moveWriter(cause, to: nil, failedAt: old.lastSeen, detectedAt: SystemClock.wallClock)
     }
   }
@@ -102,7 +102,7 @@ extension Cluster {
     log.add(.failoverBegan(cause, from: old.identifier))
     if cause == .planned {
       await handOver(old)
-    } else if old.silence > 0, let run = old.run {
+    } else if old.failureScore > 0, let run = old.run {
       // The unreachable writer may still be running. Only the new volume epoch prevents it from committing.
       abandoned.append((run, 0))
     } else {

@@ -11,13 +11,13 @@ extension Cluster {
   /// The number of ticks after which an unresponsive former writer is terminated, even if it was not seen to be fenced.
   static let abandonedTicksMax = 50
   /// The full weight that one missed health check adds to an instance's failure score.
-  static let silenceOfCheck = 1 << patienceMax
+  static let missedCheckWeight = 1 << halvingsMax
   /// The maximum number of times that the weight is halved.
   ///
   /// With the default settings, a failure then takes 48 missed checks, or half a minute.
-  static let patienceMax = 4
+  static let halvingsMax = 4
   /// The time for which the replacement or restart of an unresponsive instance reduces the weight of missed checks.
-  static let silenceRememberedNanoseconds: UInt64 = 120_000_000_000
+  static let overloadWindowNanoseconds: UInt64 = 120_000_000_000
 
   /// Runs one round of health checks and restarts, and returns false if the cluster has stopped.
   func tick() -> Bool {
@@ -50,7 +50,7 @@ extension Cluster {
     guard members[i].state == .available, !isStopped else { return }
     guard let failure else {
       members[i].lastSeen = SystemClock.wallClock
-      members[i].silence = 0
+      members[i].failureScore = 0
       return
     }
     switch failure.code {
@@ -63,17 +63,17 @@ extension Cluster {
     case .terminated where members[i].role == .reader && writerToFollow == nil && (hosts != nil || isChanging):
       // A new writer terminates the readers of the previous one, so this does not count as a failure.
       members[i].become(.changing)
-      (members[i].needsStart, members[i].silence) = (true, 0)
+      (members[i].needsStart, members[i].failureScore) = (true, 0)
       directory.setAvailable(name, false)
       log.add(.waiting(name.name, for: "the new writer"))
     case .terminated:
       // The instance has certainly terminated, so the failover need not treat it as one that may still be running.
-      members[i].silence = 0
+      members[i].failureScore = 0
       fail(name, failure.detail)
     case .unresponsive, .cannotStart, .unusableStorage, .volume:
-      members[i].silence += Cluster.silenceOfCheck >> patience(with: name)
-      if members[i].silence / Cluster.silenceOfCheck >= configuration.healthChecks.failuresMax {
-        members[i].givenUpAt = members[i].givenUpAt.suffix(Cluster.patienceMax - 1) + [SystemClock.wallClock]
+      members[i].failureScore += Cluster.missedCheckWeight >> weightHalvings(with: name)
+      if members[i].failureScore / Cluster.missedCheckWeight >= configuration.healthChecks.failuresMax {
+        members[i].unresponsiveAt = members[i].unresponsiveAt.suffix(Cluster.halvingsMax - 1) + [SystemClock.wallClock]
         fail(name, failure.detail)
       }
     }
@@ -89,15 +89,15 @@ extension Cluster {
   /// - Other instances are missing checks too. If there is no other instance to compare with or to promote, the weight
   ///   is halved twice.
   /// - Writers were recently replaced, or this instance was recently restarted, for being unresponsive.
-  private func patience(with name: InstanceIdentifier) -> Int {
+  private func weightHalvings(with name: InstanceIdentifier) -> Int {
     let others = members.filter { $0.identifier != name && $0.state == .available }
-    let silent = others.isEmpty ? 2 : others.count { $0.silence > 0 }
-    let lately = SystemClock.wallClock &- Cluster.silenceRememberedNanoseconds
-    let replaced = failovers.suffix(Cluster.patienceMax).count {
-      $0.cause == .writerUnresponsive && $0.endpointMovedAt > lately
+    let silent = others.isEmpty ? 2 : others.count { $0.failureScore > 0 }
+    let windowStart = SystemClock.wallClock &- Cluster.overloadWindowNanoseconds
+    let replaced = failovers.suffix(Cluster.halvingsMax).count {
+      $0.cause == .writerUnresponsive && $0.endpointMovedAt > windowStart
     }
-    let restarted = members.first { $0.identifier == name }?.givenUpAt.count { $0 > lately } ?? 0
-    return min(Cluster.patienceMax, max(silent, Int(SystemInfo.crowding().exponent)) + max(replaced, restarted))
+    let restarted = members.first { $0.identifier == name }?.unresponsiveAt.count { $0 > windowStart } ?? 0
+    return min(Cluster.halvingsMax, max(silent, Int(SystemInfo.crowding().exponent)) + max(replaced, restarted))
   }
 
   /// Marks an instance as failed, removes it from the endpoints, and starts a failover if it is the writer.

@@ -43,7 +43,7 @@ struct OtherHosts: Sendable {
   /// The writer to which the readers were last attached.
   var followed: FollowedWriter?
   /// Whether this host is assigned the writer.
-  var isAppointed = false
+  var isAssigned = false
   /// Whether this host's last attempt to start a writer failed.
   var hasFailed = false
   /// Returns why the volume must not be opened, or, if it has just been opened, why no writer may start on it.
@@ -100,7 +100,7 @@ extension Cluster {
 
   /// Attaches the readers to the writer of another host; nil means that there is currently none.
   package func follow(_ writer: FollowedWriter?) {
-    guard !isStopped, hosts?.isAppointed == false, !members.contains(where: { $0.role == .writer }) else { return }
+    guard !isStopped, hosts?.isAssigned == false, !members.contains(where: { $0.role == .writer }) else { return }
     let before = hosts?.writer
     hosts?.writer = writer
     guard let writer else { return before == nil ? () : cancelJoins() }
@@ -125,7 +125,7 @@ extension Cluster {
   package func takeOver(_ wanted: InstanceIdentifier?) async throws(ClusterError) -> (
     writer: InstanceIdentifier, fencedAt: UInt64
   ) {
-    hosts = hosts.map { OtherHosts(isAppointed: true, objection: $0.objection) }
+    hosts = hosts.map { OtherHosts(isAssigned: true, objection: $0.objection) }
     cancelJoins()
     return try await serialized("the promotion of this host") { () async throws(ClusterError) in
       let able = candidates + members.filter { !$0.isHeld }.map(\.identifier)
@@ -161,8 +161,8 @@ extension Cluster {
   ///
   /// - Parameter isOrderly: Whether open transactions may finish.
   package func dismiss(isOrderly: Bool) {
-    guard hosts?.isAppointed == true else { return }
-    hosts?.isAppointed = false
+    guard hosts?.isAssigned == true else { return }
+    hosts?.isAssigned = false
     if let writerOrder { host.withdraw(order: writerOrder) }
     guard let writer = members.first(where: { $0.role == .writer }) else { return }
     if isOrderly { directory.drain(writer.identifier) } else { directory.setAvailable(writer.identifier, false) }

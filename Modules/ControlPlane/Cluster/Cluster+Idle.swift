@@ -41,7 +41,7 @@ extension Cluster {
   /// Returns whether an instance needs no frequent checks, and if so, subscribes to its termination.
   private func watchIfCalm(_ member: Member) -> Bool {
     guard member.state != .paused else { return true }
-    guard member.state == .available, member.silence == 0, !member.isBeingChecked,
+    guard member.state == .available, member.failureScore == 0, !member.isBeingChecked,
       let engine = member.run.flatMap(host.engine) as? any EndReportingEngineInstance
     else { return false }
     engine.whenEnded { [weak self] in Task { [self] in await self?.endIdleness() } }
@@ -60,7 +60,7 @@ extension Cluster {
     if idleness.isIdle { checkAlarm.ring() }
     leaveIdleness()
   }
-  private var hasUnansweredCheck: Bool { members.contains { $0.isBeingChecked || $0.silence > 0 } }
+  private var hasUnansweredCheck: Bool { members.contains { $0.isBeingChecked || $0.failureScore > 0 } }
   private func leaveIdleness() {
     if idleness.isIdle {
       measuringAlarm.ring()

@@ -41,7 +41,7 @@ extension Cluster {
       guard readers.allSatisfy(\.isAvailable), readers.count < 2 || elapsed < Self.restartTurn / 2,
         readers.firstIndex(where: { $0.instance == member.identifier }) == Int(turn % UInt64(max(1, readers.count)))
       else { continue }
-      change(member.identifier) { $0.silence = 0 }
+      change(member.identifier) { $0.failureScore = 0 }
       fail(member.identifier, "\(reason); the reader restarts at a new read point")
     }
   }

@@ -33,7 +33,7 @@ extension Cluster {
   /// Opens the volume for the first writer, and retries timeouts for five minutes as long as all nodes are reachable.
   ///
   /// After a crash during gigabytes of writes, a disk can stay slow for longer than the timeout of one recovery.
-  func takeVolumePatiently(for capacity: InstanceCapacity, _ taking: VolumeTaking) async throws(ClusterError)
+  func takeVolumeWithRetries(for capacity: InstanceCapacity, _ taking: VolumeTaking) async throws(ClusterError)
     -> TakenVolume
   {
     let deadline = SystemClock.now.advanced(byMilliseconds: 300_000)
@@ -66,7 +66,7 @@ extension Cluster {
   {
     if let reason = await hosts?.objection(true) { throw .refused(reason) }
     guard !isStopped else { throw .stopped }
-    guard hosts?.isAppointed != false else { throw .refused("another host is assigned the writer role") }
+    guard hosts?.isAssigned != false else { throw .refused("another host is assigned the writer role") }
     let order = order(member, to: .write(epoch))
     writerOrder = order.number
     defer { writerOrder = nil }

@@ -44,7 +44,7 @@ extension Cluster {
     }
     let isStart = member.state == .failed || member.needsStart
     // An unresponsive engine may still be running, and is terminated only after its replacement has started.
-    if isStart, member.silence == 0 { terminate(member) }
+    if isStart, member.failureScore == 0 { terminate(member) }
     do throws(ClusterError) {
       guard let writer = writerToFollow, joins[name]?.isCancelled == false else {
         throw .refused("the cluster currently has no writer; try again after the failover")

@@ -28,7 +28,7 @@ extension Cluster {
     }
   }
   func prepareStop(of writer: Member) async throws(ClusterError) {
-    guard writer.state == .available, !isTaken, hosts?.isAppointed != false, volume?.hasWriteQuorum == true else {
+    guard writer.state == .available, !isTaken, hosts?.isAssigned != false, volume?.hasWriteQuorum == true else {
       throw .refused("the cluster has no writer that can commit; `borealis status` shows why")
     }
     await perform(.prepareHandover, on: writer)

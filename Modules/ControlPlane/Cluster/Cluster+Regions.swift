@@ -20,7 +20,7 @@ extension Cluster {
   package func openForFollowing() async throws(ClusterError) {
     try await serialized("the opening of the volume") { () async throws(ClusterError) in
       guard let capacity = members.first?.capacity else { throw .refused("the Region has no instance") }
-      _ = try await takeVolumePatiently(for: capacity, .openOrCreate)
+      _ = try await takeVolumeWithRetries(for: capacity, .openOrCreate)
     }
   }
   /// Reopens the volume for replication in a new epoch; after a failure, the volume is closed.

@@ -16,7 +16,7 @@ extension Cluster {
     let reports = fleet.remote == nil ? [] : fleet.reports(on: [])
     var awaited: Set<String> = []
     for place in fleet.topology {
-      guard let reason = whyUnopened(place.node) else { continue }
+      guard let reason = openFailure(place.node) else { continue }
       guard let address = reports.first(where: { $0.place.node == place.node })?.machine?.address else {
         log.add(.storageNodeNotOpened(place.node.description, reason: reason))
         continue
@@ -31,7 +31,7 @@ extension Cluster {
   /// Describes a node's problem, or returns nil if none is known; `statistics` is nil for a node that is down.
   func trouble(of node: NodeID, _ statistics: StorageNodeStatistics?) -> String? {
     // This includes a node that is still running although its files are lost.
-    if let reason = whyUnopened(node) { return reason }
+    if let reason = openFailure(node) { return reason }
     if let alert = nodeMonitor.alerts.first(where: { $0.node == node.value }) { return alert.message }
     guard let statistics else { return nil }
     if statistics.isFull { return "its disk is full" }
@@ -40,7 +40,7 @@ extension Cluster {
       "\(statistics.damageFound) damaged blocks were found on its disk, and \(statistics.damageRepaired) of them were repaired from its peers"
   }
   /// Returns why a node could not be opened or has since lost its disk, or nil if neither has happened.
-  func whyUnopened(_ node: NodeID) -> String? {
+  func openFailure(_ node: NodeID) -> String? {
     guard let failure = fleet.startFailure(of: node) else { return nil }
     return failure.detail.isEmpty ? "\(failure)" : failure.detail
   }
@@ -52,16 +52,16 @@ package final class NewsFilter: Sendable {
   private static let quietNanoseconds: UInt64 = 60_000_000_000
   private static let keptMax = 256
   /// The last occurrence of each message, in nanoseconds of monotonic time.
-  private let heard = Mutex<[String: UInt64]>([:])
+  private let lastSeenAt = Mutex<[String: UInt64]>([:])
 
   package init() {}
 
   /// Records a message, and returns whether it should be reported.
   func isNews(_ sentence: String) -> Bool { isNews(sentence, at: SystemClock.now.nanoseconds) }
   package func isNews(_ sentence: String, at now: UInt64) -> Bool {
-    heard.withLock { heard in
-      let last = heard.updateValue(now, forKey: sentence)
-      if heard.count > Self.keptMax { heard = heard.filter { now < $0.value + Self.quietNanoseconds } }
+    lastSeenAt.withLock { lastSeenAt in
+      let last = lastSeenAt.updateValue(now, forKey: sentence)
+      if lastSeenAt.count > Self.keptMax { lastSeenAt = lastSeenAt.filter { now < $0.value + Self.quietNanoseconds } }
       return last.map { now >= $0 + Self.quietNanoseconds } ?? true
     }
   }

@@ -34,7 +34,7 @@ package typealias BacktrackStep = @Sendable () async throws(ClusterError) -> Voi
 extension Cluster {
   /// The lifetime of an in-memory clone's hold on the backup, in case its process is killed before it releases the
   /// hold.
-  private static let passingHold = Duration.days(7)
+  private static let temporaryHold = Duration.days(7)
 
   /// Waits until every commit that was acknowledged before the call is in the backup and can be restored.
   ///
@@ -161,7 +161,7 @@ extension Cluster {
     )
     let (origin, rejection) = try await history.readableOrigin(
       at: point, for: "\(configuration.identifier) in \(configuration.storage.place.name)", isCopied: isCopied,
-      expires: isPassing ? SystemClock.wallClock + passingHold.nanoseconds : .max, places)
+      expires: isPassing ? SystemClock.wallClock + temporaryHold.nanoseconds : .max, places)
     let release: @Sendable () async -> Void = { try? await history.release(origin.hold, at: origin.position, places) }
     do throws(ClusterError) {
       let cluster = try await start(

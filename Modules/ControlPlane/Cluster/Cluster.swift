@@ -176,7 +176,7 @@ public actor Cluster {
   }
 
   /// The interval at which freed heap memory is returned to the operating system, in nanoseconds.
-  private static let tidyInterval: UInt64 = 60_000_000_000
+  private static let heapTrimInterval: UInt64 = 60_000_000_000
 
   /// Starts the instances as a serialized change, so that `stop` waits for it.
   private func begin(_ taking: VolumeTaking?) async throws(ClusterError) {
@@ -212,13 +212,13 @@ public actor Cluster {
     measuring = beginMeasuring()
     let first = SystemClock.now.advanced(byMilliseconds: configuration.healthChecks.intervalMilliseconds)
     monitor = Task { [weak self, checkAlarm] in
-      var (tidied, next) = (SystemClock.now, first)
+      var (trimmedAt, next) = (SystemClock.now, first)
       while !Task.isCancelled {
         await checkAlarm.sleep(until: next)
         guard let self, let following = await self.checkAndSchedule() else { return }
         next = following
-        guard SystemClock.now.nanoseconds(since: tidied) >= Self.tidyInterval else { continue }
-        tidied = SystemClock.now
+        guard SystemClock.now.nanoseconds(since: trimmedAt) >= Self.heapTrimInterval else { continue }
+        trimmedAt = SystemClock.now
         await onThread { HeapMemory.giveBack() }
       }
     }
@@ -227,7 +227,7 @@ public actor Cluster {
   /// Opens or creates the volume, and starts the first writer.
   private func startWriter(_ described: InstanceConfiguration, _ taking: VolumeTaking) async throws(ClusterError) {
     var member = newMember(described, as: .writer)
-    let epoch = try await takeVolumePatiently(for: member.capacity, taking).epoch
+    let epoch = try await takeVolumeWithRetries(for: member.capacity, taking).epoch
     member.begin(try await makeWriter(member, at: epoch, from: nil), as: .writer)
     activities.end(member.identifier)
     members.append(member)

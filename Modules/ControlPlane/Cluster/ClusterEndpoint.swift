@@ -47,12 +47,12 @@ public final class ClusterEndpoint: Sendable {
   private let statementTimeout: Duration?
   /// A pooled connection and its engine, which distinguishes a restarted instance from its predecessor of the same
   /// name.
-  struct Lent {
+  struct PooledConnection {
     let connection: any SQLConnection
     let engine: any EngineInstance
-    let kept: KeptConnections
+    let kept: IdleConnectionCount
   }
-  private let idle = Mutex<[Lent]>([])
+  private let idle = Mutex<[PooledConnection]>([])
   /// Runs the write transactions if the cluster has `MultipleWriters`.
   private let optimistic: OptimisticWriter?
 
@@ -77,9 +77,9 @@ public final class ClusterEndpoint: Sendable {
     connectTimeoutMilliseconds = timeout
   }
   deinit {
-    for lent in idle.withLock({ $0 }) {
-      lent.kept.add(-1)
-      lent.connection.close()
+    for pooled in idle.withLock({ $0 }) {
+      pooled.kept.add(-1)
+      pooled.connection.close()
     }
   }
 
@@ -144,12 +144,12 @@ public final class ClusterEndpoint: Sendable {
   }
   func execute(_ sql: String, values: [SQLValue]) async throws(SQLError) -> Int {
     if let changed = try await exactlyOnce(sql, { try $0.execute(sql, parameters: values) }) { return changed }
-    let lent = try await acquire(reuse: true)
-    defer { release(lent) }
+    let pooled = try await acquire(reuse: true)
+    defer { release(pooled) }
     let changed = try await withStatementTimeout(statementTimeout) { () async throws(SQLError) in
-      try await lent.connection.execute(sql, parameters: values)
+      try await pooled.connection.execute(sql, parameters: values)
     }
-    noteAcknowledged(by: lent.engine)
+    noteAcknowledged(by: pooled.engine)
     return changed
   }
   /// Runs one statement and returns all its rows, which are held in memory.
@@ -164,13 +164,13 @@ public final class ClusterEndpoint: Sendable {
     return try await OptimisticWriter.repeating { () async throws(SQLError) in try await rowsOnce(sql, values: values) }
   }
   private func rowsOnce(_ sql: String, values: [SQLValue]) async throws(SQLError) -> [SQLRow] {
-    let lent = try await acquire(reuse: true)
-    defer { release(lent) }
+    let pooled = try await acquire(reuse: true)
+    defer { release(pooled) }
     let rows = try await withStatementTimeout(statementTimeout) { () async throws(SQLError) in
-      try await lent.connection.rows(sql, parameters: values)
+      try await pooled.connection.rows(sql, parameters: values)
     }
     // A query can also commit changes, through `INSERT … RETURNING` or a function that writes.
-    noteAcknowledged(by: lent.engine)
+    noteAcknowledged(by: pooled.engine)
     return rows
   }
   /// Returns the rows of a statement as a stream; the statement runs, and can fail, when the iteration starts.
@@ -179,14 +179,14 @@ public final class ClusterEndpoint: Sendable {
   }
   func query(_ sql: String, values: [SQLValue]) -> SQLRows {
     SQLRows { () async throws(SQLError) in
-      let lent = try await self.acquire(reuse: true)
+      let pooled = try await self.acquire(reuse: true)
       do throws(SQLError) {
-        return LentSource(try await lent.connection.source(of: sql, parameters: values), self.statementTimeout) {
-          self.noteAcknowledged(by: lent.engine)
-          self.release(lent)
+        return PooledRowSource(try await pooled.connection.source(of: sql, parameters: values), self.statementTimeout) {
+          self.noteAcknowledged(by: pooled.engine)
+          self.release(pooled)
         }
       } catch {
-        self.release(lent)
+        self.release(pooled)
         throw error
       }
     }
@@ -217,10 +217,10 @@ public final class ClusterEndpoint: Sendable {
   private func transactionOnce<T: Sendable>(
     _ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T {
-    let lent = try await acquire(reuse: true)
-    defer { release(lent) }
-    let result = try await limited { try await lent.connection.transaction(kind, body) }
-    if kind == .write { noteAcknowledged(by: lent.engine) }
+    let pooled = try await acquire(reuse: true)
+    defer { release(pooled) }
+    let result = try await limited { try await pooled.connection.transaction(kind, body) }
+    if kind == .write { noteAcknowledged(by: pooled.engine) }
     return result
   }
   /// Runs a transaction with the statement timeout, and rethrows its errors unchanged.
@@ -240,7 +240,7 @@ public final class ClusterEndpoint: Sendable {
 
   // MARK: Connections
 
-  private func acquire(reuse: Bool) async throws(SQLError) -> Lent {
+  private func acquire(reuse: Bool) async throws(SQLError) -> PooledConnection {
     // Like a commit, this query records the writer's position, for which the reader then waits.
     if reuse, endpoint != .cluster { _ = try await latest?.rows("SELECT 1") }
     directory.connecting.add(1, ordering: .sequentiallyConsistent)
@@ -251,9 +251,10 @@ public final class ClusterEndpoint: Sendable {
       if directory.isOver { throw SQLError(.unavailable, "the cluster was stopped", isFinal: true) }
       if let entry = directory.choose(endpoint, from: zone), !directory.isHeld(entry.instance) {
         if await isFresh(entry, reuse) {
-          if reuse, let lent = takeIdle(to: entry.engine) { return lent }
+          if reuse, let pooled = takeIdle(to: entry.engine) { return pooled }
           do throws(SQLError) {
-            return Lent(connection: try await entry.engine.connect(), engine: entry.engine, kept: entry.kept)
+            return PooledConnection(
+              connection: try await entry.engine.connect(), engine: entry.engine, kept: entry.kept)
           } catch {
             // Retry if the instance has failed and the cluster has not noticed yet, because it will soon be replaced.
             // Also retry if all connections are in use, because concurrent statements return theirs to the pool.
@@ -284,13 +285,15 @@ public final class ClusterEndpoint: Sendable {
     }
   }
   /// Returns a tentative connection to a reader of this process, or nil if there is none.
-  func lendTentative() async -> Lent? {
+  func lendTentative() async -> PooledConnection? {
     guard let entry = directory.tentativeReader(for: endpoint),
       let engine = entry.engine as? any TentativeEngineInstance,
       await isFresh(entry, true)
     else { return nil }
-    if let lent = takeIdle(to: engine) { return lent }
-    return (try? await engine.connectTentatively()).map { Lent(connection: $0, engine: engine, kept: entry.kept) }
+    if let pooled = takeIdle(to: engine) { return pooled }
+    return (try? await engine.connectTentatively()).map {
+      PooledConnection(connection: $0, engine: engine, kept: entry.kept)
+    }
   }
   /// Returns whether an instance has the commits that the consistency level requires, after waiting briefly for them.
   private func isFresh(_ entry: EndpointDirectory.Entry, _ reuse: Bool) async -> Bool {
@@ -304,7 +307,7 @@ public final class ClusterEndpoint: Sendable {
     }
     return await entry.engine.waitUntilVisible(lsn, timeoutMilliseconds: Self.visibleMilliseconds)
   }
-  private func takeIdle(to engine: any EngineInstance) -> Lent? {
+  private func takeIdle(to engine: any EngineInstance) -> PooledConnection? {
     let (found, dead) = idle.withLock { idle in
       let dead = idle.filter { !$0.connection.isUsable }
       idle.removeAll { !$0.connection.isUsable }
@@ -312,26 +315,26 @@ public final class ClusterEndpoint: Sendable {
       return (i.map { idle.remove(at: $0) }, dead)
     }
     found?.kept.add(-1)
-    for lent in dead {
-      lent.kept.add(-1)
-      lent.connection.close()
+    for pooled in dead {
+      pooled.kept.add(-1)
+      pooled.connection.close()
     }
     return found
   }
-  func release(_ lent: Lent) {
-    guard lent.connection.isUsable, !lent.connection.isInTransaction else { return lent.connection.close() }
+  func release(_ pooled: PooledConnection) {
+    guard pooled.connection.isUsable, !pooled.connection.isInTransaction else { return pooled.connection.close() }
     let isKept = idle.withLock { idle in
-      guard idle.count(where: { $0.engine === lent.engine }) < ClusterEndpoint.idleMax else { return false }
-      idle.append(lent)
-      lent.kept.add(1)
+      guard idle.count(where: { $0.engine === pooled.engine }) < ClusterEndpoint.idleMax else { return false }
+      idle.append(pooled)
+      pooled.kept.add(1)
       return true
     }
-    if !isKept { lent.connection.close() }
+    if !isKept { pooled.connection.close() }
   }
 }
 
 /// A row source that returns its connection to the pool when the rows end, an error occurs, or the source is released.
-private final class LentSource: SQLRowSource {
+private final class PooledRowSource: SQLRowSource {
   private let source: any SQLRowSource
   private let done: Callback<@Sendable () -> Void>
   private let timeout: Duration?

@@ -23,7 +23,7 @@ final class EndpointDirectory: Sendable {
     /// Whether it is a reader whose lag exceeds `ClusterConfiguration.maxReaderLag`.
     var isStale = false
     /// The number of idle connections to the engine in the endpoints' pools.
-    var kept = KeptConnections()
+    var kept = IdleConnectionCount()
   }
   private struct State: Sendable {
     var entries: [Entry] = []
@@ -273,7 +273,7 @@ final class EndpointDirectory: Sendable {
 }
 
 /// Counts the idle pooled connections to one engine, which are not clients and so do not prevent a pause.
-final class KeptConnections: Sendable {
+final class IdleConnectionCount: Sendable {
   private let number = Atomic(0)
   var count: Int { number.load(ordering: .sequentiallyConsistent) }
   func add(_ count: Int) { number.add(count, ordering: .sequentiallyConsistent) }

@@ -31,9 +31,9 @@ struct Member: Sendable {
   /// The time of the start or the last successful health check, in nanoseconds since 1970.
   var lastSeen: UInt64
   /// The total weight of the health checks missed since the last successful one; a check with full weight adds 16.
-  var silence = 0
+  var failureScore = 0
   /// The last few times at which the instance was declared unresponsive, in nanoseconds since 1970.
-  var givenUpAt: [UInt64] = []
+  var unresponsiveAt: [UInt64] = []
   var isBeingChecked = false
   /// The earliest time of the next restart attempt.
   var retryAt = Instant.zero
@@ -66,7 +66,7 @@ struct Member: Sendable {
   mutating func begin(_ run: InstanceRun, as role: InstanceRole) {
     become(.available)
     (self.run, self.role) = (run, role)
-    (needsStart, isStale, silence, retries) = (false, false, 0, 0)
+    (needsStart, isStale, failureScore, retries) = (false, false, 0, 0)
     lastSeen = SystemClock.wallClock
     caughtUpAt = lastSeen
     usedAt = SystemClock.now

@@ -10,7 +10,7 @@ final class OptimisticConnection: SQLBatchConnection {
   private typealias Reply = (changes: Int, rows: [SQLRow])
   private struct State: Sendable {
     var writer: any SQLConnection
-    var open: (lent: ClusterEndpoint.Lent, record: TransactionRecord)?
+    var open: (pooled: ClusterEndpoint.PooledConnection, record: TransactionRecord)?
     /// Whether the writer's connection has settings, temporary tables or attached databases, which a reader lacks.
     var hasState = false
     var isClosed = false
@@ -45,7 +45,7 @@ final class OptimisticConnection: SQLBatchConnection {
       state.isClosed = true
       return state.open.take()
     }
-    open?.lent.connection.close()
+    open?.pooled.connection.close()
     writer.close()
   }
 
@@ -108,7 +108,7 @@ final class OptimisticConnection: SQLBatchConnection {
   /// Runs a statement that belongs to an optimistic transaction, or returns nil if the writer has to run it.
   private func runLocally(_ sql: String, _ parameters: [SQLValue], isQuery: Bool) async throws(SQLError) -> Reply? {
     guard sql != ParallelQueryCounts.statusStatement || !isOpen else { return (0, []) }
-    guard let (lent, record) = state.withLock({ $0.open }) else {
+    guard let (pooled, record) = state.withLock({ $0.open }) else {
       if OptimisticWriter.changesRows(sql) { return try await runAlone(sql, parameters, isQuery: isQuery) }
       return await begin(sql) ? (0, []) : nil
     }
@@ -120,7 +120,7 @@ final class OptimisticConnection: SQLBatchConnection {
     let isPlain = StatementKind(sql).isWhole && !Self.setsState(sql)
     // The SQL shell runs `SELECT changes()` after each change, so that query must stay local.
     let isLocal = !Self.readsState(sql) || sql == "SELECT changes()" && !record.isEmpty
-    if isPlain, isLocal, let outcome = await Self.outcome(of: sql, parameters, isQuery: isQuery, on: lent.connection),
+    if isPlain, isLocal, let outcome = await Self.outcome(of: sql, parameters, isQuery: isQuery, on: pooled.connection),
       state.withLock({ $0.open?.record.add(sql, parameters, isQuery: isQuery, outcome) }) == true
     {
       return try outcome.get()
@@ -132,9 +132,9 @@ final class OptimisticConnection: SQLBatchConnection {
   /// Runs a statement as an optimistic transaction of its own, or returns nil if the writer has to run it.
   private func runAlone(_ sql: String, _ parameters: [SQLValue], isQuery: Bool) async throws(SQLError) -> Reply? {
     for _ in 0..<OptimisticWriter.attemptsMax where !Self.readsState(sql) {
-      guard await begin("BEGIN"), let lent = state.withLock({ $0.open?.lent }) else { return nil }
+      guard await begin("BEGIN"), let pooled = state.withLock({ $0.open?.pooled }) else { return nil }
       var record = TransactionRecord()
-      let outcome = await Self.outcome(of: sql, parameters, isQuery: isQuery, on: lent.connection)
+      let outcome = await Self.outcome(of: sql, parameters, isQuery: isQuery, on: pooled.connection)
       await endLocally()
       guard let outcome, record.add(sql, parameters, isQuery: isQuery, outcome) else { return nil }
       if try await commit(record) { return try outcome.get() }
@@ -163,22 +163,22 @@ final class OptimisticConnection: SQLBatchConnection {
       return !state.hasState && !state.isClosed
     }
     guard isPossible, Self.beginsOptimistically(sql), !writer.isInTransaction,
-      let lent = await optimistic.local.lendTentative()
+      let pooled = await optimistic.local.lendTentative()
     else { return false }
     do {
-      try await lent.connection.execute(sql)
-      try await lent.connection.transaction(.write) { try CommitTicket.tentative.claim(in: $0) }
+      try await pooled.connection.execute(sql)
+      try await pooled.connection.transaction(.write) { try CommitTicket.tentative.claim(in: $0) }
     } catch {
-      lent.connection.close()
+      pooled.connection.close()
       return false
     }
-    state.withLock { $0.open = (lent, TransactionRecord()) }
+    state.withLock { $0.open = (pooled, TransactionRecord()) }
     return true
   }
   private func endLocally() async {
-    guard let lent = state.withLock({ $0.open.take() })?.lent else { return }
-    _ = try? await lent.connection.execute("ROLLBACK")
-    optimistic.local.release(lent)
+    guard let pooled = state.withLock({ $0.open.take() })?.pooled else { return }
+    _ = try? await pooled.connection.execute("ROLLBACK")
+    optimistic.local.release(pooled)
   }
   /// Returns the writer's connection, which is replaced if a failover has ended it during the transaction.
   private func reconnected() async throws(SQLError) -> any SQLConnection {

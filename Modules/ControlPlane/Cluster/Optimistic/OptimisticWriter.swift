@@ -62,10 +62,10 @@ final class OptimisticWriter: Sendable {
   private func runTentatively<T: Sendable>(_ body: @escaping @Sendable (any SQLSession) throws -> T) async
     -> (TransactionRecord, Result<T, any Error>)?
   {
-    guard let lent = await local.lendTentative() else { return nil }
-    defer { local.release(lent) }
+    guard let pooled = await local.lendTentative() else { return nil }
+    defer { local.release(pooled) }
     let ran = Guarded<(TransactionRecord, Result<T, any Error>)?>(nil)
-    _ = try? await lent.connection.transaction(.write) { [skipsValidation] session in
+    _ = try? await pooled.connection.transaction(.write) { [skipsValidation] session in
       try CommitTicket.tentative.claim(in: session)
       let recording = RecordingSession(session, skipsValidation: skipsValidation)
       let result = Result { try body(recording) }
