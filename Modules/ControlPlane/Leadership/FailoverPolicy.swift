@@ -45,21 +45,21 @@ public struct FailoverPolicy: Sendable {
   ///
   /// In order, they limit how long the assigned host may report a problem, how long it may be unreachable from this
   /// controller alone, and how long hosts may take to report an assignment.
-  private static let (troubleMax, unreachableMax, settling) = (3 * second, 30 * second, 2 * second)
+  private static let (problemTimeout, unreachableMax, settling) = (3 * second, 30 * second, 2 * second)
 
   /// The failure detector, which holds the hosts' reports.
   public var roll: FailureDetector
   /// The result of the last read of the store; the outer optional is nil if there was none or it failed.
   private var stored: WriterAssignment??
   /// The assignment whose host reports a problem, and the time from which the problem is counted.
-  private var trouble: (appointment: WriterAssignment, since: Instant)?
+  private var problem: (appointment: WriterAssignment, since: Instant)?
   private var firstHeardAt: Instant?
   /// The assignment that `decide` saw last.
   private var watched: WriterAssignment?
   /// Whether the assigned host has been unreachable from this controller ever since it was assigned.
-  private var isStranger = false
+  private var wasNeverReached = false
   /// The number of recent assignments to such hosts; each one quadruples this controller's timeout.
-  private var strangers = 0
+  private var unreachedAssignments = 0
   /// The number of assignments in a row under which the engine did not start, and the last of them.
   private var engineFailures: (count: Int, last: WriterAssignment?) = (0, nil)
 
@@ -96,44 +96,46 @@ public struct FailoverPolicy: Sendable {
       return firstHeardAt.map { now.nanoseconds(since: $0) >= Self.settling } == true ? .first : nil
     }
     let writer = hosts.first { $0.name == current.host }
-    watch(current, isHeard: writer != nil, now)
+    watch(current, isReachable: writer != nil, now)
     guard let writer else {
-      trouble = nil
+      problem = nil
       return reasonToMove(fromSilent: current, hosts, now)
     }
     if writer.appointment == current, writer.duty == .writes { engineFailures = (0, nil) }
     let engineFailed = writer.appointment == current && writer.duty == .failed && writer.engineFailed == true
     if engineFailed, engineFailures.last != current { engineFailures = (engineFailures.count + 1, current) }
     // A host that can send but not receive never learns that it is assigned the writer.
-    let isDeaf = writer.appointment != current
+    let lacksAssignment = writer.appointment != current
     let hasFailed = writer.duty == .failed && roll.plantedBug != .ignoreFailure
-    guard isDeaf ? roll.plantedBug != .waitForDeafHost : !writer.reachesQuorum || hasFailed || !writer.isCandidate
+    guard
+      lacksAssignment ? roll.plantedBug != .waitForDeafHost : !writer.reachesQuorum || hasFailed || !writer.isCandidate
     else {
-      trouble = nil
+      problem = nil
       return nil
     }
     // When nodes return, one host reaches them slightly before the others, which must not cause a failover.
-    let isAlone = !writer.reachesQuorum && !hosts.contains { $0.isCandidate && $0.reachesQuorum }
+    let allLackQuorum = !writer.reachesQuorum && !hosts.contains { $0.isCandidate && $0.reachesQuorum }
     // No host can open the volume without the store, so the timeout starts only when the store is reachable again.
     let lacksStore = writer.reachesQuorum && stored == nil
-    if trouble?.appointment != current || isAlone || lacksStore { trouble = (current, now) }
+    if problem?.appointment != current || allLackQuorum || lacksStore { problem = (current, now) }
     // Once the engine has failed on every host, each further round takes four times as long, up to 48 s for a host.
     let rounds =
       engineFailed && writer.reachesQuorum ? engineFailures.count / max(1, hosts.count(where: \.isCandidate)) : 0
-    let patience = Self.troubleMax << (2 * min(rounds, 2))
-    guard let trouble, now.nanoseconds(since: max(trouble.since, roll.listeningSince)) >= patience else { return nil }
+    let timeout = Self.problemTimeout << (2 * min(rounds, 2))
+    guard let problem, now.nanoseconds(since: max(problem.since, roll.listeningSince)) >= timeout else { return nil }
     return writer.reachesQuorum ? .failed : .cutOff
   }
 
   /// Counts the assignments to hosts that this controller cannot reach, until one assignment lasts for a minute.
-  private mutating func watch(_ current: WriterAssignment, isHeard: Bool, _ now: Instant) {
+  private mutating func watch(_ current: WriterAssignment, isReachable: Bool, _ now: Instant) {
     if current != watched {
-      isStranger = !isHeard && watched != nil && now.nanoseconds(since: roll.listeningSince) >= FailureDetector.silence
-      if isStranger { strangers = min(strangers + 1, 3) }
+      wasNeverReached =
+        !isReachable && watched != nil && now.nanoseconds(since: roll.listeningSince) >= FailureDetector.silence
+      if wasNeverReached { unreachedAssignments = min(unreachedAssignments + 1, 3) }
       watched = current
     }
-    if isHeard { isStranger = false }
-    if now.nanoseconds(since: roll.appointedAt) >= 2 * Self.unreachableMax { strangers = 0 }
+    if isReachable { wasNeverReached = false }
+    if now.nanoseconds(since: roll.appointedAt) >= 2 * Self.unreachableMax { unreachedAssignments = 0 }
   }
 
   /// Decides whether to replace an unreachable assigned host, given that this controller may be the partitioned one.
@@ -147,16 +149,16 @@ public struct FailoverPolicy: Sendable {
     let witnessed = hosts.filter { $0.appointment == current && $0.reachesQuorum }.map {
       roll.plantedBug == .trustNewcomers ? .max : roll.steadiness(of: $0.name, now: now)
     }
-    let doubt = min(silence, age, witnessed.max() ?? 0)
-    if doubt >= FailureDetector.silence + Self.unreachableMax { return .unreachable }
-    let isHeard = hosts.contains { $0.appointment == current ? $0.hearsWriter : age < Self.settling }
-    guard !isHeard || roll.plantedBug == .ignoreWitnesses else { return nil }
+    let confirmedSilence = min(silence, age, witnessed.max() ?? 0)
+    if confirmedSilence >= FailureDetector.silence + Self.unreachableMax { return .unreachable }
+    let isReachable = hosts.contains { $0.appointment == current ? $0.hearsWriter : age < Self.settling }
+    guard !isReachable || roll.plantedBug == .ignoreWitnesses else { return nil }
     // The controller that made this assignment can reach the host. Without a back-off, two controllers that reach
     // different hosts would move the writer back and forth every second.
-    let backOff = isStranger && roll.plantedBug != .neverBackOff ? 2 * strangers : 0
+    let backOff = wasNeverReached && roll.plantedBug != .neverBackOff ? 2 * unreachedAssignments : 0
     // A partitioned witness loses the writer slightly before it loses the nodes, so wait longer without a majority.
     let margin = 2 * hosts.count > roll.count ? 0 : FailureDetector.silence / 2
-    return doubt >= min((FailureDetector.silence << backOff) + margin, Self.unreachableMax) ? .silent : nil
+    return confirmedSilence >= min((FailureDetector.silence << backOff) + margin, Self.unreachableMax) ? .silent : nil
   }
 
   /// Chooses the eligible host with the lowest promotion tier, and rotates by name among equal ones.

@@ -42,7 +42,7 @@ public struct FailureDetector: Sendable {
   /// Records a host's heartbeat.
   public mutating func hear(_ state: HostState, now: Instant) {
     learn(state.appointment, now: now)
-    let since = entries.first { $0.state.name == state.name && Self.isHeard($0, now) }?.steadySince ?? now
+    let since = entries.first { $0.state.name == state.name && Self.isReachable($0, now) }?.steadySince ?? now
     entries.removeAll { $0.state.name == state.name }
     let place = entries.firstIndex { $0.state.name > state.name } ?? entries.count
     entries.insert(Entry(state: state, heardAt: now, steadySince: state.reachesQuorum ? since : nil), at: place)
@@ -64,14 +64,14 @@ public struct FailureDetector: Sendable {
   var candidates: [String] { entries.filter(\.state.isCandidate).map(\.state.name) }
   /// Returns the last reported state of each reachable host, sorted by name.
   public func heard(now: Instant) -> [HostState] {
-    entries.filter { Self.isHeard($0, now) }.map(\.state)
+    entries.filter { Self.isReachable($0, now) }.map(\.state)
   }
-  private static func isHeard(_ entry: Entry, _ now: Instant) -> Bool {
+  private static func isReachable(_ entry: Entry, _ now: Instant) -> Bool {
     entry.endedAt == nil && now.nanoseconds(since: entry.heardAt) < silence
   }
   /// Returns the nanoseconds for which a host has continuously reported a write quorum while this process was running.
   func steadiness(of name: String, now: Instant) -> UInt64 {
-    guard let since = entries.first(where: { $0.state.name == name && Self.isHeard($0, now) })?.steadySince else {
+    guard let since = entries.first(where: { $0.state.name == name && Self.isReachable($0, now) })?.steadySince else {
       return 0
     }
     return now.nanoseconds(since: max(since, listeningSince))

@@ -73,7 +73,7 @@ package struct RoleController: Sendable {
     package init(_ assignment: WriterAssignment?) { self.assignment = assignment }
   }
   /// The delay after a failure, which doubles up to 32 times this value while the engine fails, in milliseconds.
-  private static let retrying: UInt64 = 500
+  private static let retryDelay: UInt64 = 500
 
   package private(set) var state = State.following
   /// The assignment under which the process holds the volume or is opening it.
@@ -157,7 +157,7 @@ package struct RoleController: Sendable {
     if inputs.hasWriter || inputs.hasWriterElsewhere { term?.isWitnessed = true }
   }
   private func isDue(backingOff: Bool, _ now: Instant) -> Bool {
-    let delay = Self.retrying << (backingOff ? min(max(engineFailures - 1, 0), 5) : 0)
+    let delay = Self.retryDelay << (backingOff ? min(max(engineFailures - 1, 0), 5) : 0)
     return failure.map { now >= $0.at.advanced(byMilliseconds: delay) } ?? true
   }
   private func mayPromote(_ now: Instant) -> Bool {
