@@ -10,7 +10,7 @@ import BorealisVolumeHost
 /// Opens the volume for the instances of this process; each blocking call runs on its own thread.
 struct InstanceStorage: Sendable {
   /// The time without progress after which attaching a new reader fails, in milliseconds.
-  private static let patience: UInt64 = 10_000
+  private static let attachTimeout: UInt64 = 10_000
   let access: VolumeAccess
   let options: VolumeOptions
 
@@ -47,12 +47,12 @@ struct InstanceStorage: Sendable {
     try await opening { () throws(VolumeError) in
       let reader = try VolumeReaderHost(
         on: access, following: epoch, cacheBytes: InstanceResources.cacheBytes(of: capacity),
-        timeoutMilliseconds: Self.patience,
+        timeoutMilliseconds: Self.attachTimeout,
         isWanted: isWanted)
-      var (applied, deadline) = (LSN.zero, SystemClock.now.advanced(byMilliseconds: Self.patience))
+      var (applied, deadline) = (LSN.zero, SystemClock.now.advanced(byMilliseconds: Self.attachTimeout))
       while !reader.waitUntilApplied(lsn, timeoutMilliseconds: 20) {
         if reader.appliedVDL > applied {
-          (applied, deadline) = (reader.appliedVDL, SystemClock.now.advanced(byMilliseconds: Self.patience))
+          (applied, deadline) = (reader.appliedVDL, SystemClock.now.advanced(byMilliseconds: Self.attachTimeout))
         }
         guard reader.hasWriterEnded || SystemClock.now >= deadline || !isWanted() else { continue }
         reader.close()

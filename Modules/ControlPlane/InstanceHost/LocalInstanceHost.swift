@@ -42,7 +42,7 @@ package final class LocalInstanceHost: InstanceHost {
   private let features: EngineFeatures
   private let storage: InstanceStorage
   private let archiving: ArchiverSettings
-  private let tell: @Sendable (InstanceNotice) -> Void
+  private let notify: @Sendable (InstanceNotice) -> Void
   private let state = Mutex(State())
 
   /// Creates a host without any instances.
@@ -61,7 +61,7 @@ package final class LocalInstanceHost: InstanceHost {
     var access = access
     access.findOrigins(in: archiving.places, own: archiving.place)
     storage = InstanceStorage(access: access, options: options)
-    tell = onNotice
+    notify = onNotice
   }
 
   // MARK: Orders
@@ -71,14 +71,14 @@ package final class LocalInstanceHost: InstanceHost {
   {
     let previous = state.withLock { $0.writer }
     // This process is about to fence its own previous epoch, which should not be reported as an event.
-    previous?.onEvent { [tell] event in
+    previous?.onEvent { [notify] event in
       if case .fenced = event { return }
-      tell(.volume(event))
+      notify(.volume(event))
     }
     let new = try await storage.openWriter(capacity, taking, succeeding: previous)
-    new.onEvent { [tell] in tell(.volume($0)) }
+    new.onEvent { [notify] in notify(.volume($0)) }
     let archiver = LogArchiverHost(
-      new, archiving, onEvent: { [tell] in tell(.backup($0)) }, onNotice: { [tell] in tell(.backupNotice($0)) })
+      new, archiving, onEvent: { [notify] in notify(.backup($0)) }, onNotice: { [notify] in notify(.backupNotice($0)) })
     let former = state.withLock { state in
       defer { (state.writer, state.archiver) = (new, archiver) }
       return state.archiver
@@ -134,15 +134,15 @@ package final class LocalInstanceHost: InstanceHost {
   }
 
   package func start(_ order: InstanceOrder) async throws(InstanceError) -> InstanceRun {
-    let (name, tell) = (order.instance, tell)
+    let (name, notify) = (order.instance, notify)
     let run = InstanceRun(instance: name, number: order.number)
     try await carryOut(order) { storage async throws(EngineError) in
-      tell(.starting(name, storage.role))
+      notify(.starting(name, storage.role))
       var start = InstanceStart(
         cluster: cluster, instance: name, zone: order.zone, capacity: order.capacity, storage: storage,
-        onLog: { tell(.log(name, $0, $1)) }, onWait: { tell(.waits(name, $0)) })
+        onLog: { notify(.log(name, $0, $1)) }, onWait: { notify(.waits(name, $0)) })
       (start.bounds, start.resources, start.features) = (order.bounds, resources(of: name), features)
-      start.onEvent = { tell(.event(name, $0, $1, $2)) }
+      start.onEvent = { notify(.event(name, $0, $1, $2)) }
       let started = try await engine.start(start)
       state.withLock { state in
         state.running.append(Running(run: run, engine: started, storage: storage, order: order.number))
@@ -237,7 +237,7 @@ package final class LocalInstanceHost: InstanceHost {
         let message =
           "the kernel has killed a process of \(run.instance), whose memory limit is \(limit); choose a larger "
           + "instance class, or lower the memory that queries may use"
-        tell(.event(run.instance, "memoryLimitExceeded", .warning, message))
+        notify(.event(run.instance, "memoryLimitExceeded", .warning, message))
       }
       return error
     }
