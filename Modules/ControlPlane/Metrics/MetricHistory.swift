@@ -33,13 +33,13 @@ package struct MetricHistory: Sendable {
     for (minute, sources) in samples.minutes {
       for (source, values) in sources {
         let file = MetricFile(day: minute / MetricFile.minutesPerDay, source: source)
-        if access(folder + "/" + file.name, F_OK) != 0 { makeRoom(on: file.day) }
+        if access(folder + "/" + file.name, F_OK) != 0 { pruneFiles(on: file.day) }
         if !file.add(values, to: minute, in: folder) { isComplete = false }
       }
     }
     return isComplete
   }
-  private func makeRoom(on day: Int) {
+  private func pruneFiles(on day: Int) {
     mkdir(folder, 0o700)
     let files = MetricFile.all(in: folder).sorted { $0.day > $1.day }
     for (index, file) in files.enumerated() where file.day < day - Self.retentionDays || index >= Self.filesMax - 1 {
