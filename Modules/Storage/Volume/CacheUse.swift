@@ -1,14 +1,14 @@
 import BorealisCore
 
-/// What a writer or a reader has in memory, and what it has asked of storage since it began.
+/// The cache usage of a writer or a reader, and the storage I/O that it has performed since it started.
 package struct CacheUse: Hashable, Sendable {
   /// Bytes of the pages in the cache.
   package var cachedBytes: UInt64 = 0
-  /// Bytes of the distinct pages that were read in the last minutes.
+  /// The estimated size of the distinct pages that were read in the last five to six minutes.
   package var workingSetBytes: UInt64 = 0
-  /// Pages that were read from storage.
+  /// The number of pages that were read from storage.
   package var readIOs: UInt64 = 0
-  /// Batches that were sent, once for each 4 KiB that they begin.
+  /// The size of the batches that were sent, in units of 4 KiB; each batch is rounded up.
   package var writeIOs: UInt64 = 0
 
   package init() {}
@@ -25,7 +25,9 @@ extension PageReads {
 }
 
 extension VolumeWriter {
-  /// Gives the cache another size; where that is less, `trimCache` has to follow until it is done.
+  /// Changes the cache size.
+  ///
+  /// After a reduction, the caller must call `trimCache` until it returns `.done`.
   package mutating func resizeCache(bytes: Int) { pages.resizeCache(bytes: bytes) }
   package mutating func trimCache() -> CacheTrim { pages.trimCache(head: vdl) }
   package mutating func cacheUse(now: Instant) -> CacheUse {
@@ -36,7 +38,9 @@ extension VolumeWriter {
 }
 
 extension VolumeReader {
-  /// Gives the cache another size; where that is less, `trimCache` has to follow until it is done.
+  /// Changes the cache size.
+  ///
+  /// After a reduction, the caller must call `trimCache` until it returns `.done`.
   package mutating func resizeCache(bytes: Int) { pages.resizeCache(bytes: bytes) }
   package mutating func trimCache() -> CacheTrim { pages.trimCache(head: appliedVDL) }
   package mutating func cacheUse(now: Instant) -> CacheUse { pages.use(now: now) }

@@ -1,17 +1,18 @@
 import BorealisCore
 import BorealisWire
 
-/// Reads the catalog from storage when a volume is opened or a reader attaches: the superblock, then the pages of
-/// entries, several at once.
+/// Loads the catalog from storage when a volume is opened or a reader attaches.
+///
+/// The superblock is read first, and then the entry pages in parallel. The owner performs the reads.
 struct CatalogLoader: Sendable {
-  /// Pages under way at once.
+  /// The maximum number of concurrent page reads.
   static let parallelMax = 16
 
   enum Phase: Sendable, Equatable {
     case idle, superblock, entries, done
     /// The superblock was never written.
     case absent
-    /// What was read is no catalog of this volume.
+    /// The pages do not decode as a catalog of this volume.
     case failed
   }
   private(set) var phase = Phase.idle
@@ -21,23 +22,23 @@ struct CatalogLoader: Sendable {
   private var nextPage = 0
   private var loaded = 0
 
-  /// Begins; the superblock is to be read first.
+  /// Starts a load, for which the caller must first read the superblock.
   mutating func start(at readPoint: LSN) {
     self = CatalogLoader()
     self.readPoint = readPoint
     phase = .superblock
   }
   mutating func cancel() { phase = .idle }
-  /// Nothing has to be read.
+  /// Marks the load as complete when there is no stored catalog to read.
   mutating func finish() { phase = .done }
 
-  /// The next page to ask for, where more may be under way.
+  /// Returns the next page to request, or nil if none is left or `parallelMax` reads are in progress.
   mutating func next() -> PageID? {
     guard phase == .entries, nextPage < pageCount, nextPage - loaded < CatalogLoader.parallelMax else { return nil }
     nextPage += 1
     return PageID(object: .catalog, index: UInt64(nextPage))
   }
-  /// A page of the catalog has been read.
+  /// Decodes a page that was read from storage into `catalog`.
   mutating func receive(_ page: PageID, lsn: LSN, image: [UInt8], into catalog: inout VolumeCatalog) {
     do throws(DecodeError) {
       switch phase {

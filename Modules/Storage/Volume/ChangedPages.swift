@@ -2,7 +2,7 @@ import BorealisCore
 
 /// The pages that a reader's stream has changed, each with the LSN of its last change.
 struct ChangedPages: Sendable {
-  /// The number of pages beyond which the list starts again, because nobody has asked for it.
+  /// The number of pages above which the list is reset, which bounds its memory if it is never consumed.
   private static let countMax = 1 << 20
 
   private var last: [PageID: LSN] = [:]

@@ -1,41 +1,43 @@
 import BorealisCore
 
-/// Group commit: how long open batches wait for the clients that were just woken.
+/// Implements group commit by delaying open batches until the clients that were just woken have committed again.
 ///
-/// A flush costs nearly the same for one commit as for thirty. When a quorum wakes n clients, most of them come back
-/// with their next commit at once; a batch that goes out before they do carries the other half, and the two halves take
-/// turns (measured with 32 clients: 15 commits a batch, 14,400-17,800 commits/s; held: 31 a batch, 24,400-31,100/s). So
-/// a wake-up of n clients holds the open batches until n waits have been registered, or until a deadline: a part of the
-/// time that a quorum takes, made smaller whenever clients do not come back, so that nobody waits for clients that
-/// think. One client alone never waits: its own wait is the one that is held for.
+/// A flush costs nearly the same for one commit as for thirty. When a quorum wakes n clients, most of them return
+/// immediately with their next commit. If a batch is sent before they do, the clients split into two halves that use
+/// alternate batches. With 32 clients, this gave 15 commits per batch and 14,400-17,800 commits/s, compared with 31 per
+/// batch and 24,400-31,100 commits/s with the delay.
+///
+/// Waking n clients therefore holds the open batches until n new waits have been registered or a deadline has passed.
+/// The deadline is a fraction of the quorum latency. It shrinks whenever clients do not return, so that clients with
+/// think time do not delay the others. A single client is never delayed, because its own wait ends the hold.
 struct CommitHold: Sendable {
-  /// Parts of the usual quorum time that a hold may last at most.
+  /// The number of parts into which the quorum latency is divided; the longest hold lasts for all of them.
   private static let partsMax = 8
-  /// Times longer than this say more of a lost node than of a flush.
+  /// The cap on a latency sample, because a longer time indicates a failed node rather than the cost of a flush.
   private static let nanosecondsMax: UInt64 = 2_000_000
-  /// With no part left, every so many wake-ups it is tried again.
+  /// The number of wake-ups between two trial holds while `parts` is zero.
   private static let probeInterval = 64
 
   private var expected = 0
   private var returned = 0
   private var deadline = Instant.zero
-  /// Eighths of the quorum time.
+  /// The maximum duration of a hold, in eighths of the quorum latency.
   private var parts = 1
   private var probes = 0
   /// Decaying mean time from sending a batch to its quorum, in nanoseconds.
   private var quorumTime: UInt64 = 0
-  /// Whether the shell was asked to look again at the deadline.
+  /// Whether the driver has been asked for a tick at the deadline.
   private var isTimed = false
 
-  /// Takes how long a batch took to have its quorum.
+  /// Records how long a batch took to reach its write quorum.
   mutating func noteQuorum(nanoseconds: UInt64) {
     let time = min(nanoseconds, CommitHold.nanosecondsMax)
     quorumTime = quorumTime == 0 ? time : quorumTime - quorumTime / 8 + time / 8
   }
-  /// Begins a hold for `count` clients, and learns from the one before.
+  /// Starts a hold for `count` clients, and adjusts its duration to the result of the previous hold.
   mutating func noteWoken(_ count: Int, now: Instant) {
     if expected > 0 {
-      // Half of those woken is worth having waited for.
+      // The previous hold was worthwhile if at least half of the woken clients returned in time.
       parts = returned * 2 >= expected ? min(parts + 1, CommitHold.partsMax) : parts / 2
     }
     var allowed = parts
@@ -48,15 +50,14 @@ struct CommitHold: Sendable {
     isTimed = false
     deadline = now.advanced(byNanoseconds: quorumTime / UInt64(CommitHold.partsMax) * UInt64(allowed))
   }
-  /// A client has come back; true when it is the last one that was held for.
+  /// Records a client's next wait, and returns true if that client was the last one expected.
   mutating func noteReturned(now: Instant) -> Bool {
     guard returned < expected, now < deadline else { return false }
     returned += 1
     return returned == expected
   }
-  /// Whether batches are to be held.
   func isHolding(now: Instant) -> Bool { returned < expected && now < deadline }
-  /// When to look again, told once for each hold.
+  /// Returns the deadline on the first call for each hold, and nil on later calls.
   mutating func takeTimer() -> Instant? {
     guard !isTimed else { return nil }
     isTimed = true

@@ -1,20 +1,21 @@
 import BorealisCore
 import BorealisWire
 
-/// Finds which bytes of a page a write changes: the ranges of a delta record.
+/// Computes the byte ranges of a page that a write changes, which form the payload of a delta record.
 struct DeltaEncoder: Sendable {
-  /// Equal bytes between two differences that are worth a range of their own: a range costs 8 bytes, and cutting 8 to
-  /// 15 equal bytes out would save next to nothing for another step on every segment.
+  /// The minimum number of equal bytes that separates two ranges.
+  ///
+  /// A range has 8 bytes of overhead, so omitting 8 to 15 equal bytes would save little and add work on every segment.
   static let gapMin = 16
 
   struct Span: Sendable, Equatable {
     var offset: Int32
     var count: Int32
   }
-  /// The ranges found last, within the page.
+  /// The result of the last `compare` or `set`, with offsets relative to the page.
   private(set) var spans: [Span] = []
 
-  /// Bytes of a delta's payload with these ranges.
+  /// The size in bytes of a delta payload with these ranges.
   var payloadSize: Int {
     var size = 0
     for span in spans { size += Int(span.count) + RecordPayload.rangeOverhead }
@@ -25,7 +26,7 @@ struct DeltaEncoder: Sendable {
     spans.append(Span(offset: Int32(offset), count: Int32(count)))
   }
 
-  /// Compares `count` bytes; `offset` is where they lie in the page.
+  /// Sets `spans` to the differences in `count` bytes that start at `offset` within the page.
   mutating func compare(
     old: UnsafeRawPointer, new: UnsafeRawPointer, count: Int, at offset: Int
   ) {
@@ -35,7 +36,7 @@ struct DeltaEncoder: Sendable {
       let start = at
       var end = at + 1
       while true {
-        // The next difference within the gap; a whole word of differences is passed in one step.
+        // Extend the range to the next difference within `gapMin` bytes, a word at a time if possible.
         if end + 8 <= count {
           let word =
             old.loadUnaligned(fromByteOffset: end, as: UInt64.self)
@@ -53,18 +54,18 @@ struct DeltaEncoder: Sendable {
       at = DeltaEncoder.difference(old, new, from: end, limit: count)
     }
   }
-  /// Whether two pages differ nearly everywhere, by 16 samples of 16 bytes: then no delta is worth looking for.
+  /// Estimates from 16 samples of 16 bytes whether two pages differ too much for a delta to be useful.
   static func areUnlike(_ old: UnsafeRawPointer, _ new: UnsafeRawPointer, count: Int) -> Bool {
     var equal = 0
     for sample in 0..<16 {
-      // Not at the same place of each row, where rows have a power of two as their length.
+      // The offsets are staggered so that they do not hit the same column of rows whose length is a power of two.
       let at = sample * (count / 16) + sample * 40 % (count / 16 - 15)
       if difference(old, new, from: at, limit: at + 16) == at + 16 { equal += 1 }
       if equal > 1 { return false }
     }
     return true
   }
-  /// The first place from `from` on where the bytes differ, `limit` where there is none.
+  /// Returns the offset of the first differing byte at or after `from`, or `limit` if there is none.
   private static func difference(_ old: UnsafeRawPointer, _ new: UnsafeRawPointer, from: Int, limit: Int) -> Int {
     var at = from
     while at + 8 <= limit {
@@ -79,7 +80,7 @@ struct DeltaEncoder: Sendable {
     }
     return limit
   }
-  /// Bytes of `page` without its trailing zeros.
+  /// Returns the length of `page` without its trailing zeros.
   static func trimmedCount(_ page: UnsafeRawBufferPointer) -> Int {
     var end = page.count
     while end >= 8, page.loadUnaligned(fromByteOffset: end - 8, as: UInt64.self) == 0 { end -= 8 }

@@ -1,26 +1,25 @@
 import BorealisCore
 import BorealisWire
 
-/// The nodes that an opening waits for and that have said why: their disks take nothing.
+/// The storage nodes that have rejected requests of a recovery or creation because their disks are full or have failed.
 package struct DiskRefusals: Sendable {
   private var nodes: [(node: NodeID, reason: RejectReason)] = []
 
-  /// A node has refused something; other reasons than those of its disk are left out.
+  /// Records a rejection, unless its reason is unrelated to the node's disk.
   mutating func note(_ reason: RejectReason, of node: NodeID) {
     guard reason == .diskFull || reason == .diskFailed else { return }
     heard(node)
     nodes.append((node, reason))
   }
-  /// A node has made something durable.
+  /// Removes a node's entry, which callers do when the node has completed a durable write.
   mutating func heard(_ node: NodeID) {
     if !nodes.isEmpty { nodes.removeAll { $0.node == node } }
   }
 
-  /// Whether there is one.
   package var isEmpty: Bool { nodes.isEmpty }
-  /// Whether it is for want of room alone.
+  /// Whether there are rejections and all of them are due to full disks.
   package var areFull: Bool { !nodes.isEmpty && nodes.allSatisfy { $0.reason == .diskFull } }
-  /// Which disks, and what is wrong with them.
+  /// A message that lists the affected disks and their problems.
   package var description: String {
     func names(_ reason: RejectReason) -> String {
       nodes.filter { $0.reason == reason }.map(\.node).sorted().map(\.description).joined(separator: ", ")
@@ -31,7 +30,7 @@ package struct DiskRefusals: Sendable {
       failed.isEmpty ? "" : "writes to the disk of \(failed) are failing",
     ].filter { !$0.isEmpty }.joined(separator: ", and ")
   }
-  /// What to do about it.
+  /// The recommended action for the operator.
   package var advice: String {
     areFull ? "free up disk space and try again; no data was lost" : "check the storage devices and try again"
   }

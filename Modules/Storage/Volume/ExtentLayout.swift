@@ -1,15 +1,16 @@
-/// How the pages of an object are cut into extents, the unit in which they are assigned to groups.
+/// The division of an object's pages into extents, the unit in which they are assigned to protection groups.
 ///
-/// All of one size, or, where `firstPages` is not 0, small ones first: the first ends at `firstPages`, each of the next
-/// at sixteen times that, until they have the full size. So a small file takes little of a group's room.
+/// If `firstPages` is 0, all extents have the same size. Otherwise the first extent ends at page `firstPages`, and each
+/// further boundary is sixteen times the previous one until `pages` is reached. A small file therefore uses little of a
+/// group's capacity.
 struct ExtentLayout: Sendable, Equatable {
   static let growth: UInt64 = 16
 
-  /// Pages of an extent of full size.
+  /// The number of pages in a full-size extent.
   let pages: UInt64
-  /// Pages of the first extent; 0 where all are equal.
+  /// The number of pages in the first extent, or 0 if all extents have the same size.
   let firstPages: UInt64
-  /// Where the small extents end: the first at `ends[0]`, the last one at `pages`.
+  /// The exclusive upper bounds of the small extents, of which the last equals `pages`.
   private let ends: [UInt64]
 
   init(pages: UInt64, firstPages: UInt64) {
@@ -38,7 +39,7 @@ struct ExtentLayout: Sendable, Equatable {
     if extent >= UInt64(ends.count) { return (extent - UInt64(ends.count) + 1) * pages }
     return extent == 0 ? 0 : ends[Int(extent) - 1]
   }
-  /// Pages of an extent.
+  /// The number of pages in an extent.
   func size(of extent: UInt64) -> UInt64 {
     extent < UInt64(ends.count) ? ends[Int(extent)] - start(of: extent) : pages
   }

@@ -1,26 +1,27 @@
 import BorealisCore
 
-/// Catalogs that a reader had before it lost its stream and attached anew.
+/// The catalogs that a reader used before it lost its stream and attached again.
 ///
-/// The catalog that it reads then is that of now: extents that the writer has given back in the meantime are not in it,
-/// while read points of before can still be open, and storage still has their pages. So each of those goes on with the
-/// catalog that was there when it was opened.
+/// After attaching, the reader loads the current catalog, which lacks the extents that the writer has freed in the
+/// meantime. Older read points can still be open, and storage still has their pages. Each read point therefore keeps
+/// using the catalog that was current when it was opened.
 struct FormerCatalogs: Sendable {
   private struct Former: Sendable {
     let catalog: VolumeCatalog
-    /// Up to where it was applied.
+    /// The LSN up to which the stream was applied to this catalog.
     let end: LSN
   }
-  /// The oldest first.
+  /// The catalogs, oldest first.
   private var formers: [Former] = []
 
-  /// Keeps a catalog that was complete up to `end`.
+  /// Retains a catalog that is complete up to `end`.
   ///
-  /// Also where no read point needs it yet: until the reader has another one, read points are opened at `end`.
+  /// It is retained even if no read point needs it yet, because read points are opened at `end` until the reader has
+  /// loaded a new catalog.
   mutating func keep(_ catalog: VolumeCatalog, upTo end: LSN) {
     formers.append(Former(catalog: catalog, end: end))
   }
-  /// Forgets those that no read point in use needs; only once the reader has a catalog again.
+  /// Removes the catalogs that no open read point needs; call it only after the reader has loaded a new catalog.
   mutating func purge(_ points: borrowing ReadPoints) {
     var (at, start) = (0, LSN.zero)
     while at < formers.count {
@@ -29,10 +30,10 @@ struct FormerCatalogs: Sendable {
       start = end
     }
   }
-  /// The one that was there at a read point; nil: that of now was.
+  /// Returns the catalog for a read point, or nil if the current catalog applies.
   func catalog(at readPoint: LSN) -> VolumeCatalog? { formers.first { readPoint <= $0.end }?.catalog }
 
-  /// The first pages of `object` from `index` on that may hold data in one of them.
+  /// Returns the first page range of `object`, at or after `index`, that any retained catalog maps.
   func pagesInUse(of object: ObjectID, from index: UInt64) -> Range<UInt64>? {
     formers.compactMap { $0.catalog.pagesInUse(of: object, from: index) }.min { $0.lowerBound < $1.lowerBound }
   }

@@ -2,43 +2,45 @@ import BorealisCore
 import BorealisReplicationPolicy
 import BorealisWire
 
-/// Where a change of a group's members stands.
+/// The state of a membership change of a protection group.
 public enum MembershipPhase: String, Sendable, Hashable {
-  /// No change under way.
+  /// No change is in progress.
   case stable
   /// A configuration was sent and is not decided yet.
   case proposing
-  /// In a transition whose new rule waits for the new members to be hydrated.
+  /// The group is in a transition, and its new members are copying their data.
   case hydrating
   /// The new rule is in force; the old one is about to be dropped.
   case handedOver
 }
 
-/// The changes of one group's membership, as its writer proposes and decides them (protocol §8).
+/// The state machine with which the writer changes the members of one protection group (protocol §8).
+///
+/// In this diagram, r is the original quorum rule and p is the proposed one:
 ///
 ///     stable       {r}            -- propose --> proposing
 ///     proposing                   -- decided --> what was proposed
 ///     hydrating    {r, then p}    -- hydrated --> proposing {p, leaving r}; another plan --> proposing {r, then p'}
-///     handedOver   {p, leaving r} -- at once --> proposing {p}
+///     handedOver   {p, leaving r} -- immediately --> proposing {p}
 ///
-/// Each arrow is one membership epoch. While the new members copy, commits and recoveries need only the rule in force,
-/// so a copy never lowers fault tolerance. In a handover they need both rules.
+/// Each proposal starts a new membership epoch. While the new members copy, commits and recoveries need only the rule
+/// in force, so a copy never lowers fault tolerance. In a handover they need both rules.
 ///
-/// - M1: a proposal is *decided* when it is durable on a write quorum of the rule in force of the last decided one, and
-///   on a commit quorum of its own. So an opener that knows only the former finds it.
-/// - M2: when the new members have nearly caught up, acknowledgements are counted by both rules, so that the new rule
-///   stops falling behind. If the handover does not follow within `jointCountingMax`, the rule in force counts alone
-///   again. A proposal that ends a transition changes the counting when it is decided.
-/// - M3: the new rule comes into force only when a write quorum of it, and every new member, has all records that
-///   were counted without it, and holds the volume's truncation list: else a read quorum of new and lagging members
-///   could miss acknowledged records (or resurrect void ones).
-/// - M4: it does so in two steps. After the first, the *handover*, `rule` is the new one, `pending` the one being left.
-///   A single step would leave an opener that finds it on a few nodes unable to tell on whom it has to be completed:
-///   the write quorums of the new rule do not meet the read quorums of the old one.
-/// - M5: any transition may be taken back or changed until its handover is proposed.
+/// - M1: A proposal is *decided* when it is durable both on a write quorum of the last decided configuration's rule in
+///   force and on its own commit quorum. A recovery that knows only the previous configuration therefore finds it.
+/// - M2: When the new members have nearly caught up, acknowledgements are counted by both rules, so that the new
+///   members stop falling behind. If the handover does not follow within `jointCountingMax`, only the rule in force
+///   counts again. A proposal that ends a transition changes the counting when it is decided.
+/// - M3: The new rule comes into force only when a write quorum of it, and every new member, has the volume's
+///   truncation list and all records that were counted without that rule. Otherwise a read quorum of new and lagging
+///   members could miss acknowledged records or restore void ones.
+/// - M4: The rule changes in two steps. After the first, the *handover*, `rule` is the new rule and `pending` is the
+///   old one. With a single step, a recovery that found the change on only a few nodes could not tell on which nodes to
+///   complete it, because the write quorums of the new rule need not intersect the read quorums of the old one.
+/// - M5: A transition can be reverted or changed until its handover is proposed.
 ///
-/// What an earlier writer proposed and did not decide may turn up at any time. It has a lower ballot than all that is
-/// proposed here, recovery's last configuration included, and is replaced where it is.
+/// An undecided proposal of an earlier writer can appear at any time. Its ballot (`proposedBy`) is lower than that of
+/// this writer's proposals and of the configuration that recovery wrote, so it is replaced wherever it is found.
 struct GroupMembership: Sendable {
   private struct Proposal: Sendable {
     var configuration: GroupConfiguration
@@ -51,33 +53,33 @@ struct GroupMembership: Sendable {
     var truncationEpoch: VolumeEpoch
   }
 
-  /// Requests that were not answered are repeated this often.
+  /// The interval at which unanswered requests are resent, in nanoseconds.
   static let resendInterval: UInt64 = 50_000_000
   /// The longest time for which commits may wait for a new member that is not in force yet.
   static let jointCountingMax: UInt64 = 2_000_000_000
 
   /// The last decided configuration.
   private(set) var decided: GroupConfiguration
-  /// What acknowledgements are counted by, and what requests name.
+  /// The configuration by which acknowledgements are counted, and whose membership epoch requests carry.
   private(set) var counted: GroupConfiguration
   private var proposal: Proposal?
   /// Nodes known to hold `decided`.
   private var holders: [NodeID] = []
-  /// What members said of themselves during the transition.
+  /// The progress that each member has reported during the transition.
   private var heard: [Heard] = []
   /// The highest LSN that was counted as durable by the rule in force alone.
   var countedAlone = LSN.zero
-  /// What the new members must have before both rules count.
+  /// The SCL that the new members must reach before both rules count.
   private var roundTarget = LSN.zero
-  /// The time at which the rule in force counts alone again; nil while it does.
+  /// The time at which counting by both rules ends, or nil if only the rule in force counts.
   private var jointUntil: Instant?
   private let epoch: VolumeEpoch
-  /// Members must hold a list at least as new before they count as hydrated.
+  /// The minimum epoch of the truncation list that a member must hold to count as hydrated.
   private let truncationEpoch: VolumeEpoch
   private var nextResend = Instant.zero
   private let plantedBug: PlantedBug?
 
-  /// Begins with a decided configuration, as recovery or creation leaves it.
+  /// Starts from the configuration that recovery or creation has decided.
   init(
     _ configuration: GroupConfiguration, epoch: VolumeEpoch, truncationEpoch: VolumeEpoch, plantedBug: PlantedBug? = nil
   ) {
@@ -95,16 +97,16 @@ struct GroupMembership: Sendable {
   }
   /// Whether acknowledgements are counted by all rules of `counted` (M2).
   var countsAllRules: Bool { !counted.isHydrating || jointUntil != nil || plantedBug == .commitsWaitForNewMembers }
-  /// What is proposed and not decided.
+  /// The configuration that has been proposed and is not yet decided.
   var proposed: GroupConfiguration? { proposal?.configuration }
 
   // MARK: Inputs
 
-  /// Begins, changes or takes back a transition.
+  /// Starts, changes or reverts a transition.
   ///
-  /// The caller adopts `counted` afterwards.
+  /// The caller must adopt `counted` afterwards.
   ///
-  /// - Throws: `.conflict` while another change must end first, `.invalidArgument` where the policy refuses.
+  /// - Throws: `.conflict` if another change must finish first, or `.invalidArgument` if the policy rejects the plan.
   mutating func propose(
     _ plan: MembershipPlan, policy: any ReplicationPolicy, pgcl: LSN, envelope: MessageHeader, now: Instant,
     into out: inout [Outgoing]
@@ -132,7 +134,9 @@ struct GroupMembership: Sendable {
     send(proposing: next, envelope: envelope, now: now, into: &out)
   }
 
-  /// Says that there are `count` groups: for group 0 only, before the first record of a new group is issued.
+  /// Proposes `count` as the number of groups in the volume.
+  ///
+  /// Only group 0 stores this number. It must be decided before the first record of a new group is issued.
   mutating func propose(
     geometry count: UInt32, envelope: MessageHeader, now: Instant, into out: inout [Outgoing]
   ) throws(VolumeError) {
@@ -147,9 +151,9 @@ struct GroupMembership: Sendable {
     send(proposing: next, envelope: envelope, now: now, into: &out)
   }
 
-  /// A node holds a configuration durably.
+  /// Records that a node holds a configuration durably.
   ///
-  /// True when something was decided: the caller adopts `counted`.
+  /// - Returns: Whether this decided the proposal, in which case the caller must adopt `counted`.
   mutating func configured(
     _ configuration: GroupConfiguration, by node: NodeID, envelope: MessageHeader, now: Instant,
     into out: inout [Outgoing]
@@ -168,15 +172,15 @@ struct GroupMembership: Sendable {
     return true
   }
 
-  /// A member says where it stands.
+  /// Records the status that a member reports during hydration.
   ///
-  /// True when something changed: the caller adopts `counted`.
+  /// - Returns: Whether the counting may have changed, in which case the caller must adopt `counted`.
   mutating func heard(
     _ status: SegmentStatus, from node: NodeID, at membershipEpoch: MembershipEpoch, envelope: MessageHeader,
     now: Instant, into out: inout [Outgoing]
   ) -> Bool {
     guard phase == .hydrating, let index = decided.index(of: node) else { return false }
-    // What a new member said before it was one is of an earlier life of its segment, which it may have dropped since.
+    // A status from before the node joined describes an earlier segment, which the node may have dropped since.
     guard membershipEpoch >= decided.epoch || !newMembers.contains(MemberSet(member: index)) else { return false }
     if let i = heard.firstIndex(where: { $0.node == node }) {
       heard[i].scl = max(heard[i].scl, status.scl)
@@ -188,7 +192,7 @@ struct GroupMembership: Sendable {
     return phase != .hydrating || jointUntil != nil
   }
 
-  /// Repeats what was not answered, and goes on by itself; cheap when there is no change.
+  /// Resends unanswered requests and advances the transition, if a change is in progress.
   mutating func tick(envelope: MessageHeader, now: Instant, into out: inout [Outgoing]) {
     let phase = phase
     guard phase != .stable, now >= nextResend else { return }
@@ -203,7 +207,8 @@ struct GroupMembership: Sendable {
         Message.statusRequest.encoded(header(envelope)), Message.configure(decided).encoded(header(envelope))
       )
       for (i, member) in decided.members.enumerated() {
-        // Old members that missed the configuration get it from their peers; a new one has no segment before.
+        // Existing members learn a missed configuration through gossip. A new member has no segment until it is
+        // configured.
         if newMembers.contains(MemberSet(member: i)), !holders.contains(member.node) {
           out.append(Outgoing(to: .node(member.node), bytes: configure))
         }
@@ -229,7 +234,7 @@ struct GroupMembership: Sendable {
   }
   /// Members that only the pending rule names.
   private var newMembers: MemberSet { decided.pending?.members.subtracting(decided.rule.members) ?? [] }
-  /// M1.
+  /// Whether the proposal is durable on both quorums that M1 requires.
   private var isDecided: Bool {
     guard let proposal else { return false }
     func holders(in configuration: GroupConfiguration) -> MemberSet {
@@ -251,7 +256,7 @@ struct GroupMembership: Sendable {
     next.hydrationTarget = GroupConfiguration.handedOver
     return next
   }
-  /// The steps that follow by themselves: handover when hydrated, then the end of the transition.
+  /// Performs the automatic steps: the handover after hydration, and then the end of the transition.
   private mutating func goOn(envelope: MessageHeader, now: Instant, into out: inout [Outgoing]) {
     switch phase {
     case .stable, .proposing: return
@@ -264,7 +269,8 @@ struct GroupMembership: Sendable {
         jointUntil = now.advanced(byNanoseconds: GroupMembership.jointCountingMax)
       }
     case .handedOver:
-      // The rule in force stays: the handover has made that the new one. It cannot fail short of 4 billion changes.
+      // `reverting` keeps the rule in force, which is the new rule after the handover. It fails only if the membership
+      // epoch overflows, after 4 billion changes.
       guard let next = try? decided.reverting(by: epoch) else { return }
       send(proposing: next, envelope: envelope, now: now, into: &out)
     }
@@ -274,7 +280,8 @@ struct GroupMembership: Sendable {
   ) {
     proposal = Proposal(configuration: next)
     (jointUntil, roundTarget) = (nil, .zero)
-    // M2. What is still counted when a transition ends includes what will be.
+    // M2: A proposal that ends a transition leaves the counting unchanged for now. This is safe because the rules that
+    // are still counted include the one that will remain.
     if next.pending != nil || counted.pending == nil { counted = next }
     if next.isHydrating { heard.removeAll(keepingCapacity: true) }
     nextResend = now.advanced(byNanoseconds: GroupMembership.resendInterval)

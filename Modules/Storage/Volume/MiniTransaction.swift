@@ -1,12 +1,12 @@
 public import BorealisCore
 import BorealisWire
 
-/// Page writes and discards that become visible together or not at all (MTR).
+/// A mini-transaction (MTR): page writes and discards that become visible atomically.
 ///
-/// A plain list: nothing happens before `VolumeWriter.commit`. Made once and reused with `removeAll`, it does not
-/// allocate. Source: P17 §4.1, P18 §3.3.
+/// It only collects the changes, which take effect in `VolumeWriter.commit`. A value that is reused with `removeAll`
+/// keeps its buffers and so avoids allocations. Source: P17 §4.1, P18 §3.3.
 public struct MiniTransaction: Sendable {
-  /// One entry: `count` bytes from `start` in the contents, to be written at `offset`; a discard has `count` -1.
+  /// A write of the `count` bytes at `start` in `contents` to `offset` in the page, or a discard if `count` is -1.
   struct Entry: Sendable {
     var page: PageID
     var offset: Int32
@@ -14,19 +14,19 @@ public struct MiniTransaction: Sendable {
     var start: Int
     var isDiscard: Bool { count < 0 }
   }
-  /// Bytes of a page.
+  /// The page size, in bytes.
   public let pageSize: Int
   private(set) var entries: [Entry] = []
   private(set) var contents: [UInt8] = []
 
-  /// An empty mini-transaction for pages of this many bytes.
+  /// Creates an empty mini-transaction for pages of `pageSize` bytes.
   public init(pageSize: Int) {
     precondition(pageSize > 0 && pageSize <= 65536)
     self.pageSize = pageSize
   }
   /// Adds a write of `bytes` at byte `offset` of `page`.
   ///
-  /// The range must lie within the page and not be empty; object 0 is the volume's own.
+  /// The range must lie within the page and must not be empty. Object 0 is reserved for the catalog.
   public mutating func write(_ page: PageID, at offset: Int, _ bytes: UnsafeRawBufferPointer) {
     precondition(offset >= 0 && !bytes.isEmpty && offset <= pageSize - bytes.count, "write outside the page")
     entries.append(
@@ -37,11 +37,11 @@ public struct MiniTransaction: Sendable {
   public mutating func write(_ page: PageID, at offset: Int, _ bytes: [UInt8]) {
     bytes.withUnsafeBytes { write(page, at: offset, $0) }
   }
-  /// Adds giving `page` back: it reads as zeros until it is written again.
+  /// Adds a discard of `page`, which then reads as zeros until it is written again.
   public mutating func discard(_ page: PageID) {
     entries.append(Entry(page: page, offset: 0, count: -1, start: contents.count))
   }
-  /// Makes room for so many whole pages, so that adding them does not move what is there.
+  /// Reserves capacity for additional whole pages, so that adding them does not reallocate the buffers.
   package mutating func reserve(pages: Int) {
     entries.reserveCapacity(entries.count + pages)
     contents.reserveCapacity(contents.count + pages * pageSize)
@@ -62,20 +62,20 @@ public struct MiniTransaction: Sendable {
       }
     }
   }
-  /// Whether there is nothing in it.
+  /// Whether the mini-transaction has no writes or discards.
   public var isEmpty: Bool { entries.isEmpty }
-  /// Number of writes and discards.
+  /// The number of writes and discards.
   public var count: Int { entries.count }
-  /// Bytes to be written.
+  /// The total size of the writes, in bytes.
   public var byteCount: Int { contents.count }
-  /// Bytes of memory that it has.
+  /// The allocated memory, in bytes.
   package var capacity: Int { contents.capacity + entries.capacity * MemoryLayout<Entry>.stride }
-  /// Empties it, keeping its capacity.
+  /// Removes all changes and keeps the allocated memory.
   public mutating func removeAll() {
     entries.removeAll(keepingCapacity: true)
     contents.removeAll(keepingCapacity: true)
   }
-  /// Empties it, and keeps its capacity where that is at most so many bytes.
+  /// Removes all changes, and keeps the allocated memory only if it does not exceed `bytes`.
   package mutating func removeAll(keepingAtMost bytes: Int) {
     guard capacity <= bytes else {
       self = MiniTransaction(pageSize: pageSize)

@@ -1,24 +1,24 @@
 import BorealisCore
 import BorealisWire
 
-/// A mini-transaction whose records have their LSNs already: they are those of another volume's log.
+/// A mini-transaction from the primary Region's log, whose records keep their LSNs in a secondary Region.
 package struct MirroredTransaction: Sendable {
   package struct Record: Hashable, Sendable {
     package let lsn: LSN
     package let page: PageID
-    /// Nil where the record gives back the extent of the page, which holds only zeros by then.
+    /// The kind of change, or nil if the record frees the page's extent, which contains only zeros by then.
     package let kind: RecordKind?
-    /// Its place in `contents`; it has been validated.
+    /// The range of the payload in `contents`, which the creator has validated.
     package let payload: Range<Int>
 
     package init(lsn: LSN, page: PageID, kind: RecordKind?, payload: Range<Int>) {
       (self.lsn, self.page, self.kind, self.payload) = (lsn, page, kind, payload)
     }
   }
-  /// In ascending order; the last one is the consistency point.
+  /// The records in LSN order, of which the last is the consistency point.
   package var records: [Record] = []
   package var contents: [UInt8]
-  /// When it was committed, in nanoseconds since 1970; 0 where a backup is not to name it.
+  /// The commit time in nanoseconds since 1970, or 0 if a backup must not offer this commit as a restore point.
   package var timestamp: UInt64 = 0
 
   package init(contents: [UInt8] = []) { self.contents = contents }

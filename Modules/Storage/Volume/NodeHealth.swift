@@ -2,40 +2,39 @@ import BorealisCore
 import BorealisReplicationPolicy
 import BorealisWire
 
-/// When each node of the topology was last heard of, and since when it is up: what `RepairPlanner` decides by.
+/// The failure detector for storage nodes, which provides the input of `RepairPlanner`.
 ///
-/// Pure: whoever receives messages says `heard`, and says `tick` often; time comes in as `now`.
+/// It performs no I/O. Its owner reports each received message, calls `tick` regularly and supplies the time.
 ///
-/// - A node that was never heard of is not up for any time, but counts as silent only from the beginning.
-/// - Time in which the owner itself did not run (no `tick` came) is nobody's silence.
+/// - A node that has never responded has an uptime of zero, and its timeout runs from the creation of the tracker.
+/// - Time during which the owner was paused, as shown by missing ticks, does not count toward any node's timeout.
 struct NodeHealthTracker: Sendable, Equatable {
   private struct Node: Sendable, Equatable {
     var placement: NodePlacement
     var lastHeard: Instant
-    /// nil until it is heard of.
+    /// The start of the node's current uptime, or nil before its first message.
     var upSince: Instant?
   }
 
-  /// Ascending by node.
+  /// The nodes, sorted by ID.
   private var nodes: [Node]
   private let downAfter: UInt64
   private(set) var lastTick: Instant
 
-  /// Begins to listen at `now` to the nodes of a topology.
   init(_ topology: [NodePlacement], downAfter: UInt64, now: Instant) {
     nodes = topology.sorted { $0.node < $1.node }.map { Node(placement: $0, lastHeard: now, upSince: nil) }
     self.downAfter = downAfter
     lastTick = now
   }
 
-  /// A message of a node came in; of any kind, since each shows that it works.
+  /// Records a message from a node; a message of any kind shows that the node is up.
   mutating func heard(_ node: NodeID, now: Instant) {
     guard let i = index(of: node), now >= nodes[i].lastHeard else { return }
     if nodes[i].upSince == nil || now.nanoseconds(since: nodes[i].lastHeard) >= downAfter { nodes[i].upSince = now }
     nodes[i].lastHeard = now
   }
 
-  /// Says that the owner runs: where it did not for a while, messages could not come in either.
+  /// Extends all timeouts after a long gap between ticks, during which the owner could not receive messages either.
   mutating func tick(now: Instant) {
     guard now > lastTick else { return }
     let gap = now.nanoseconds(since: lastTick)
@@ -46,16 +45,16 @@ struct NodeHealthTracker: Sendable, Equatable {
     }
   }
 
-  /// Whether a node counts as up: it was not silent for `downAfter`.
+  /// Whether the node's last message, or else the creation of the tracker, was less than `downAfter` ago.
   func isUp(_ node: NodeID, now: Instant) -> Bool {
     guard let i = index(of: node) else { return false }
     return now.nanoseconds(since: nodes[i].lastHeard) < downAfter
   }
 
-  /// Whether any message of a node has come in.
+  /// Whether any message has been received from the node.
   func wasHeard(_ node: NodeID) -> Bool { index(of: node).map { nodes[$0].upSince != nil } ?? false }
 
-  /// What the planner wants to know, ascending by node.
+  /// Returns the state of every node for the planner, sorted by ID.
   func health(now: Instant) -> [RepairPlanner.NodeHealth] {
     nodes.map {
       RepairPlanner.NodeHealth(
@@ -63,13 +62,11 @@ struct NodeHealthTracker: Sendable, Equatable {
     }
   }
 
-  /// How many nodes there are.
   var count: Int { nodes.count }
 
-  /// The node at a place, ascending.
+  /// Returns the node at an index in the order of IDs.
   func node(at index: Int) -> NodeID { nodes[index].placement.node }
 
-  /// The place of a node.
   func index(of node: NodeID) -> Int? {
     var (low, high) = (0, nodes.count)
     while low < high {

@@ -1,15 +1,15 @@
 public import BorealisCore
 public import BorealisWire
 
-/// Where one protection group stands when a volume is opened.
+/// The state of one protection group when a volume is opened.
 public struct OpenedGroup: Hashable, Sendable {
-  /// Members and rules.
+  /// The group's members and quorum rules.
   public var configuration: GroupConfiguration
-  /// Last kept record of the group: at or below the volume's VDL.
+  /// The LSN of the group's last retained record, which is at or below the VDL.
   public var tail: LSN
   /// SCL of each member, by its index in the configuration.
   public var scls: [LSN]
-  /// Makes one; `scls` is padded with zeros to the number of members.
+  /// Creates the state of a group, and pads `scls` with zeros to the number of members.
   public init(configuration: GroupConfiguration, tail: LSN, scls: [LSN]) {
     self.configuration = configuration
     self.tail = tail
@@ -18,29 +18,29 @@ public struct OpenedGroup: Hashable, Sendable {
   }
 }
 
-/// What recovery or creation hands to the writer: everything it must know before it may issue the first record.
+/// The result of recovery or creation, which contains all the state that the writer needs to issue its first record.
 public struct OpenedVolume: Hashable, Sendable {
   /// The volume.
   public var volume: VolumeID
-  /// The volume epoch won by this opening.
+  /// The volume epoch of the new writer.
   public var epoch: VolumeEpoch
-  /// The opening to which nodes have promised it.
+  /// The ID of the recovery or creation attempt to which the nodes have promised the epoch.
   public var opening: OpeningID
-  /// Volume durable LSN: everything at or below is there, everything above is void.
+  /// The volume durable LSN; the log is complete up to it, and all records above it are void.
   public var vdl: LSN
-  /// First LSN that may be issued: above every LSN ever issued.
+  /// The first LSN that the writer may issue, which is above every LSN issued before.
   public var nextLSN: LSN
-  /// Last kept record of the volume: the first new record links back to it.
+  /// The LSN of the volume's last retained record, to which the first new record links back.
   public var lastRecord: LSN
   /// The groups, by number.
   public var groups: [OpenedGroup]
-  /// Void ranges, as they stand on the segments.
+  /// The truncation ranges that the segments store.
   public var truncation: TruncationList
-  /// Visible history and pins, as they stand on the segments.
+  /// The visible history and the pins that the segments store.
   public var retention: Retention
   /// Whether the volume was just created, so that its catalog has yet to be written.
   public var isNew: Bool
-  /// Makes one.
+  /// Creates a result from its fields.
   public init(
     volume: VolumeID, epoch: VolumeEpoch, vdl: LSN, nextLSN: LSN, lastRecord: LSN, groups: [OpenedGroup],
     truncation: TruncationList, retention: Retention, isNew: Bool, opening: OpeningID = .none

@@ -1,11 +1,13 @@
 import BorealisCore
 
-/// Pages in memory: frames in slabs, found by an open-addressing hash, evicted by a clock hand.
+/// The buffer pool of a writer or a reader.
 ///
-/// I11: a page leaves only when its LSN is at or below VDL, that is, when all its changes are durable. Where nothing
-/// may leave, a new page is not cached. Source: P17 §4.2.3 as corrected by P18 §3.1.
+/// Frames are allocated in slabs, located through an open-addressing hash table, and evicted by a clock sweep.
+///
+/// Invariant I11: A page is evicted only if its LSN is at or below the VDL, so that all its changes are durable. If no
+/// page can be evicted, the new page is not cached. Source: P17 §4.2.3 as corrected by P18 §3.1.
 struct PageCache: ~Copyable, @unchecked Sendable {
-  // Sendable: the slabs have one owner, this value, which cannot be copied.
+  // `@unchecked Sendable` is safe because this noncopyable value is the only owner of the slabs.
 
   private struct Frame {
     var page = PageID(object: ObjectID(0), index: 0)
@@ -14,15 +16,17 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     var isReferenced = false
   }
   private var slabs: [UnsafeMutableRawPointer] = []
-  /// A slab has 2 to the power of this many frames.
+  /// The base-2 logarithm of the number of frames per slab.
   private let slabShift: Int
-  /// More than `capacity` while the cache shrinks; those beyond it take no new pages.
+  /// The frame descriptors.
+  ///
+  /// While the cache shrinks there are more than `capacity`, and the excess frames receive no new pages.
   private var frames: [Frame]
-  /// Frame number + 1; 0 is empty.
+  /// The hash table, in which a slot holds a frame number plus 1, or 0 if it is empty.
   private var slots: [UInt32]
   private var hand = 0
   private var freeFrames: [Int32]
-  /// A scan at this VDL found nothing that may leave: until VDL moves, another is in vain.
+  /// The VDL at which a full sweep found no evictable page; further sweeps are skipped until the VDL changes.
   private var fruitlessAt: LSN?
 
   let pageSize: Int
@@ -30,13 +34,14 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   private(set) var count = 0
   private(set) var evictions: UInt64 = 0
 
-  /// Frames looked at for one eviction: bounds the time of a commit where nearly all pages are dirty.
+  /// The maximum number of frames examined per eviction, which bounds commit latency when nearly all pages are dirty.
   private static let scanMax = 256
-  /// Bytes of a slab, at most: the C library maps blocks of this size by themselves, and unmaps them when they are
-  /// freed.
+  /// The maximum slab size.
+  ///
+  /// The C library gives each block of this size its own mapping, so freeing it returns the memory to the system.
   private static let slabBytesMax = 32 << 20
 
-  /// A cache of as many pages as fit into `bytes`, at least 8; memory is touched only as pages come.
+  /// Creates a cache for as many pages as fit in `bytes`, but at least 8; memory is allocated on demand.
   init(pageSize: Int, bytes: Int) {
     self.pageSize = pageSize
     capacity = PageCache.capacity(bytes, pageSize: pageSize)
@@ -46,10 +51,10 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     slots = [UInt32](repeating: 0, count: 32)
   }
   deinit { for slab in slabs { slab.deallocate() } }
-  /// The pages that a cache of so many bytes has room for.
+  /// Returns the number of pages that a cache of `bytes` holds.
   static func capacity(_ bytes: Int, pageSize: Int) -> Int { max(8, bytes / pageSize) }
 
-  /// Mixes a page's address into a slot number.
+  /// Hashes a page ID to the slot at which probing starts.
   private func slot(of page: PageID) -> Int {
     var x = page.object.value &* 0x9E37_79B9_7F4A_7C15 ^ page.index &* 0xC2B2_AE3D_27D4_EB4F
     x ^= x >> 29
@@ -57,7 +62,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     x ^= x >> 32
     return Int(truncatingIfNeeded: x) & (slots.count - 1)
   }
-  /// The frame of a page, and marks it as used lately.
+  /// Returns the frame of a page and sets its reference bit.
   mutating func find(_ page: PageID) -> Int? {
     var at = slot(of: page)
     while slots[at] != 0 {
@@ -70,7 +75,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     }
     return nil
   }
-  /// Whether a page is here; marks nothing.
+  /// Returns whether a page is cached, without setting its reference bit.
   func contains(_ page: PageID) -> Bool {
     var at = slot(of: page)
     while slots[at] != 0 {
@@ -79,7 +84,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     }
     return false
   }
-  /// The bytes of a frame: valid until the page leaves.
+  /// Returns the memory of a frame, which is valid until its page is evicted, removed or moved.
   func bytes(_ frame: Int) -> UnsafeMutableRawBufferPointer {
     precondition(frame >= 0 && frame < frames.count)
     let start = slabs[frame &>> slabShift] + (frame & (1 &<< slabShift - 1)) * pageSize
@@ -89,7 +94,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   func lsn(_ frame: Int) -> LSN { frames[frame].lsn }
   mutating func setLSN(_ frame: Int, _ lsn: LSN) { frames[frame].lsn = lsn }
 
-  /// A frame for a page that is not cached, with undefined bytes; nil where no page may leave at this VDL.
+  /// Assigns an uninitialized frame to an uncached page, or returns nil if no evictable page is found at this VDL.
   mutating func insert(_ page: PageID, lsn: LSN, vdl: LSN, plantedBug: PlantedBug?) -> Int? {
     let frame: Int
     if let free = freeFrames.popLast() {
@@ -116,7 +121,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     count += 1
     return frame
   }
-  /// Forgets a page without regard to VDL.
+  /// Removes a page even if its LSN is above the VDL.
   mutating func remove(_ page: PageID) {
     guard let frame = find(page) else { return }
     free(frame)
@@ -134,7 +139,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     fruitlessAt = nil
   }
 
-  /// Forgets the pages that were changed after `lsn`.
+  /// Removes the pages that were changed after `lsn`.
   mutating func removeAll(after lsn: LSN) {
     for frame in frames.indices where frames[frame].isUsed && frames[frame].lsn > lsn { free(frame) }
     evictions = 0
@@ -143,7 +148,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
 
   // MARK: Changing the size
 
-  /// Has room for as many pages as fit into `bytes` from now on; `trim` gives back what is beyond that.
+  /// Sets the capacity to the number of pages that fit in `bytes`; `trim` releases any excess memory.
   mutating func resize(bytes: Int) {
     let old = capacity
     capacity = PageCache.capacity(bytes, pageSize: pageSize)
@@ -155,10 +160,10 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     if hand >= capacity { hand = 0 }
     fruitlessAt = nil
   }
-  /// Empties a few of the frames beyond the capacity, the last ones first.
+  /// Frees a bounded number of the frames beyond the capacity, starting with the last.
   ///
-  /// A page above VDL may not leave (I11). It moves to a frame that stays, since one that is changed all the time would
-  /// never be durable at the right moment.
+  /// A page above the VDL cannot be evicted (I11), so it is moved to a remaining frame. Waiting for it would not work,
+  /// because a page that changes constantly might never be clean.
   mutating func trim(vdl: LSN, plantedBug: PlantedBug?) -> CacheTrim {
     for _ in 0..<PageCache.scanMax {
       if let last = slabs.last, frames.count <= (slabs.count - 1) << slabShift {
@@ -189,7 +194,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   private mutating func evict(vdl: LSN) -> Int? {
     if let fruitlessAt, fruitlessAt == vdl { return nil }
     var looked = 0
-    // Twice round at most: the first turn may only take marks away.
+    // Two full sweeps suffice, because the first one clears all reference bits.
     while looked < min(2 * capacity, PageCache.scanMax) {
       let frame = hand
       hand = hand + 1 == capacity ? 0 : hand + 1
@@ -210,7 +215,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     let mask = slots.count - 1
     var hole = slot(of: frames[frame].page)
     while slots[hole] != UInt32(frame + 1) { hole = (hole + 1) & mask }
-    // Moves later entries of the run back, so that no search ends early.
+    // Shift later entries of the probe sequence back, so that no lookup stops at the hole.
     var next = (hole + 1) & mask
     while slots[next] != 0 {
       let home = slot(of: frames[Int(slots[next] - 1)].page)
@@ -233,7 +238,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     }
   }
 
-  /// What is wrong with the structure; empty when nothing.
+  /// Returns a description of each violated invariant.
   borrowing func checkInvariants(lastIssued: LSN) -> [String] {
     var used = 0
     var problems: [String] = []
@@ -252,21 +257,23 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   }
 }
 
-/// What came of one step of shrinking a page cache.
+/// The result of one step of shrinking a page cache.
 package enum CacheTrim: Sendable {
   /// The cache is within its size.
   case done
-  /// There is more to do.
+  /// Another step is needed.
   case goesOn
-  /// Pages have to become durable before it can go on.
+  /// The next step cannot proceed until more pages are durable.
   case blocked
-  /// There is more to do, and this memory is freed with the value: that takes milliseconds, so not within a lock.
+  /// A slab was released, and another step is needed.
+  ///
+  /// Dropping the value frees the memory. That takes milliseconds, so the caller must not hold a lock.
   case released(CacheSlab)
 }
 
-/// Memory that a cache has given up.
+/// A slab that a cache no longer uses, which is freed when this object is deallocated.
 package final class CacheSlab: @unchecked Sendable {
-  // @unchecked: nobody reads or writes the memory any more.
+  // `@unchecked Sendable` is safe because the memory is never accessed again.
   private let memory: UnsafeMutableRawPointer
   fileprivate init(_ memory: UnsafeMutableRawPointer) { self.memory = memory }
   deinit { memory.deallocate() }

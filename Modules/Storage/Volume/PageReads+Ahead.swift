@@ -1,10 +1,10 @@
 import BorealisCore
 import BorealisWire
 
-// Pages are asked for in runs before anybody wants them. Each is registered as pending like any other page on its way,
-// so that changes made meanwhile are applied to it.
+// Read-ahead requests runs of consecutive pages before they are needed. Each page is registered as pending, like any
+// other page being fetched, so that concurrent changes are applied to it.
 extension PageReads {
-  /// The next pages that are wanted ahead; nil where there are none, or where storage cannot be asked now.
+  /// Returns the next pages to prefetch, or nil if there are none or no request can be sent now.
   mutating func nextRun(isOpen: Bool) -> Range<PageID>? {
     guard isOpen, segments.runs.count < SegmentReads.runsMax else {
       ahead.postpone()
@@ -14,10 +14,10 @@ extension PageReads {
     return ahead.next()
   }
 
-  /// Asks for those pages at the front of a range that storage must be asked for, and gives the rest back.
+  /// Requests the first run of pages in a range that must be fetched, and returns the remainder to `ahead`.
   ///
-  /// - Parameter isFirstPending: the caller has registered the first one, because somebody waits for it.
-  /// - Returns: a run that has failed at once for want of a node to ask, which the owner is to `complete`.
+  /// - Parameter isFirstPending: Whether the caller has already registered the first page for a waiting read.
+  /// - Returns: A failed run if no node can serve it, which the owner must pass to `complete`.
   mutating func askForRun<Group>(
     _ pages: Range<PageID>, isFirstPending: Bool, of storage: Storage<Group>, now: Instant, into e: inout VolumeEffects
   ) -> Answer? {
@@ -51,14 +51,14 @@ extension PageReads {
     return needed(for: page) <= storage.head
   }
 
-  /// Puts the pages of a run into the cache, and asks singly for those that did not come and that somebody waits for.
+  /// Caches the pages of a run, and individually requests each missing page for which a read is waiting.
   mutating func complete<Group>(
     _ run: SegmentReads.CompletedRun, of storage: Storage<Group>, now: Instant, into e: inout VolumeEffects
   ) {
     readPoints.close(run.readPoint)
     run.pages?.forEach { number, lsn, image in
       guard let waiting = takeAwaited(run.page(number), at: run.readPoint) else { return }
-      // A page that does not exist is not worth a place.
+      // Do not spend a frame on a prefetched page that was never written.
       if lsn == .zero, waiting.ids.isEmpty { return }
       land(waiting, lsn: lsn, image, at: run.readPoint, head: storage.head, into: &e)
     }

@@ -1,12 +1,13 @@
 import BorealisCore
 import BorealisWire
 
-/// Reads pages for a writer or a reader: out of the cache where they are there, and else from storage.
+/// The read path of a writer or a reader, which serves pages from the cache and fetches misses from storage.
 ///
-/// The *head* is the LSN at which storage is asked for the newest version of a page: a writer's VDL, a reader's applied
-/// VDL. The owner changes the pages in `cache`, and queues in `pending` the changes of those that are on their way.
+/// The *head* is the LSN at which the latest version of a page is fetched: the VDL for a writer, and the applied VDL
+/// for a reader. The owner applies changes to the pages in `cache`, and queues changes to pages that are being fetched
+/// in `pending`.
 struct PageReads: ~Copyable, Sendable {
-  /// What the owner knows of storage at this moment; it is made for one call, and never for a cached read.
+  /// The owner's current view of storage, which is built for a single call and never for a cache hit.
   struct Storage<Group: ReadableGroup> {
     let catalog: VolumeCatalog
     let groups: [Group]
@@ -14,19 +15,19 @@ struct PageReads: ~Copyable, Sendable {
     /// Whether the catalog knows which pages of an extent were never written, as only a writer's does.
     let knowsUntouched: Bool
 
-    /// The group to ask for a page; nil where the page does not exist.
+    /// Returns the group that stores a page, or nil if the page is not mapped.
     func group(of page: PageID) -> ProtectionGroupID? {
       catalog.group(of: page).flatMap { Int($0.value) < groups.count ? $0 : nil }
     }
   }
-  /// A request to storage that has ended, well or badly.
+  /// The result of a request to storage, which may be a failure.
   enum Answer {
     case page(SegmentReads.Completion)
     case run(SegmentReads.CompletedRun)
   }
   /// An answer that a writer and a reader treat differently, and that `complete` therefore leaves to them.
   enum Leftover {
-    /// A page of the catalog has come, or cannot be had.
+    /// The read of a catalog page has succeeded or failed.
     case catalog(SegmentReads.Completion)
     /// Storage no longer serves the read point at which it was asked for the newest version of a page.
     case headTooOld(PageID, at: LSN)
@@ -41,9 +42,11 @@ struct PageReads: ~Copyable, Sendable {
   var ahead: ReadAhead
   var workingSet = WorkingSet()
   var segments: SegmentReads
-  /// The read points that hold back garbage collection: those of the owner's callers, and those of reads under way.
+  /// The read points that hold back garbage collection, for the owner's callers and for reads in progress.
   var readPoints = ReadPoints()
-  /// The last LSN of each page that was changed above the head while it was not in the cache; a reader has none.
+  /// The last LSN of each page with a blind write, which is a change above the head to an uncached page.
+  ///
+  /// It is always empty in a reader.
   private var blind: [PageID: LSN] = [:]
   private var blindQueue = Ring(filler: BlindWrite(lsn: .zero, page: PageID(object: ObjectID(0), index: 0)))
   private let plantedBug: PlantedBug?
@@ -61,7 +64,7 @@ struct PageReads: ~Copyable, Sendable {
 
   // MARK: The cache
 
-  /// Copies the newest version of a page into `buffer`, and returns its LSN; nil where it is not in the cache.
+  /// Copies the latest version of a page into `buffer` and returns its LSN, or returns nil on a cache miss.
   mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
     ahead.note(page)
     workingSet.note(page)
@@ -70,12 +73,12 @@ struct PageReads: ~Copyable, Sendable {
     cacheHits += 1
     return cache.lsn(frame)
   }
-  /// Ends a read with the cached page; false where the cache has no version that is right for the read point.
+  /// Completes a read from the cache, or returns false if no cached version is valid at the read point.
   mutating func finishFromCache(_ id: ReadID, _ page: PageID, at readPoint: LSN?, into e: inout VolumeEffects) -> Bool {
     workingSet.note(page)
     guard let frame = cache.find(page) else { return false }
     let lsn = cache.lsn(frame)
-    // LSN 0 is a page that storage said is absent: since when is not known.
+    // LSN 0 means that storage reported the page as absent, but it may have existed at an earlier read point.
     if let readPoint, lsn == .zero || lsn > readPoint { return false }
     cacheHits += 1
     e.finish(id, with: PageImage(lsn: lsn, bytes: Array(cache.bytes(frame))))
@@ -83,7 +86,7 @@ struct PageReads: ~Copyable, Sendable {
   }
   /// The image of a page that was never written.
   var zeros: PageImage { PageImage(lsn: .zero, bytes: [UInt8](repeating: 0, count: cache.pageSize)) }
-  /// Gives a page a frame of the cache; nil where no page may leave for it.
+  /// Assigns a cache frame to a page, or returns nil if no page can be evicted.
   mutating func insert(_ page: PageID, lsn: LSN, head: LSN) -> Int? {
     cache.insert(page, lsn: lsn, vdl: head, plantedBug: plantedBug)
   }
@@ -92,7 +95,7 @@ struct PageReads: ~Copyable, Sendable {
     ahead.fit(capacity: cache.capacity)
   }
   mutating func trimCache(head: LSN) -> CacheTrim { cache.trim(vdl: head, plantedBug: plantedBug) }
-  /// Takes the cache away, and leaves an empty one of the least size.
+  /// Returns the cache and replaces it with an empty one of the minimum size.
   mutating func takeCache() -> PageCache {
     var taken = PageCache(pageSize: cache.pageSize, bytes: 0)
     swap(&taken, &cache)
@@ -117,9 +120,9 @@ struct PageReads: ~Copyable, Sendable {
     }
   }
 
-  // MARK: Asking storage
+  // MARK: Requests
 
-  /// Asks storage for one page, and holds the read point back until the read has ended.
+  /// Requests one page from storage, and keeps the read point open until the read completes.
   mutating func ask<Group: ReadableGroup>(
     _ page: PageID, group: ProtectionGroupID, at readPoint: LSN, purpose: SegmentReads.Purpose, groups: [Group],
     now: Instant, into e: inout VolumeEffects
@@ -130,13 +133,13 @@ struct PageReads: ~Copyable, Sendable {
       page, group: group, at: readPoint, requiredSCL: required, purpose: purpose, now: now, groups: groups,
       into: &e.sends)
   }
-  /// Asks storage for a page of the catalog, which lies in the first group.
+  /// Requests a page of the catalog, which is stored in group 0.
   mutating func askCatalog<Group: ReadableGroup>(
     _ page: PageID, at readPoint: LSN, groups: [Group], now: Instant, into e: inout VolumeEffects
   ) {
     ask(page, group: ProtectionGroupID(0), at: readPoint, purpose: .catalog, groups: groups, now: now, into: &e)
   }
-  /// Asks storage once more for a pending page, at the head as it is now.
+  /// Requests a pending page again at the current head.
   mutating func askAgain<Group>(
     _ page: PageID, group: ProtectionGroupID, of storage: Storage<Group>, now: Instant, into e: inout VolumeEffects
   ) {
@@ -144,9 +147,9 @@ struct PageReads: ~Copyable, Sendable {
     ask(page, group: group, at: storage.head, purpose: .head, groups: storage.groups, now: now, into: &e)
   }
 
-  // MARK: Answers
+  // MARK: Responses
 
-  /// Takes a node's image, run or refusal, and returns the request that it ends, which the owner is to `complete`.
+  /// Handles a node's response, and returns the result of any finished request for the owner to pass to `complete`.
   mutating func receive<Group: ReadableGroup>(
     _ message: Message, from node: NodeID, groups: [Group], now: Instant, into e: inout VolumeEffects
   ) -> Answer? {
@@ -165,7 +168,7 @@ struct PageReads: ~Copyable, Sendable {
     default: return nil
     }
   }
-  /// Gives an answer to those who wait for it, and to the cache; returns what only the owner can deal with.
+  /// Delivers a result to the waiting reads and the cache, and returns any case that the owner must handle.
   mutating func complete<Group>(
     _ answer: Answer, of storage: Storage<Group>, now: Instant, into e: inout VolumeEffects
   ) -> Leftover? {
@@ -191,13 +194,14 @@ struct PageReads: ~Copyable, Sendable {
     }
     return nil
   }
-  /// Takes a pending page out, if it waits for an image of this read point.
+  /// Removes and returns a pending page if it was requested at this read point.
   ///
-  /// A whole new version may have come in between. Then nobody waits, or they wait for another image.
+  /// The page may have been overwritten completely since the request. It is then no longer pending, or is pending for a
+  /// later request.
   mutating func takeAwaited(_ page: PageID, at readPoint: LSN) -> PendingPages.Page? {
     pending.isAwaited(page, at: readPoint) ? pending.take(page) : nil
   }
-  /// Applies the queued changes to an image, keeps it where the cache has room, and ends the reads that wait for it.
+  /// Applies the queued changes to a fetched image, caches it if a frame is available, and completes the waiting reads.
   mutating func land(
     _ waiting: PendingPages.Page, lsn: LSN, _ image: UnsafeRawBufferPointer, at readPoint: LSN, head: LSN,
     into e: inout VolumeEffects
@@ -220,14 +224,14 @@ struct PageReads: ~Copyable, Sendable {
     }
     for id in waiting.ids { e.finish(id, with: page) }
   }
-  /// Nodes leave out the zeros at the end of a page; this puts them back.
+  /// Restores the trailing zeros that storage nodes omit from a page image.
   private func padded(_ image: [UInt8]) -> [UInt8] {
     image + [UInt8](repeating: 0, count: cache.pageSize - image.count)
   }
 
-  // MARK: Giving up
+  // MARK: Timeouts and failures
 
-  /// Asks again where answers are late, and returns the reads that have waited too long.
+  /// Retries requests whose responses are late, and returns the reads that have timed out.
   mutating func tick<Group: ReadableGroup>(
     groups: [Group], now: Instant, into e: inout VolumeEffects
   ) -> [SegmentReads.Completion] {
@@ -237,7 +241,7 @@ struct PageReads: ~Copyable, Sendable {
   }
   /// Whether any read is waiting, so that ticks must check its deadlines.
   var isReading: Bool { segments.count > 0 || !segments.runs.isEmpty || !pending.isEmpty }
-  /// Fails the reads for which storage could not even be asked within the time limit; `reason` says why not.
+  /// Fails the reads that timed out before a request could be sent, with `reason` as the error detail.
   mutating func failUnasked(_ reason: String, now: Instant, into e: inout VolumeEffects) {
     let patience = min(now.nanoseconds, segments.timeout)
     while let waiting = pending.takeExpired(begunBefore: Instant(nanoseconds: now.nanoseconds - patience)) {
@@ -255,7 +259,7 @@ struct PageReads: ~Copyable, Sendable {
       for id in waiting.ids { e.fail(id, with: VolumeError(code, operation: "read", page: waiting.page)) }
     }
   }
-  /// Forgets all that is known of the head, whose reads then wait to be asked anew; reads at read points go on.
+  /// Empties the cache and cancels the requests at the head, which must be sent again; reads at read points continue.
   mutating func forgetHead() {
     cache.removeAll()
     for point in segments.takeRuns() { readPoints.close(point) }

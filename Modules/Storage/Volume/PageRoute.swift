@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisWire
 
-/// How to ask the storage nodes for a run of pages at a read point, without the cache.
+/// The information needed to request a run of pages at a read point directly from storage, bypassing the cache.
 package struct PageRoute: Sendable {
   /// The envelope of the request, whose sender the caller replaces.
   package var header: MessageHeader

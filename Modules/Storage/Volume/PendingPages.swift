@@ -1,10 +1,10 @@
 import BorealisCore
 import BorealisWire
 
-/// Pages on their way from storage to the cache, with the changes that arrive meanwhile.
+/// The pages that are being fetched from storage, with the changes that are made to them in the meantime.
 ///
-/// The image comes as of some read point; changes above it must be applied after it lands, or a stale page would enter
-/// the cache (protocol §10, the miss race). So a page is registered here before it is asked for.
+/// A fetched image is as of the request's read point. Later changes must be applied when it arrives, or a stale page
+/// would enter the cache (protocol §10). A page is therefore registered here before it is requested.
 struct PendingPages: Sendable {
   struct Change: Sendable {
     var lsn: LSN
@@ -14,13 +14,14 @@ struct PendingPages: Sendable {
   struct Page: Sendable {
     var page: PageID
     var group: ProtectionGroupID
-    /// Storage is asked once VDL has reached this: the last change that may be missing from the cache.
+    /// The LSN of the last change made while the page was uncached; the request waits until the VDL reaches it.
     var needed: LSN
-    /// The read point at which storage has been asked.
+    /// The read point of the request, or nil if none has been sent.
     ///
-    /// An answer for another one is of an earlier life of the entry, whose changes are lost: it must not be used.
+    /// A response for another read point must not be used, because it may belong to an earlier entry whose queued
+    /// changes are gone.
     var askedAt: LSN?
-    /// When the first caller came.
+    /// The time at which the page was registered.
     var begun: Instant
     var ids: [ReadID] = []
     var changes: [Change] = []
@@ -29,7 +30,7 @@ struct PendingPages: Sendable {
   private var pages: [Page] = []
   private var free: [Int] = []
   private var places: [PageID: Int] = [:]
-  /// Pages that wait for VDL.
+  /// The number of pages that have not been requested yet.
   private(set) var waitingCount = 0
 
   var isEmpty: Bool { places.isEmpty }
@@ -50,26 +51,26 @@ struct PendingPages: Sendable {
       pages.append(entry)
     }
   }
-  /// Registers a page that nobody waits for yet, which storage is being asked for.
+  /// Registers a page that is being prefetched, for which no read is waiting yet.
   mutating func beginAhead(_ page: PageID, group: ProtectionGroupID, askedAt: LSN, now: Instant) {
     begin(page, group: group, needed: .zero, askedAt: askedAt, id: nil, now: now)
   }
-  /// Whether somebody waits for a page under way.
+  /// Whether a read is waiting for the page.
   func hasCallers(_ page: PageID) -> Bool { places[page].map { !pages[$0].ids.isEmpty } ?? false }
-  /// Adds a caller to a page under way; false where there is none.
+  /// Adds a waiting read to a pending page, or returns false if the page is not pending.
   mutating func join(_ page: PageID, id: ReadID) -> Bool {
     guard let at = places[page] else { return false }
     pages[at].ids.append(id)
     return true
   }
-  /// Queues a change of a page under way.
+  /// Queues a change if the page is pending.
   mutating func queue(_ page: PageID, lsn: LSN, kind: RecordKind, payload: UnsafeRawBufferPointer) {
     guard let at = places[page] else { return }
-    // What came before a whole new page does not matter any more.
+    // An image or a discard supersedes all earlier changes.
     if kind != .delta { pages[at].changes.removeAll(keepingCapacity: true) }
     pages[at].changes.append(Change(lsn: lsn, kind: kind, payload: Array(payload)))
   }
-  /// Takes a page out, when its image has landed or is not wanted any more.
+  /// Removes and returns a page whose image has arrived or is no longer needed.
   mutating func take(_ page: PageID) -> Page? {
     guard let at = places.removeValue(forKey: page) else { return nil }
     let entry = pages[at]
@@ -80,17 +81,17 @@ struct PendingPages: Sendable {
     free.append(at)
     return entry
   }
-  /// Whether an answer for this read point is the one that the page waits for.
+  /// Whether the page is pending and was last requested at this read point.
   func isAwaited(_ page: PageID, at readPoint: LSN) -> Bool {
     guard let at = places[page] else { return false }
     return pages[at].askedAt == readPoint
   }
-  /// Storage is asked again, at another read point.
+  /// Records that the page is being requested again at another read point.
   mutating func askAgain(_ page: PageID, at readPoint: LSN) {
     guard let at = places[page], pages[at].askedAt != nil else { return }
     pages[at].askedAt = readPoint
   }
-  /// The next page that waited for this VDL; marks it as asked for at `readPoint`.
+  /// Returns the next unrequested page whose `needed` LSN is at or below `vdl`, and marks it as requested.
   mutating func nextReady(vdl: LSN, askingAt readPoint: LSN, from cursor: inout Int) -> Page? {
     guard waitingCount > 0 else { return nil }
     while cursor < pages.count {
@@ -103,7 +104,7 @@ struct PendingPages: Sendable {
     }
     return nil
   }
-  /// Makes every page wait again: what was asked is not wanted any more, and queued changes are moot.
+  /// Marks every page as unrequested and drops its queued changes.
   mutating func resetAll() {
     waitingCount = 0
     for at in pages.indices where pages[at].isUsed {
@@ -113,13 +114,14 @@ struct PendingPages: Sendable {
       waitingCount += 1
     }
   }
-  /// Takes out a page that has waited for VDL (or for a stream to follow) since before `deadline`.
+  /// Removes and returns a page that has been waiting for the VDL, or for the reader to attach, since before
+  /// `deadline`.
   mutating func takeExpired(begunBefore deadline: Instant) -> Page? {
     guard waitingCount > 0 else { return nil }
     for entry in pages where entry.isUsed && entry.askedAt == nil && entry.begun < deadline { return take(entry.page) }
     return nil
   }
-  /// Takes everything out, in the order of the slots.
+  /// Removes and returns all pages, in slot order.
   mutating func takeAll() -> [Page] {
     let all = pages.filter(\.isUsed)
     pages.removeAll()
@@ -128,13 +130,13 @@ struct PendingPages: Sendable {
     waitingCount = 0
     return all
   }
-  /// The image with the changes above its read point applied, and the LSN of the last one.
+  /// Applies the changes above `readPoint` to `page`, and returns the page's resulting LSN.
   static func merge(
     lsn: LSN, readPoint: LSN, changes: [Change], into page: UnsafeMutableRawBufferPointer
   ) -> LSN {
     var last = lsn
     for change in changes where change.lsn > readPoint {
-      // Changes were made or checked by this instance: a malformed one cannot be here.
+      // This instance created or validated every queued change, so none can be malformed.
       let applied: Void? = change.payload.withUnsafeBytes {
         try? RecordPayload.apply(kind: change.kind, payload: $0, to: page)
       }

@@ -1,14 +1,14 @@
 import BorealisCore
 import BorealisWire
 
-/// Whether sets of members are write quorums, looked up by bits: the rules of a configuration, evaluated once.
+/// A precomputed table of the member sets that are write quorums of a group configuration.
 struct QuorumTable: Sendable {
   private let configuration: GroupConfiguration
   /// Whether the pending rule of a transition must be met too.
   let countsAllRules: Bool
   private let memberCount: Int
   private let plantedBug: PlantedBug?
-  /// Bit `set` of the table; empty where there are too many members for one.
+  /// One bit for each member set, indexed by its raw value; empty if there are more than `tabledMembersMax` members.
   private var bits: [UInt64] = []
   private static let tabledMembersMax = 10
 
@@ -33,7 +33,7 @@ struct QuorumTable: Sendable {
 
   /// PGCL: the highest L such that the members with `SCL >= L` are a write quorum (P18 §2.3).
   func completeLSN(_ scls: [LSN]) -> LSN {
-    // Highest SCL first, one member at a time: the one that makes the set a quorum has the answer.
+    // Add members in descending order of SCL. The SCL of the member that completes a quorum is the PGCL.
     var set = MemberSet()
     for _ in 0..<memberCount {
       var best = -1

@@ -1,41 +1,41 @@
 import BorealisCore
 
-/// Who reads pages one after the other, and how far ahead of them storage was asked.
+/// Detects sequential scans and determines which pages to prefetch for them.
 ///
-/// A few places of reading are remembered, the one not used for the longest time makes room. A reader is taken to be
-/// reading on when it has read `proof` pages in order; pages left out in between, as the inner pages of a tree are, do
-/// not matter. Then `window` pages beyond it are wanted, and asked for in runs when half of them are used up. Where the
-/// nodes are far away, the window of a long scan grows, so that the pages in flight cover a round trip.
+/// It tracks a few access streams and replaces the least recently used one. A stream counts as sequential after `proof`
+/// accesses in ascending order. Small gaps, such as the inner pages of a B-tree, are ignored. The next `window` pages
+/// are then requested in runs, and the window is refilled when half of it has been consumed. If read latency is high,
+/// the window of a long scan grows so that the pages in flight cover a round trip.
 ///
-/// Sequential overwrites of uncached pages are followed in the same way. A scan that is served from the kernel's cache
-/// and changes a few bytes of each page, as PostgreSQL's first one after a load does, is then logged as deltas.
+/// Sequential overwrites of uncached pages are tracked in the same way, so that their old versions are available for
+/// computing deltas. This helps a scan that is served from the kernel's cache and changes a few bytes of each page, as
+/// PostgreSQL's first scan after a bulk load does.
 struct ReadAhead: Sendable {
-  /// What the cache had of a page that is overwritten as a whole.
+  /// How a page that is overwritten completely compares with its cached version.
   enum Overwrite { case uncached, similar, unlike }
   private struct Stream: Sendable {
     var object: ObjectID
-    /// The page behind the one read last.
+    /// The index that follows the last page accessed.
     var next: UInt64
-    /// Pages below were asked for, or needed not to be.
+    /// The index below which pages have been requested or needed no request.
     var asked: UInt64
     var inOrder: Int
     var usedAt: UInt64
     var isWriting: Bool
-    /// By how many the overwrites that an old version did not shorten outnumber the others.
+    /// A counter that rises for each overwrite logged as an image and falls for each one logged as a delta.
     var unlike = 0
   }
-  /// Pages in order that make a reader one that reads on.
+  /// The number of ascending accesses after which a stream counts as sequential.
   private static let proof: Int = 4
-  /// Pages that may be left out.
+  /// The maximum number of pages that a sequential access may skip.
   private static let gapMax: UInt64 = 4
-  /// Places remembered.
   private static let streamsMax = 8
-  /// Pages asked for in one message.
+  /// The maximum number of pages in one request.
   static let runMax = 32
-  /// The read latency that one `window` covers, in nanoseconds, and the most windows that a reader may have.
+  /// The read latency that one `window` covers, in nanoseconds, and the maximum number of windows per stream.
   private static let (windowLatency, windowsMax): (UInt64, UInt64) = (500_000, 4)
 
-  /// Pages ahead of a reader; 0: none ever.
+  /// The prefetch distance in pages; 0 disables read-ahead.
   private(set) var window = 0
   private let windowMax: Int
   /// An eighth of the pages of the cache, which is the most that reading ahead may take.
@@ -44,9 +44,9 @@ struct ReadAhead: Sendable {
   private var windows = 1
   private var streams: [Stream] = []
   private var clock: UInt64 = 0
-  /// The stream that wants pages.
+  /// The index of the stream whose window needs refilling.
   private var wanting: Int?
-  /// Whether somebody has been told that pages are wanted.
+  /// Whether the driver has been notified that a prefetch is due.
   private var isTold = false
 
   init(window: Int, capacity: Int) {
@@ -60,12 +60,12 @@ struct ReadAhead: Sendable {
   }
   /// Fits the window of long scans to the time that the read of one page takes, in nanoseconds.
   mutating func fit(latency: UInt64) { windows = Int(min(Self.windowsMax, latency / Self.windowLatency + 1)) }
-  /// The pages ahead of one reader; beyond `window`, never more than it has read in order.
+  /// Returns the prefetch distance of a stream, which exceeds `window` only up to the length of the scan so far.
   private func window(of stream: Stream) -> Int { min(share, window * windows, max(window, stream.inOrder)) }
 
-  /// A page is being read.
+  /// Records a read of a page.
   mutating func note(_ page: PageID) { note(page, nil) }
-  /// A whole page is being written.
+  /// Records a write of a whole page.
   mutating func noteOverwrite(_ page: PageID, _ overwrite: Overwrite) { note(page, overwrite) }
 
   private mutating func note(_ page: PageID, _ overwrite: Overwrite?) {
@@ -73,7 +73,7 @@ struct ReadAhead: Sendable {
     clock += 1
     let isWriting = overwrite != nil
     for i in streams.indices where streams[i].object == page.object && streams[i].isWriting == isWriting {
-      // The page read last, once more.
+      // A repeated access to the same page does not advance the stream.
       if page.index &+ 1 == streams[i].next { return }
       guard page.index >= streams[i].next, page.index - streams[i].next <= ReadAhead.gapMax else { continue }
       streams[i].next = page.index &+ 1
@@ -101,18 +101,16 @@ struct ReadAhead: Sendable {
     return max(stream.asked, stream.next) < stream.next + UInt64(half ? (window + 1) / 2 : window)
   }
 
-  /// True once when pages have come to be wanted: somebody should ask for `next`.
+  /// Returns true once each time a prefetch becomes due; the caller must then arrange for `next` to be called.
   mutating func takeWish() -> Bool {
     guard wanting != nil, !isTold else { return false }
     isTold = true
     return true
   }
-  /// Whoever was told could not ask now: the next page read tells again.
+  /// Rearms the notification after a prefetch could not be sent, so that the next page access triggers it again.
   mutating func postpone() { isTold = false }
 
-  /// The pages to ask for next, at most a run; nil where no more are wanted now.
-  ///
-  /// They count as asked for.
+  /// Returns up to `runMax` pages to prefetch and marks them as requested, or returns nil if none are due.
   mutating func next() -> Range<PageID>? {
     guard let i = wanting, wants(i, half: false) else {
       wanting = nil
@@ -125,20 +123,20 @@ struct ReadAhead: Sendable {
     let object = streams[i].object
     return PageID(object: object, index: start)..<PageID(object: object, index: end)
   }
-  /// Fewer pages than `next` gave were asked for: those from `index` on are still wanted.
+  /// Marks the pages from `index` on as unrequested, when the caller has requested only part of a range from `next`.
   mutating func giveBack(_ object: ObjectID, from index: UInt64) {
     guard let i = wanting, streams[i].object == object else { return }
     streams[i].asked = min(streams[i].asked, max(index, streams[i].next))
   }
-  /// Whether a page was the last one of a reader who reads on: where it is missing, more will be.
+  /// Returns the run to fetch for a cache miss in a sequential scan, or nil if no prefetch is due.
   ///
-  /// Then those up to the end of the range count as asked for.
+  /// The pages that follow a missing one are probably missing too. The whole run is marked as requested.
   mutating func follows(_ page: PageID) -> Range<PageID>? {
     guard window > 0 else { return nil }
     for i in streams.indices where streams[i].object == page.object && streams[i].next == page.index &+ 1 {
       if streams[i].isWriting { continue }
       guard wants(i, half: false) else { return nil }
-      // What was asked for before and has left the cache again is not wanted anew by others.
+      // `asked` does not move back, so pages that were prefetched and then evicted are not prefetched again.
       let end = page.index + UInt64(min(ReadAhead.runMax, window))
       streams[i].asked = max(streams[i].asked, end)
       return page..<PageID(object: page.object, index: end)

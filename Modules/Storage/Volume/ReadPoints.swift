@@ -1,22 +1,20 @@
 import BorealisCore
 
-/// Read points that are in use, counted, in order.
+/// The open read points in LSN order, with a reference count for each.
 struct ReadPoints: Sendable {
   private struct Point: Sendable {
     var lsn: LSN
     var count: Int
   }
   private var points: [Point] = []
-  /// Those that were given up and are still in use: their users read pages that have not changed since.
+  /// The read points that have expired but are still open, whose users can read pages that have not changed since.
   private var lapsed: [Point] = []
 
-  /// The lowest one that was given up and is still in use.
+  /// The lowest expired read point that is still open.
   var lowestLapsed: LSN? { lapsed.lazy.map(\.lsn).min() }
-  /// The lowest one in use.
   var lowest: LSN? { points.first?.lsn }
-  /// The highest one in use.
   var highest: LSN? { points.last?.lsn }
-  /// Number of different ones.
+  /// The number of distinct read points that have not expired.
   var count: Int { points.count }
 
   private func position(of lsn: LSN) -> Int {
@@ -43,7 +41,7 @@ struct ReadPoints: Sendable {
       points.insert(Point(lsn: lsn, count: 1), at: at)
     }
   }
-  /// Gives one use back; false where there was none, or it had lapsed.
+  /// Releases one reference, and returns false if the read point was not open or had expired.
   @discardableResult mutating func close(_ lsn: LSN) -> Bool {
     let at = position(of: lsn)
     guard at < points.count, points[at].lsn == lsn else {
@@ -57,7 +55,7 @@ struct ReadPoints: Sendable {
     return true
   }
   mutating func removeAll() { points.removeAll() }
-  /// Gives up those below an LSN, however often they are in use; whether there were any.
+  /// Expires the read points below `lsn` regardless of their reference counts, and returns whether there were any.
   mutating func removeAll(below lsn: LSN) -> Bool {
     let count = position(of: lsn)
     lapsed += points[..<count]
@@ -66,27 +64,26 @@ struct ReadPoints: Sendable {
   }
 }
 
-/// `tail(g, P)`: the last LSN issued to a group at or below a read point, for the current VDL and the read points in
-/// use.
+/// Tracks `tail(g, P)`, the last LSN issued to a group at or below P, for the VDL and all open read points.
 ///
-/// Older ones are kept only where a read point in use needs them, so the history is about as long as the list of those.
+/// An older tail is kept only if an open read point needs it, so the size is proportional to the number of read points.
 struct TailHistory: Sendable {
-  /// A record that was the group's last one for the read points from its own LSN to below `end`.
+  /// A record that is the group's tail for the read points in `tail..<end`.
   struct Former: Sendable {
     var tail: LSN
     var end: LSN
   }
-  /// The tail at the current VDL (a reader: at the applied VDL).
+  /// The tail at the writer's VDL or at the reader's applied VDL.
   private(set) var current: LSN
   private(set) var older: [Former] = []
 
   init(_ tail: LSN) { current = tail }
 
-  /// A record of the group has come to lie at or below VDL; `points` hold only LSNs below it.
+  /// Records that the VDL has reached the group's record at `lsn`, which must be above all `points`.
   mutating func advance(to lsn: LSN, points: borrowing ReadPoints) {
     if let highest = points.highest {
       if highest >= current { older.append(Former(tail: current, end: lsn)) }
-      // Points close in any order: those that nobody needs any more go when they are the greater part.
+      // Read points close in any order, so unused tails are removed once they are the majority.
       if older.count > 2 * points.count + 8 { compact(points) }
     } else if !older.isEmpty {
       older.removeAll(keepingCapacity: true)
@@ -102,8 +99,7 @@ struct TailHistory: Sendable {
     }
     older.removeLast(older.count - kept)
   }
-  /// An LSN that a segment must have reached to serve reads at `readPoint`: the tail where it is known, else a later
-  /// one.
+  /// Returns the SCL that a segment needs to serve `readPoint`: the exact tail if it is known, or else a later one.
   func required(at readPoint: LSN) -> LSN {
     if readPoint >= current { return current }
     for former in older.reversed() where former.tail <= readPoint {

@@ -1,19 +1,16 @@
 import BorealisCore
 import BorealisWire
 
-/// What one segment said when it was fenced.
+/// The response of one segment to `prepare`, which describes its state when it was fenced.
 struct RecoveryAnswer: Sendable {
-  /// The node that answered.
   var node: NodeID
-  /// Where its segment stood.
   var status: SegmentStatus
-  /// The truncation list it holds.
   var truncation: TruncationList
-  /// The retention it holds.
   var retention: Retention
-  /// The configuration it holds.
   var configuration: GroupConfiguration
-  /// Its records above `status.knownVDL`, in LSN order, as it sent them: a list that it has not heard of may void some.
+  /// The links of the segment's records above `status.knownVDL`, in LSN order.
+  ///
+  /// Some of them may be void under a truncation list that the segment has not received.
   var links: [RecordLink]
 
   /// The link of the record at `lsn`, if it was sent.
@@ -26,19 +23,19 @@ struct RecoveryAnswer: Sendable {
     return low < links.count && links[low].lsn == lsn ? links[low] : nil
   }
 
-  /// Completeness under `list`: an SCL inside a void range counts as the range's lower end.
+  /// Returns the segment's SCL, or the lower end of the truncation range of `list` that contains the SCL.
   ///
-  /// A segment with SCL s holds every record of its group at or below s, hence every one at or below the range's lower
-  /// end; what it holds above that is void. The result is a bound on LSNs, not necessarily a record of the group.
+  /// A segment holds every record of its group up to its SCL, and therefore every record up to the lower end of that
+  /// range. Its records above that are void. The result is a bound, and not necessarily the LSN of a record of the
+  /// group.
   func completeness(under list: TruncationList) -> LSN { clip(status.scl, under: list) }
 
-  /// The last kept record of the group at or below both `vdl` and this segment's SCL; nil where this answer's links do
-  /// not reach down to it.
+  /// Returns the group's last retained record at or below both `vdl` and the SCL, or nil if `links` do not reach it.
   ///
-  /// SCL is a record of the group (or zero, before the first). Where it is kept and not above `vdl` it is the answer;
-  /// else its back-links lead down, through void records and through records above `vdl`, to the answer. A kept record
-  /// links back to a kept record, and the records that a truncation voids link back, one to the next, to the last one
-  /// that was kept below the range, because a writer links each record to the one it issued before.
+  /// The SCL is the LSN of a record of the group, or zero. The search starts there and follows the back-links past void
+  /// records and records above `vdl`. This is correct because a writer links each record to its predecessor: a retained
+  /// record links to a retained record, and the chain of void records ends at the last retained record below their
+  /// range.
   func lastRecord(atOrBelow vdl: LSN, under list: TruncationList) -> LSN? {
     var lsn = status.scl
     while lsn > vdl || list.isVoid(lsn) {
@@ -56,7 +53,7 @@ func clip(_ lsn: LSN, under list: TruncationList) -> LSN {
   return lsn
 }
 
-/// The end of the volume's kept log, found from the answers of a read quorum of every group (protocol §6, steps 3-5).
+/// The end of the volume's log, computed from the responses of a read quorum of every group (protocol §6, steps 3-5).
 struct RecoveredChain: Sendable, Equatable {
   /// Volume complete LSN: the volume chain has no hole up to here.
   var vcl: LSN
@@ -65,7 +62,7 @@ struct RecoveredChain: Sendable, Equatable {
   /// `tail(g, VDL)` of each group, by number.
   var tails: [LSN]
 
-  /// Why the answers do not suffice although they are read quorums.
+  /// The reason why the responses are insufficient even though they form read quorums.
   struct Obstacle: Error, Sendable, Equatable {
     var group: Int
     var reason: StaticString
@@ -74,24 +71,25 @@ struct RecoveredChain: Sendable, Equatable {
     }
   }
 
-  /// Walks the chain.
+  /// Follows the back-links of the records to compute the VCL, the VDL and the tails.
   ///
   /// - Parameters:
-  ///   - samples: for each group, the answers of members of the rule in force: a read quorum.
-  ///   - rules: for each group, whether a subset of its sample (by place in it) is a read quorum by itself.
-  ///   - list: the truncation list of the highest epoch among all answers.
+  ///   - samples: For each group, the responses of a read quorum of the rule in force.
+  ///   - list: The truncation list with the highest epoch among all responses.
+  ///   - isReadQuorum: Whether the given nodes form a read quorum of a group.
   init(
     samples: [[RecoveryAnswer]], list: TruncationList, isReadQuorum: (_ group: Int, _ subset: [NodeID]) -> Bool
   ) throws(Obstacle) {
-    // Where the walk begins: a VDL that some writer had, so everything at or below is on write quorums. The lower end
-    // of the last void range is one too: a list is sent only after step 6 has put all below it on write quorums.
+    // Start at a VDL that some writer reached, because all records up to it are on write quorums. The lower end of the
+    // last truncation range also qualifies, because a list is sent only after step 6 has put all records below it on
+    // write quorums.
     var start = list.ranges.last?.after ?? .zero
     for sample in samples {
       for answer in sample { start = max(start, clip(answer.status.knownVDL, under: list)) }
     }
 
-    // PGCL'(g) is the highest completeness. The segment that has it holds every record of its group in between, so its
-    // links alone are walked, from where they begin: above its own known VDL, which is not above `start`.
+    // The recovered PGCL is the highest completeness in the group. The segment with that value holds all records of the
+    // group up to it, so only its links are needed. They begin above its known VDL, which is at or below `start`.
     var merged: [RecordLink] = []
     for (group, sample) in samples.enumerated() {
       var best: Int?
@@ -131,18 +129,20 @@ struct RecoveredChain: Sendable, Equatable {
     }
   }
 
-  /// `tail(g, VDL)` exactly: the next record of the group will link back to it, so a guess would break the chain for
-  /// ever.
+  /// Computes the exact `tail(g, VDL)`.
   ///
-  /// Each answer names a record that is at or below the tail, the one with SCL at or above the tail names the tail
-  /// itself. The highest name is therefore right if one such answer is among those that can name a record at all. Two
-  /// cases:
-  /// - the most complete answer of all can: it holds everything at or below PGCL', hence the tail;
-  /// - it cannot, because its SCL is void under a list that it has not heard of and the log below is gone: then the
-  ///   tail lies below a void range (a record above the range would make its holder the most complete), so step 6 of
-  ///   the recovery that wrote the range put it on a write quorum, which every read quorum meets: those that can name
-  ///   must be one.
-  /// Otherwise more answers are awaited.
+  /// The group's next record links back to it, so a wrong value would break the chain permanently.
+  ///
+  /// `lastRecord` yields a record at or below the tail, and yields the tail itself for a segment whose SCL has reached
+  /// it. The highest result is therefore correct if such a segment yields a result. This is certain in two cases:
+  ///
+  /// - The most complete segment yields a result. It holds all records up to the recovered PGCL, including the tail.
+  /// - The segments that yield a result form a read quorum. The most complete segment yields none if its SCL is void
+  ///   under a list that it has not received and its earlier log is gone. The tail is then below a truncation range,
+  ///   because a segment with a record above the range would be the most complete. Step 6 of the recovery that wrote
+  ///   the range put the tail on a write quorum, which intersects every read quorum.
+  ///
+  /// Otherwise the function throws, and recovery waits for more responses.
   private static func tail(
     of group: Int, sample: [RecoveryAnswer], vdl: LSN, list: TruncationList,
     isReadQuorum: (_ group: Int, _ subset: [NodeID]) -> Bool
@@ -167,21 +167,22 @@ struct RecoveredChain: Sendable, Equatable {
 }
 
 extension RecoveryAnswer {
-  /// The links hold every record of the segment above here: not above its known VDL unless its log has been cut higher.
+  /// The LSN above which `links` covers every record of the segment.
   fileprivate var linksBegin: LSN { max(status.knownVDL, status.gcPoint) }
 }
 
 extension TruncationList {
-  /// The list that a recovery at `epoch` writes: everything found, and above `vdl` all that was ever issued.
+  /// Returns the list that a recovery at `epoch` writes, which also voids every LSN that may have been issued above
+  /// `vdl`.
   ///
-  /// A writer that opened after the last range began above it, before its own VDL had passed it; so the bound is LAL
-  /// above the higher of VDL and that range's end, or its LSNs could be given again (I16).
+  /// The previous writer issued LSNs above the last range even before its VDL had passed that range. The new range
+  /// therefore ends LAL above the higher of `vdl` and the end of the last range. Otherwise LSNs could be reused (I16).
   func extended(above vdl: LSN, allocationLimit: UInt64, epoch: VolumeEpoch) -> TruncationList {
     var result = TruncationList(epoch: epoch, ranges: ranges)
     guard allocationLimit > 0 else { return result }
     let through = max(vdl, ranges.last?.through ?? .zero).advanced(by: allocationLimit)
     if let last = ranges.last, vdl <= last.through {
-      // Nothing was kept above the last range: the two touch.
+      // No record above the last range was retained, so the two ranges merge.
       result.ranges[result.ranges.count - 1].through = through
     } else {
       result.ranges.append(LSNRange(after: vdl, through: through))

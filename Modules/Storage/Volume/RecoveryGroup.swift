@@ -2,30 +2,31 @@ import BorealisCore
 import BorealisReplicationPolicy
 package import BorealisWire
 
-/// What a recovery knows of one group.
+/// The state of one protection group during recovery.
 struct RecoveryGroup: Sendable {
-  /// The highest configuration known; nil until any is.
+  /// The newest known configuration, or nil if none is known yet.
   var configuration: GroupConfiguration?
-  /// What the group is to become without lost copies: its rule is what repair must meet; unknown to anybody else
-  /// until everything is on a write quorum of it.
+  /// The configuration that excludes the permanently lost copies, whose rule the repair step must satisfy.
+  ///
+  /// It is not sent to any node until all retained records are on one of its write quorums.
   var successor: GroupConfiguration?
-  /// What was in force before `successor` was proposed.
+  /// The configuration that was in force before `successor` was proposed.
   var predecessor: GroupConfiguration?
-  /// Answers of nodes that have promised the epoch, members or not, in order of arrival.
+  /// The responses of the nodes that have promised the epoch, including non-members, in order of arrival.
   var answers: [RecoveryAnswer] = []
-  /// Highest completeness known of each node that answered, as `answers`.
+  /// The highest LSN up to which each node is known to be complete, indexed like `answers`.
   var completeness: [LSN] = []
-  /// Nodes that hold the list of this epoch.
+  /// The nodes that hold this epoch's truncation list.
   var truncated: [NodeID] = []
   /// Nodes that hold exactly `configuration`.
   var configured: [NodeID] = []
-  /// Nodes that say that they have no segment of the group.
+  /// The nodes that have reported that they have no segment of the group.
   var lacking: [NodeID] = []
-  /// With the bug `sampleBeforeFencing`: nodes that promised after they were sampled.
+  /// The nodes that promised the epoch after reporting their state; used only by the planted bug `sampleBeforeFencing`.
   var fencedAfterSampling: [NodeID] = []
   /// Whether the group meets the present phase's condition.
   var isReady = false
-  /// Turns through the possible sources of repair.
+  /// A counter that rotates the source from which lagging members catch up.
   var sourceTurn = 0
 
   /// Members whose node satisfies `predicate`.
@@ -50,16 +51,17 @@ struct RecoveryGroup: Sendable {
         return false
       })
   }
-  /// Whether enough nodes hold the configuration for nobody to open by the one before it any more.
+  /// Whether enough nodes hold the new configuration that no recovery can complete with `predecessor`.
   ///
-  /// Every write quorum of that one, which an opener needs in the end, then has a member that tells of this one.
+  /// Such a recovery would need a write quorum of `predecessor`, and every one of those then includes a member that
+  /// reports the new configuration.
   var isPredecessorTold: Bool {
     guard let predecessor else { return true }
     return predecessor.isOpeningQuorum(predecessor.set { configured.contains($0) })
   }
-  /// The answers that count: of members of the rule in force.
+  /// The responses that recovery counts, which are those of `openingMembers`.
   ///
-  /// A member of the coming rule alone may be half hydrated.
+  /// A new member of a transition is excluded because it may be only partly hydrated.
   var sample: [RecoveryAnswer] {
     guard let configuration else { return [] }
     let voters = configuration.openingMembers
@@ -80,11 +82,12 @@ extension GroupConfiguration {
     for (i, member) in members.enumerated() where predicate(member.node) { set.insert(MemberSet(member: i)) }
     return set
   }
-  /// Marks, as `hydrationTarget`, a transition whose new rule is already in force: `pending` is the rule being left.
+  /// The `hydrationTarget` that marks a handover, in which the new rule is in force and `pending` is the old rule.
   ///
-  /// It is written until the next epoch drops it, and never comes into force. See `GroupMembership`.
+  /// Writes must also satisfy the old rule until the next epoch drops it, but it never comes back into force. See
+  /// `GroupMembership`.
   static var handedOver: LSN { .max }
-  /// Whether this is a transition whose coming rule is not in force yet.
+  /// Whether this is a transition whose new rule is not in force yet.
   var isHydrating: Bool { pending != nil && hydrationTarget != GroupConfiguration.handedOver }
   /// The new members of a transition, which receive a copy.
   var copyingNodes: [NodeID] {
@@ -92,19 +95,19 @@ extension GroupConfiguration {
     let new = targetMembers.subtracting(rule.members)
     return members.indices.filter { new.contains(MemberSet(member: $0)) }.map { members[$0].node }
   }
-  /// Whether this is a transition that only has to be settled.
+  /// Whether the new rule is in force and only the removal of the old rule remains.
   var isHandedOver: Bool { pending != nil && hydrationTarget == GroupConfiguration.handedOver }
   /// Whether these members can make commits durable: by the rule in force, and in a handover by both rules.
   package func isCommitQuorum(_ set: MemberSet) -> Bool { isHydrating ? rule.isWriteQuorum(set) : isWriteQuorum(set) }
-  /// Whether an opener may conclude from these members' answers.
+  /// Whether the responses of these members are sufficient for recovery.
   ///
-  /// A read quorum of the rule in force; after a handover one of both rules, because the handover may not be decided,
-  /// and what was decided in its stead is on write quorums of the rule being left.
+  /// They must be a read quorum of the rule in force, and in a handover of both rules. The handover may be undecided,
+  /// and a configuration that was decided instead is on a write quorum of the old rule.
   package func isOpeningQuorum(_ set: MemberSet) -> Bool {
     guard rule.isReadQuorum(set) else { return false }
     return isHandedOver ? pending?.isReadQuorum(set) ?? true : true
   }
-  /// The members whose answers an opener counts.
+  /// The members whose responses recovery counts.
   var openingMembers: MemberSet { isHandedOver ? rule.members.union(pending?.members ?? []) : rule.members }
   /// Whether `other` is the same proposal.
   func isSameProposal(as other: GroupConfiguration) -> Bool {

@@ -2,51 +2,51 @@ public import BorealisCore
 public import BorealisReplicationPolicy
 public import BorealisWire
 
-/// Decides which group changes its members next, and how: whom to repair first, when to give up a zone, when to take it
-/// back.
+/// Plans the membership changes that replace failed members, remove a lost zone and restore a zone that has returned.
 ///
-/// A pure function of what is known; the caller asks again every second or so and passes the answers to
-/// `VolumeWriter.change`. Nothing here is needed for safety: a wrong decision costs copying, and can be taken back.
+/// The plan is a pure function of its inputs. The caller runs it about once per second and passes the actions to
+/// `VolumeWriter.change`. Safety does not depend on it: a wrong decision causes needless copying and can be reverted.
 ///
-/// - Groups with the fewest healthy copies come first; of these, those whose writes are in danger.
-/// - I18: a member that still works is replaced only while all others of its group are healthy and nothing else changes
-///   there. Members that are down were not taken down by us: they are replaced as soon as there is somewhere to copy
-///   to.
-/// - Hysteresis: a node counts as down after `downAfter` of silence, and as back only after `backAfter` without any.
+/// - Groups with the fewest healthy copies come first, and among them those without a reachable write quorum.
+/// - I18: A member that is up is replaced only if all other members are healthy and the group has no change in
+///   progress. A member that is down is replaced as soon as a spare is available.
+/// - A node counts as down after `downAfter` without a response, and as recovered only after `backAfter` of uptime.
 /// - Each node receives at most `concurrentRepairsMax` new copies at a time, so more nodes repair faster.
 public struct RepairPlanner: Sendable {
-  /// Times in nanoseconds, and limits.
+  /// The thresholds and limits of repair, with times in nanoseconds.
   public struct Settings: Sendable, Hashable {
-    /// A node that was not heard of for this long is down.
+    /// The time without a response after which a node counts as down.
     public var downAfter: UInt64 = 10_000_000_000
-    /// A zone none of whose nodes was heard of for this long is lost; longer than `downAfter`, because most such losses
-    /// pass by themselves.
+    /// The time without a response from any of its nodes after which a zone counts as lost.
+    ///
+    /// It is longer than `downAfter` because most zone outages are transient.
     public var zoneLostAfter: UInt64 = 60_000_000_000
-    /// A node that has answered for this long is back.
+    /// The uptime after which a node counts as recovered.
     public var backAfter: UInt64 = 5_000_000_000
-    /// A member that is this many LSNs behind PGCL is ailing.
+    /// The number of LSNs by which a healthy member may lag behind the PGCL.
     public var lagMax: UInt64 = 1_000_000
     /// The number of new copies that one node may receive at a time.
     public var concurrentRepairsMax = 4
-    /// A member that has been ailing (damaged, or too far behind) for this long without a break, while it was up, is
-    /// given up: mostly it mends itself from its peers within seconds.
+    /// The time for which a reachable member must be continuously damaged or lagging before it is replaced.
+    ///
+    /// Such a member usually repairs itself from its peers within seconds.
     public var ailingAfter: UInt64 = 60_000_000_000
-    /// How often the nodes are asked how they are, and decisions are made; well below the other times.
+    /// The interval between health checks and planning runs, which should be well below the other times.
     public var checkEvery: UInt64 = 1_000_000_000
-    /// The defaults.
+    /// Creates the default settings.
     public init() {}
   }
-  /// What is known of a storage node.
+  /// The observed health of a storage node.
   public struct NodeHealth: Sendable, Hashable {
     /// The node.
     public var node: NodeID
-    /// Its zone.
+    /// The node's zone.
     public var zone: ZoneID
-    /// When it last answered anything.
+    /// The time of the node's last message.
     public var lastHeard: Instant
-    /// Since when it has answered without a silence of `downAfter`.
+    /// The time since which the node has responded without a gap of `downAfter`.
     public var upSince: Instant
-    /// Makes one.
+    /// Creates the health record of a node.
     public init(node: NodeID, zone: ZoneID, lastHeard: Instant, upSince: Instant) {
       self.node = node
       self.zone = zone
@@ -54,33 +54,34 @@ public struct RepairPlanner: Sendable {
       self.upSince = upSince
     }
   }
-  /// What is known of one copy.
+  /// The observed health of one member of a group.
   public struct MemberHealth: Sendable, Hashable {
-    /// LSNs that its SCL is behind the group's PGCL; 0 where it is not.
+    /// The number of LSNs by which the member's SCL is behind the PGCL, or 0 if it is not behind.
     public var lag: UInt64
-    /// Whether damage is known there that it has not repaired.
+    /// Whether the member has reported corruption that it has not yet repaired.
     public var isDamaged: Bool
-    /// For how long it has been damaged or too far behind, in nanoseconds; nothing where it is neither.
+    /// How long the member has been damaged or lagging, in nanoseconds; ignored for a healthy member.
     public var ailingFor: UInt64
-    /// Makes one.
+    /// Creates the health record of a member.
     public init(lag: UInt64 = 0, isDamaged: Bool = false, ailingFor: UInt64 = .max) {
       self.lag = lag
       self.isDamaged = isDamaged
       self.ailingFor = ailingFor
     }
   }
-  /// What is known of one group.
+  /// The observed health of one protection group.
   public struct GroupHealth: Sendable, Hashable {
-    /// The configuration that its writer counts by.
+    /// The configuration by which the writer counts acknowledgements.
     public var configuration: GroupConfiguration
-    /// Whether a proposal is under way, so that nothing else may be proposed but to take it back.
+    /// Whether a proposal is undecided, in which case only a revert may be proposed.
     public var isProposing: Bool
-    /// Whether the change under way was begun by repair: one that an operator asked for is not taken back merely
-    /// because the members that it leaves are well.
+    /// Whether automatic repair started the change in progress.
+    ///
+    /// A change that an operator requested is not reverted merely because the members that it removes are healthy.
     public var isRepair: Bool
-    /// By member index.
+    /// The health of each member, by its index in the configuration.
     public var members: [MemberHealth]
-    /// Makes one; members not given are healthy.
+    /// Creates the health record of a group, in which omitted members count as healthy.
     public init(
       configuration: GroupConfiguration, isProposing: Bool = false, isRepair: Bool = true, members: [MemberHealth] = []
     ) {
@@ -91,21 +92,21 @@ public struct RepairPlanner: Sendable {
       self.members = members + [MemberHealth](repeating: MemberHealth(), count: missing)
     }
   }
-  /// A change to ask the writer for.
+  /// A membership change for the writer to perform.
   public struct Action: Sendable, Hashable {
-    /// Of which group.
+    /// The group to change.
     public var group: ProtectionGroupID
-    /// What to do.
+    /// The change to make.
     public var plan: MembershipPlan
-    /// Why, for people.
+    /// The reason for the change, as text for operators.
     public var reason: String
-    /// Copies of the group that are healthy now.
+    /// The number of the group's copies that are currently healthy.
     public var healthyCopies: Int
   }
 
-  /// Times and limits.
+  /// The thresholds and limits.
   public var settings: Settings
-  /// Copies, rules and placement.
+  /// The replication policy, which determines the number of copies, the quorum rules and the placement.
   public var policy: any ReplicationPolicy
   /// Whether a lost zone stays in its groups, which is right if each zone is one machine.
   ///
@@ -113,7 +114,7 @@ public struct RepairPlanner: Sendable {
   /// only keep the machine from counting when it returns.
   package var keepsLostZones = false
 
-  /// Makes a planner.
+  /// Creates a planner for a replication policy.
   public init(policy: any ReplicationPolicy, settings: Settings = Settings()) {
     self.policy = policy
     self.settings = settings
@@ -166,7 +167,7 @@ public struct RepairPlanner: Sendable {
     return actions
   }
 
-  /// What one group needs.
+  /// Returns the change that a group needs and its reason, or nil if none is needed or possible.
   private func decide(_ group: GroupHealth, _ view: View, load: [Int]) -> (MembershipPlan, String)? {
     let configuration = group.configuration
     if configuration.isHandedOver { return nil }
@@ -179,7 +180,7 @@ public struct RepairPlanner: Sendable {
     guard configuration.rule.isWriteQuorum(up) else { return nil }
     let target = configuration.targetMembers
     if target.count == policy.copies, !keepsLostZones, let lost = lostZone(group, up: up, view) {
-      // A zone that was about to return is gone again.
+      // The zone failed again while its members were being added back.
       if let pending = configuration.pending,
         pending.members.subtracting(configuration.rule.members) == zone(lost, of: configuration)
       {
@@ -187,7 +188,7 @@ public struct RepairPlanner: Sendable {
       }
       return (.loseZone(lost), "zone \(lost) is unavailable")
     }
-    // A newcomer that has died is replaced like any other; and members that are down, one at a time.
+    // Replace one member that is down per check, including a new member that failed during hydration.
     for (i, member) in configuration.members.enumerated()
     where target.contains(MemberSet(member: i)) && !up.contains(MemberSet(member: i)) {
       if let spare = view.spare(in: member.zone, for: configuration, load: load) {
@@ -199,7 +200,7 @@ public struct RepairPlanner: Sendable {
     }
     guard configuration.pending == nil else { return nil }
     if target.count < policy.copies { return returnZone(group, view, load: load) }
-    // I18: a member that works is given up only by a group that is otherwise whole.
+    // I18: A member that is up is replaced only if all other members are healthy.
     let healthy = view.healthyMembers(of: group)
     let ailing = target.subtracting(healthy)
     guard ailing.count == 1,
@@ -214,7 +215,7 @@ public struct RepairPlanner: Sendable {
     )
   }
 
-  /// Whether a transition has lost its reason: the members it leaves are back, or those it brings are gone.
+  /// Returns a reason to revert a transition if its outgoing members have recovered or its new members are down.
   private func takeBack(_ group: GroupHealth, _ pending: QuorumRule, up: MemberSet, _ view: View) -> String? {
     let configuration = group.configuration
     let leaving = configuration.rule.members.subtracting(pending.members)
@@ -256,8 +257,9 @@ public struct RepairPlanner: Sendable {
     return nil
   }
 
-  /// Brings a group back to all copies once nodes of the lost zone are back: those that placement would choose, if they
-  /// are among them, because they are likely to hold an old copy.
+  /// Plans to restore a group's missing copies once nodes of the lost zone have recovered.
+  ///
+  /// It prefers the nodes that the policy's placement would choose, because they probably still hold an old copy.
   private func returnZone(_ group: GroupHealth, _ view: View, load: [Int]) -> (MembershipPlan, String)? {
     let configuration = group.configuration
     let present = configuration.targetMembers.filter(configuration.members) { _ in true }
@@ -285,7 +287,7 @@ public struct RepairPlanner: Sendable {
     let zone = view.nodes[first].zone
     let chosen = candidates.filter { view.nodes[$0].zone == zone }.prefix(kinds.count)
     guard chosen.count == kinds.count, !kinds.isEmpty else { return nil }
-    // Each the kind that placement gives it: pages may be there still.
+    // Give each node the segment kind of its original placement, because it may still have the pages.
     var members: [SegmentMember] = []
     for i in chosen {
       let node = view.nodes[i].node
@@ -307,10 +309,10 @@ extension MembershipPlan {
   }
 }
 
-/// The nodes as of now.
+/// The health of all nodes at one instant.
 private struct View {
   let settings: RepairPlanner.Settings
-  /// Ascending.
+  /// The nodes, sorted by ID.
   let nodes: [RepairPlanner.NodeHealth]
   let now: Instant
 
@@ -330,7 +332,7 @@ private struct View {
     guard isUp(node), let at = index(of: node) else { return false }
     return now.nanoseconds(since: nodes[at].upSince) >= settings.backAfter
   }
-  /// Whether no node of the zone was heard of for long, while most of the others were.
+  /// Whether all nodes of the zone have been unreachable for `zoneLostAfter`, and most other nodes are up.
   func isLost(_ zone: ZoneID) -> Bool {
     let inside = nodes.filter { $0.zone == zone }
     let outside = nodes.filter { $0.zone != zone }
@@ -340,7 +342,7 @@ private struct View {
   func upMembers(of group: RepairPlanner.GroupHealth) -> MemberSet {
     MemberSet.first(group.configuration.members.count).filter(group.configuration.members) { isUp($0.node) }
   }
-  /// Members of what the group will be that are up, whole and not far behind.
+  /// Returns the group's target members that are up, undamaged and within `lagMax` of the PGCL.
   func healthyMembers(of group: RepairPlanner.GroupHealth) -> MemberSet {
     var set = MemberSet()
     for (i, member) in group.configuration.members.enumerated()
@@ -349,7 +351,7 @@ private struct View {
     }
     return set.intersection(group.configuration.targetMembers)
   }
-  /// The least loaded node of the zone that is steadily up and no member.
+  /// Returns the zone's least loaded node that has been up for `backAfter` and is not a member.
   func spare(in zone: ZoneID, for configuration: GroupConfiguration, load: [Int]) -> NodeID? {
     var best: Int?
     for i in nodes.indices where nodes[i].zone == zone && isBack(nodes[i].node) {

@@ -1,11 +1,11 @@
-/// A queue over one growing array: no allocation in the steady state.
+/// A FIFO queue in a growable ring buffer, which does not allocate in the steady state.
 struct Ring<Element: Sendable>: Sendable {
   private var storage: [Element]
   private var head = 0
   private(set) var count = 0
   private let filler: Element
 
-  /// An empty queue; `filler` stands in slots not in use (so that they hold nothing alive).
+  /// Creates an empty queue whose unused slots hold `filler`, so that removed elements are released.
   init(filler: Element, capacity: Int = 16) {
     var size = 16
     while size < capacity { size *= 2 }
@@ -13,7 +13,7 @@ struct Ring<Element: Sendable>: Sendable {
     storage = [Element](repeating: filler, count: size)
   }
   var isEmpty: Bool { count == 0 }
-  /// The element `index` places behind the front.
+  /// The element at `index`, counted from the front.
   subscript(index: Int) -> Element {
     get {
       precondition(index >= 0 && index < count)

@@ -1,13 +1,13 @@
 import BorealisCore
 import BorealisWire
 
-// Pages that lie one behind the other, asked for in one message. A run is tried once, at one segment: whatever goes
-// wrong with it, its pages are then asked for one by one, with hedging and retries, if anybody wants them.
+// A run is a range of consecutive pages that is requested in one message. It is tried once, on one segment. If it
+// fails, the pages for which reads are waiting are requested individually, with hedging and retries.
 extension SegmentReads {
-  /// Runs under way at once: bounds what a silent network may leave pending.
+  /// The limit on concurrent runs, which bounds the number of pending pages during a network outage.
   static let runsMax = 16
 
-  /// A run under way.
+  /// A run that awaits its response.
   struct Run: Sendable {
     var request: UInt64
     var first: PageID
@@ -16,7 +16,7 @@ extension SegmentReads {
     var node: NodeID
     var begun: Instant
   }
-  /// A run that has ended: `pages` are its first pages, none where it failed.
+  /// A finished run, in which `pages` is a prefix of the requested pages, or nil after a failure.
   struct CompletedRun: Sendable {
     var first: PageID
     var count: Int
@@ -26,7 +26,7 @@ extension SegmentReads {
     func page(_ number: Int) -> PageID { PageID(object: first.object, index: first.index + UInt64(number)) }
   }
 
-  /// Asks one segment for `count` pages from `first` on, all of one extent; false where there is none to ask.
+  /// Requests `count` pages of one extent from one segment, or returns false if no segment can serve them.
   mutating func beginRun<G: ReadableGroup>(
     _ first: PageID, count: Int, group: ProtectionGroupID, at readPoint: LSN, requiredSCL: LSN, now: Instant,
     groups: [G], into sends: inout [Outgoing]
@@ -44,7 +44,7 @@ extension SegmentReads {
     nextRequest += 1
     return true
   }
-  /// The segment with the fewest runs under way, of those that are about as fast as the fastest.
+  /// Returns the node with the fewest runs in flight among those whose latency is close to the lowest.
   private func nodeForRun<G: ReadableGroup>(_ group: G, _ requiredSCL: LSN) -> NodeID? {
     let members = group.configuration.members
     var fastest = UInt64.max
@@ -55,7 +55,7 @@ extension SegmentReads {
     for i in members.indices where members[i].kind == .full && group.mayServe(member: i, upTo: requiredSCL) {
       let node = members[i].node
       let latency = latency(of: node)
-      // Twice, and 100 us: in one process they are all alike, and between zones they are not.
+      // Twice the lowest latency plus 100 µs admits all nodes in the same process, but excludes slower zones.
       guard latency <= 2 * fastest + 100_000 else { continue }
       let count = runs.reduce(0) { $0 + ($1.node == node ? 1 : 0) }
       if let known = best, (known.runs, known.latency) <= (count, latency) { continue }
@@ -64,7 +64,7 @@ extension SegmentReads {
     return best?.node
   }
 
-  /// The answer to a run; nil where none is awaited.
+  /// Handles the response to a run, and returns nil if the run is no longer in flight.
   mutating func receiveRun(request: UInt64, pages: PageRun, pageSize: Int, now: Instant) -> CompletedRun? {
     guard let at = runs.firstIndex(where: { $0.request == request }) else {
       // The node is slow and not down. Without a longer timeout, every page would be transferred twice.
@@ -73,26 +73,26 @@ extension SegmentReads {
     }
     let run = runs.remove(at: at)
     if runBackoff > 0, now.nanoseconds(since: run.begun) < (hedgeAfter << runBackoff) / 8 { runBackoff -= 1 }
-    // What no correct node would send is as good as a refusal.
+    // An invalid response is treated as a rejection.
     var isSound = pages.count <= run.count
     pages.forEach { _, lsn, image in
       if image.count > pageSize || lsn > run.readPoint { isSound = false }
     }
     return completed(run, isSound ? pages : nil)
   }
-  /// A refusal of a run; nil where none is awaited under that number.
+  /// Handles a rejection, and returns nil if `request` is not a run in flight.
   mutating func receiveRejectedRun(request: UInt64) -> CompletedRun? {
     guard let at = runs.firstIndex(where: { $0.request == request }) else { return nil }
     return completed(runs.remove(at: at), nil)
   }
-  /// A run that has had no answer for too long; nil where there is none.
+  /// Removes and returns a run that has timed out, if there is one.
   mutating func takeExpiredRun(now: Instant) -> CompletedRun? {
     guard let at = runs.firstIndex(where: { now.nanoseconds(since: $0.begun) >= hedgeAfter << runBackoff }) else {
       return nil
     }
     return completed(runs.remove(at: at), nil)
   }
-  /// Ends all runs: their answers will not be used, their read points are given back.
+  /// Cancels all runs and returns their read points, which the caller must close.
   mutating func takeRuns() -> [LSN] {
     defer { runs.removeAll() }
     return runs.map(\.readPoint)

@@ -1,23 +1,23 @@
 import BorealisCore
 import BorealisWire
 
-/// What reads need to know of a group: who its members are, and which of them are complete far enough.
+/// The state of a protection group that is needed to choose a segment for a read.
 protocol ReadableGroup {
   var configuration: GroupConfiguration { get }
   var tail: TailHistory { get }
-  /// False only where it is known that the member's SCL is below `lsn`.
+  /// Returns false only if the member's SCL is known to be below `lsn`.
   func mayServe(member: Int, upTo lsn: LSN) -> Bool
 }
 
-/// Page reads from single segments: which to ask, when to ask another, when to give up.
+/// Sends page reads to individual segments, and handles hedging, retries and timeouts.
 ///
-/// No quorum: one full segment that is complete up to `requiredSCL` has the answer. The one that was fastest lately is
-/// asked; now and then the next one is asked as well, so that the figures stay true; one that is late or refuses is
-/// followed by the next. Source: P18 §3.1.
+/// A read needs no quorum, because any full segment that is complete up to `requiredSCL` can serve it. It goes to the
+/// node with the lowest recent latency, and occasionally also to the second fastest to keep the estimates current.
+/// After a late response or a rejection, the next node is tried. Source: P18 §3.1.
 ///
-/// Who was asked once is asked again only after a pause that doubles, since an answer may be lost. A node that is at
-/// work on the question says `busy` then, and does not begin anew. A read is given up when every node has been silent
-/// for the time limit, however long those that are at work take.
+/// Responses can be lost, so requests to the same node are repeated with exponential backoff. A node that is still
+/// processing the request responds with `busy` and does not restart it. That response resets the timeout, so a read
+/// does not fail while a node is working on it.
 struct SegmentReads: Sendable {
   /// What a read is for.
   enum Purpose: Sendable, Equatable {
@@ -47,26 +47,26 @@ struct SegmentReads: Sendable {
     var readPoint: LSN
     var requiredSCL: LSN
     var begun: Instant
-    /// When a node last said that it was at work on it; before that, when it began.
+    /// The time of the last `busy` response, or else the start of the read; the timeout runs from it.
     var heardAt: Instant
     /// Nodes asked in this round, and when.
     var asked: [Asked] = []
-    /// Rounds in which everybody was asked.
+    /// The number of completed rounds, each of which tried every eligible node.
     var rounds: UInt64 = 0
     var lastAsked: Instant
     var sawDamage = false
   }
   private struct Latency: Sendable {
     var node: NodeID
-    /// Smoothed, in nanoseconds.
+    /// The exponential moving average, in nanoseconds.
     var smoothed: UInt64
   }
   var envelope: MessageHeader
   let timeout: UInt64
   let hedgeAfter: UInt64
-  /// By request number, which grows.
+  /// The single-page reads in flight, sorted by request number.
   private var pending: [Pending] = []
-  /// Runs under way, by request number.
+  /// The runs in flight, sorted by request number.
   var runs: [Run] = []
   /// How often the timeout of a run is doubled, because replies have arrived after it.
   var runBackoff: UInt64 = 0
@@ -77,10 +77,11 @@ struct SegmentReads: Sendable {
   private(set) var probes: UInt64 = 0
   /// One read in this many also goes to the second choice.
   private static let probeInterval: UInt64 = 64
-  /// A node never measured counts as quick, so that it is measured.
+  /// The latency assumed for an unmeasured node, which is zero so that the node is chosen and measured.
   private static let latencyUnknown: UInt64 = 0
 
-  /// - Parameter firstRequest: apart for each opening, so that a late answer to an earlier instance cannot be mistaken.
+  /// - Parameter firstRequest: The first request number, which must be far from those of earlier instances so that late
+  ///   responses to them cannot match a new request.
   init(envelope: MessageHeader, timeout: UInt64, hedgeAfter: UInt64, firstRequest: UInt64) {
     self.envelope = envelope
     self.timeout = timeout
@@ -88,7 +89,7 @@ struct SegmentReads: Sendable {
     nextRequest = firstRequest
   }
   var count: Int { pending.count }
-  /// A reader learns the volume epoch when it attaches.
+  /// Sets the volume epoch of requests, which a reader learns only when it attaches.
   mutating func setEpoch(_ epoch: VolumeEpoch, of opening: OpeningID) {
     envelope.volumeEpoch = epoch
     envelope.opening = opening
@@ -103,7 +104,7 @@ struct SegmentReads: Sendable {
     return low < pending.count && pending[low].request == request ? low : nil
   }
 
-  /// Begins a read: asks the best segment at once where there is one.
+  /// Starts a read, and sends it to the fastest eligible segment if there is one.
   mutating func begin<G: ReadableGroup>(
     _ page: PageID, group: ProtectionGroupID, at readPoint: LSN, requiredSCL: LSN, purpose: Purpose, now: Instant,
     groups: [G], into sends: inout [Outgoing]
@@ -133,7 +134,7 @@ struct SegmentReads: Sendable {
     latencies.append(Latency(node: node, smoothed: max(1, nanoseconds)))
   }
 
-  /// Asks the best segment that was not asked in this round; false where there is none.
+  /// Sends a read to the fastest eligible segment not yet tried in this round, or returns false if there is none.
   private mutating func ask<G: ReadableGroup>(
     _ at: Int, now: Instant, groups: [G], into sends: inout [Outgoing]
   ) -> Bool {
@@ -143,7 +144,7 @@ struct SegmentReads: Sendable {
     let members = groups[number].configuration.members
     var best = -1
     var bestLatency = UInt64.max
-    // Ties go to a different member for different pages.
+    // The starting member rotates with the request number, so that ties are spread over the members.
     for step in members.indices {
       let i = (step + Int(truncatingIfNeeded: read.request & 0xFF)) % members.count
       guard members[i].kind == .full, groups[number].mayServe(member: i, upTo: read.requiredSCL),
@@ -168,13 +169,13 @@ struct SegmentReads: Sendable {
     return true
   }
 
-  /// An image has come: the end of its read, unless that has ended already.
+  /// Handles a page image and returns the completed read, or nil if the image is invalid or no longer needed.
   mutating func receiveImage(
     request: UInt64, from node: NodeID, lsn: LSN, image: [UInt8], pageSize: Int, now: Instant
   ) -> Completion? {
     guard let at = position(request) else { return nil }
     for asked in pending[at].asked where asked.node == node { measure(node, now.nanoseconds(since: asked.at)) }
-    // What no correct node would send is as good as no answer.
+    // An invalid image is dropped, and the read is retried as if the response had been lost.
     guard image.count <= pageSize, lsn <= pending[at].readPoint else {
       pending[at].sawDamage = true
       return nil
@@ -184,7 +185,7 @@ struct SegmentReads: Sendable {
       purpose: read.purpose, page: read.page, readPoint: read.readPoint, result: .success((lsn: lsn, image: image)))
   }
 
-  /// A node refused: the next one is asked, or the read ends.
+  /// Handles a rejection by trying the next node, or fails the read if its read point is too old.
   mutating func receiveReject<G: ReadableGroup>(
     request: UInt64, from node: NodeID, reason: RejectReason, now: Instant, groups: [G], into sends: inout [Outgoing]
   ) -> Completion? {
@@ -201,14 +202,14 @@ struct SegmentReads: Sendable {
       return Completion(purpose: read.purpose, page: read.page, readPoint: read.readPoint, result: .failure(error))
     }
     if reason == .damaged { pending[at].sawDamage = true }
-    // The configuration has changed under way: the same node may be right at the new epoch.
+    // The configuration changed during the read, so the same node may accept it with the new membership epoch.
     if reason == .staleMembershipEpoch { pending[at].asked.remove(at: asked) }
     if reason == .staleMembershipEpoch, now.nanoseconds(since: pending[at].begun) > hedgeAfter { return nil }
     _ = ask(at, now: now, groups: groups, into: &sends)
     return nil
   }
 
-  /// Asks again where answers are late, and gives up what has waited too long.
+  /// Hedges the reads whose responses are late, and fails those that have timed out.
   mutating func tick<G: ReadableGroup>(
     now: Instant, groups: [G], into sends: inout [Outgoing], completions: inout [Completion]
   ) {
@@ -231,7 +232,7 @@ struct SegmentReads: Sendable {
         if ask(at, now: now, groups: groups, into: &sends) {
           hedges += 1
         } else if now.nanoseconds(since: pending[at].lastAsked) >= pause(after: pending[at].rounds) {
-          // Everybody was asked: another round. Answers of this one are still welcome.
+          // Every eligible node has been tried, so start another round. Responses to earlier rounds are still accepted.
           pending[at].asked.removeAll(keepingCapacity: true)
           pending[at].rounds += 1
           _ = ask(at, now: now, groups: groups, into: &sends)
@@ -242,14 +243,14 @@ struct SegmentReads: Sendable {
     }
   }
 
-  /// How long nobody is asked after so many rounds.
+  /// Returns the delay before the next round.
   ///
-  /// An eighth of the time limit at most, so that some are left for lost messages.
+  /// The backoff stops at an eighth of the timeout, so that several retries remain for lost messages.
   private func pause(after rounds: UInt64) -> UInt64 {
     max(hedgeAfter, min(hedgeAfter << min(rounds, 16), timeout / 8))
   }
 
-  /// Ends every read with an error, or only those for the cache and the catalog.
+  /// Fails all reads, except those with the purpose `.point` if `keepingPoints` is set.
   mutating func failAll(_ code: VolumeError.Code, keepingPoints: Bool = false) -> [Completion] {
     var ended = pending
     pending.removeAll()

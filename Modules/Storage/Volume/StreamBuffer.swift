@@ -1,10 +1,11 @@
 import BorealisCore
 import BorealisWire
 
-/// Records at a reader or an archiver, put into the volume's order by the volume chain.
+/// Restores the LSN order of the log records that a reader or an archiver receives.
 ///
-/// Messages come per group, in any order, twice or never; each record says which one came before it in the volume.
-/// Records that link up to the last one known are *ready*; the others wait for the hole to fill.
+/// Each message holds records of one group, and messages can be reordered, duplicated or lost. Every record links to
+/// its predecessor in the volume. A record is *ready* once all its predecessors have arrived, and is buffered until
+/// then.
 package struct StreamBuffer: Sendable {
   struct Ready: Sendable {
     var lsn: LSN
@@ -19,15 +20,15 @@ package struct StreamBuffer: Sendable {
   private struct Slot: Sendable {
     var batch = RecordBatch([])
     var epoch = VolumeEpoch.zero
-    /// Records not taken yet.
+    /// The number of the batch's records that have not been consumed.
     var count = 0
   }
   private var slots: [Slot] = []
   private var free: [Int] = []
-  /// Records that wait, by the LSN of the one before them.
+  /// The records that are not ready, keyed by the LSN of their predecessor.
   private var waiting: [LSN: Place] = [:]
   private var ready = Ring(filler: Ready(lsn: .zero, slot: 0, offset: 0, isConsistencyPoint: false))
-  /// The last record that links up.
+  /// The LSN up to which the chain of records has no gap.
   package private(set) var chainEnd = LSN.zero
   private var isStarted = false
   package private(set) var bytes = 0
@@ -38,11 +39,11 @@ package struct StreamBuffer: Sendable {
   var waitingCount: Int { waiting.count }
   func readyRecord(_ index: Int) -> Ready { ready[index] }
 
-  /// Forgets everything; what arrives from now on is kept for `start`.
+  /// Discards all records, and buffers later batches until `start` is called.
   mutating func stop() {
     self = StreamBuffer()
   }
-  /// The chain goes on above `vdl`, at this epoch: records that came early are put in their places.
+  /// Starts the chain after `vdl`, and adds the batches of this epoch that arrived earlier.
   package mutating func start(after vdl: LSN, epoch: VolumeEpoch) throws(DecodeError) {
     let early = slots
     self = StreamBuffer()
@@ -50,7 +51,7 @@ package struct StreamBuffer: Sendable {
     isStarted = true
     for slot in early where slot.epoch == epoch { try add(slot.batch, epoch: epoch) }
   }
-  /// Takes the records of a message in.
+  /// Adds the records of a batch, ignoring duplicates.
   package mutating func add(_ batch: RecordBatch, epoch: VolumeEpoch) throws(DecodeError) {
     var slot = Slot(batch: batch, epoch: epoch)
     let number = free.popLast() ?? slots.count
@@ -60,7 +61,7 @@ package struct StreamBuffer: Sendable {
       batch.bytes.withUnsafeBytes { raw in
         do throws(DecodeError) {
           while at < batch.range.upperBound {
-            // The message's checksum has been verified: that covers the record.
+            // The message checksum, which covers the record, has already been verified.
             let header = try RecordHeader.decode(raw, at: at, verifying: false)
             if header.lsn > chainEnd, waiting[header.previousInVolume] == nil {
               waiting[header.previousInVolume] = Place(slot: UInt32(number), offset: UInt32(at))
@@ -96,7 +97,7 @@ package struct StreamBuffer: Sendable {
     guard let first = ready.first else { return nil }
     return (slots[Int(first.slot)].batch.bytes, Int(first.offset))
   }
-  /// Lets go of the first ready record.
+  /// Removes the first ready record, and releases its batch if no other record needs it.
   package mutating func removeFirst() {
     guard let first = ready.popFirst() else { return }
     let number = Int(first.slot)

@@ -1,27 +1,26 @@
 import BorealisCore
 
-/// The page cache of a writer that has ended, for the next one of the same process.
+/// The page cache of a stopped writer, which the next writer in the same process can reuse.
 ///
-/// A promoted reader could keep its own pages. The last writer's are worth more: they are those that its successor's
-/// engine asks for first, and no record can be missing in them (protocol §10). Each page is as of its own last
-/// change; so it is the newest version unless it was changed after the VDL at which the volume is opened again, or by
-/// somebody else.
+/// A promoted reader could keep its own cache, but the previous writer's is more useful: it holds the pages that the
+/// new engine reads first, and they cannot have missed a record (protocol §10). A cached page is current unless it was
+/// changed above the recovered VDL or another writer has changed the volume since.
 public struct SurvivingCache: ~Copyable, Sendable {
   var cache: PageCache
-  /// The last record that the writer issued: a volume that keeps later ones was changed by others since.
+  /// The last LSN that the writer issued; if recovery retains a later record, another writer has changed the volume.
   let lastRecord: LSN
 }
 
 extension VolumeWriter {
-  /// Gives the cache up to the writer of a later epoch; this one is fenced, and can do nothing any more.
+  /// Fences this writer permanently, and returns its cache for the writer of a later epoch.
   public mutating func surrenderCache(to successor: VolumeEpoch, into e: inout VolumeEffects) -> SurvivingCache {
     becomeFenced(by: successor, into: &e)
     return SurvivingCache(cache: pages.takeCache(), lastRecord: lastRecord)
   }
 
-  /// The cache of a writer that begins.
+  /// Returns the cache for a new writer, which contains the valid pages of `surviving`.
   ///
-  /// One that was larger is still to be trimmed.
+  /// If the surviving cache is larger than the configured size, the caller must trim it.
   static func cache(
     _ surviving: consuming SurvivingCache?, _ configuration: VolumeWriterConfiguration, _ opened: OpenedVolume
   ) -> PageCache {

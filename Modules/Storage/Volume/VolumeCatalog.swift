@@ -1,20 +1,23 @@
 import BorealisCore
 import BorealisWire
 
-/// Which protection group holds which extent of which object: object 0 of the volume, held in memory.
+/// The in-memory copy of the catalog (object 0), which maps the extents of all objects to protection groups.
 ///
-/// Page 0 of object 0 is the superblock; the following pages hold entries of 32 bytes. The writer writes entries in the
-/// mini-transaction that first touches the extent; readers apply the records of object 0. The mapping lives as long as
-/// the object; when the object is discarded its entries die, and are forgotten once no read point can need them.
+/// Page 0 is the superblock, and the following pages hold entries of 32 bytes. The writer logs an entry in the
+/// mini-transaction that first writes to the extent, and readers apply the records of object 0. When an extent is
+/// discarded, its entry enters the state `dying`, and is freed once no read point can need it.
 struct VolumeCatalog: Sendable {
-  /// Bytes of an entry: object u64 | extent u64 | group u32 | state u32 (0 never used, 1 live, 2 free) | zero u64.
+  /// The size of an entry in bytes.
+  ///
+  /// Layout: object u64 | extent u64 | group u32 | state u32 (0 never used, 1 live, 2 free) | zero u64.
   static let entrySize = 32
   private static let magic: UInt64 = 0x474F_4C54_4143_5242
-  /// Version 2 has a first extent of another size.
+  /// The supported format versions, of which version 2 adds the size of the first extent.
   private static let versions: ClosedRange<UInt32> = 1...2
-  /// Bytes of the superblock: magic u64 | version u32 | page size u32 | extent pages u64 | group pages u64 | entries
-  /// u64
-  /// | (version 2) pages of the first extent u64.
+  /// The size of the superblock in bytes.
+  ///
+  /// Layout: magic u64 | version u32 | page size u32 | extent pages u64 | group pages u64 | entries u64 | (version 2)
+  /// pages of the first extent u64.
   static let superblockSize = 48
 
   enum State: UInt8, Sendable {
@@ -23,31 +26,33 @@ struct VolumeCatalog: Sendable {
   struct Entry: Sendable {
     var object: UInt64 = 0
     var extent: UInt64 = 0
-    /// LSN of the record that ended it, where it is dying.
+    /// The LSN of the record that discarded the extent, if the state is `dying`.
     var diedAt = LSN.zero
     var group: UInt32 = 0
-    /// Pages of the extent from here on were never written.
+    /// The page offset within the extent from which no page has ever been written.
     var touched: UInt32 = 0
-    /// The next entry of the object + 1; 0 at the end.
+    /// The number of the object's next entry plus 1, or 0 at the end of the list.
     var nextOfObject: UInt32 = 0
     var state = State.free
-    /// Whether this writer has written to a page of it, since other Regions were last known to have given it room.
+    /// Whether this writer has written to the extent since the last `forgetRecords`.
+    ///
+    /// If it has not, a secondary Region may still have to map the extent, so the next write needs an LSN gap.
     var hasRecords = false
   }
   let pageSize: Int
   private(set) var layout: ExtentLayout
   private(set) var groupPages: UInt64
   private(set) var entries: [Entry] = []
-  /// Entry number + 1 by (object, extent): open addressing; 0 is empty.
+  /// An open-addressing hash table from (object, extent) to the entry number plus 1, in which 0 marks an empty slot.
   private var slots = [UInt32](repeating: 0, count: 64)
   private(set) var mappedCount = 0
-  /// First entry of an object + 1.
+  /// The number of each object's first entry, plus 1.
   private var heads: [UInt64: UInt32] = [:]
   private var freeEntries: [UInt32] = []
   private var dying = Ring(filler: UInt32.max)
-  /// Pages of the extents in use, by group.
+  /// The number of pages in the mapped extents of each group.
   private(set) var used: [Int] = []
-  /// No group below this one has room.
+  /// The lowest group that may have free space.
   private var allocationHint = 0
 
   init(pageSize: Int, extentPages: UInt64, groupPages: UInt64, firstExtentPages: UInt64 = 0) {
@@ -56,24 +61,24 @@ struct VolumeCatalog: Sendable {
     self.groupPages = max(layout.pages, groupPages)
   }
 
-  // MARK: Finding
+  // MARK: Lookup
 
-  /// The highest index that a page can have: the end of its extent must be a number, too, whatever the extents' size.
+  /// The highest valid page index, chosen so that the end of its extent cannot overflow with any extent size.
   static let lastPage = UInt64.max / 2
 
-  /// The place of a page in its extent.
+  /// The offset of a page within its extent.
   private func place(of page: PageID, _ entry: Int) -> UInt64 { page.index - firstPage(ofEntry: entry) }
   /// The first page of an entry's extent.
   func firstPage(ofEntry entry: Int) -> UInt64 { layout.start(of: entries[entry].extent) }
   /// The entry of the extent that holds a page.
   func entry(of page: PageID) -> Int? { find(object: page.object.value, extent: layout.extent(of: page.index)) }
-  /// The group that holds a page; nil where its extent was never touched.
+  /// The group that holds a page, or nil if its extent is not mapped.
   func group(of page: PageID) -> ProtectionGroupID? {
     if page.object == .catalog { return ProtectionGroupID(0) }
     guard let entry = entry(of: page) else { return nil }
     return ProtectionGroupID(entries[entry].group)
   }
-  /// Whether a page was certainly never written: only for extents begun by this instance.
+  /// Whether a page was certainly never written, which is known only for extents that this instance has mapped.
   func isUntouched(_ page: PageID, entry: Int) -> Bool {
     place(of: page, entry) >= UInt64(entries[entry].touched)
   }
@@ -88,11 +93,10 @@ struct VolumeCatalog: Sendable {
   /// The first entry of an object; follow `nextOfObject`.
   func firstEntry(of object: ObjectID) -> Int? { heads[object.value].map { Int($0) - 1 } }
 
-  /// The first pages of `object` from `index` on whose extent is mapped, or still needed by a read point; nil where
-  /// none.
+  /// Returns the first page range of `object`, at or after `index`, whose extent is mapped or needed by a read point.
   func pagesInUse(of object: ObjectID, from index: UInt64) -> Range<UInt64>? {
     guard object != .catalog, heads[object.value] != nil else { return nil }
-    // Probing first: the extents of a dense object lie side by side, and its list is long.
+    // Probe the next few extents first, because a dense object has adjacent extents and a long list of entries.
     let first = layout.extent(of: index)
     var found: UInt64?
     for extent in first..<(first + 16) where find(object: object.value, extent: extent) != nil {
@@ -129,21 +133,21 @@ struct VolumeCatalog: Sendable {
     return nil
   }
 
-  // MARK: Room
+  // MARK: Allocation
 
-  /// Pages of extents that a group can hold: fewer in group 0, which also holds the catalog.
+  /// Returns the number of pages available for extents, which is lower in group 0 because it also holds the catalog.
   func capacity(of group: Int) -> Int {
     let extents = max(1, Int(groupPages / layout.pages))
     return (group == 0 ? max(1, extents - max(1, extents / 20)) : extents) * Int(layout.pages)
   }
-  /// Whether so little of the last group is left that the next one should be made.
+  /// Whether at most an eighth of the last group is free, so that the next group should be created.
   func needsGrowth(groupCount: Int) -> Bool {
     guard groupCount > 0 else { return false }
     let last = groupCount - 1
     let free = capacity(of: last) - (last < used.count ? used[last] : 0)
     return free * 8 <= capacity(of: last)
   }
-  /// Maps the extent of a page for a mini-transaction that is being planned; nil where no group has room.
+  /// Tentatively maps the extent of a page and returns its entry, or returns nil if no group has enough free space.
   mutating func plan(_ page: PageID, groupCount: Int) -> Int? {
     while used.count < groupCount { used.append(0) }
     while allocationHint < groupCount, used[allocationHint] >= capacity(of: allocationHint) { allocationHint += 1 }
@@ -164,13 +168,13 @@ struct VolumeCatalog: Sendable {
     link(number)
     return number
   }
-  /// Takes a planned entry back.
+  /// Undoes `plan`.
   mutating func unplan(_ number: Int) {
     precondition(entries[number].state == .planned)
     release(number)
   }
   mutating func makeLive(_ number: Int) { entries[number].state = .live }
-  /// Marks an entry as ended by the record at `lsn`.
+  /// Marks an entry as discarded by the record at `lsn`.
   mutating func markDying(_ number: Int, at lsn: LSN) {
     precondition(entries[number].state == .live)
     entries[number].state = .dying
@@ -178,7 +182,7 @@ struct VolumeCatalog: Sendable {
     entries[number].hasRecords = false
     dying.append(UInt32(number))
   }
-  /// Forgets entries that ended at or below `readPoint`, the lowest one in use.
+  /// Frees the entries that were discarded at or below `readPoint`, which must be the lowest open read point.
   mutating func purge(upTo readPoint: LSN) {
     while let number = dying.first {
       let entry = entries[Int(number)]
@@ -239,14 +243,14 @@ struct VolumeCatalog: Sendable {
     freeEntries.append(UInt32(number))
   }
 
-  // MARK: Bytes
+  // MARK: Encoding
 
   var entriesPerPage: Int { pageSize / VolumeCatalog.entrySize }
   /// The catalog page of an entry.
   func page(ofEntry number: Int) -> PageID {
     PageID(object: .catalog, index: 1 + UInt64(number / entriesPerPage))
   }
-  /// Where in its page an entry stands.
+  /// The byte offset of an entry within its page.
   func offset(ofEntry number: Int) -> Int { number % entriesPerPage * VolumeCatalog.entrySize }
   /// Appends the bytes of an entry.
   func encodeEntry(_ number: Int, into b: inout [UInt8]) {
@@ -268,7 +272,7 @@ struct VolumeCatalog: Sendable {
     b.appendInteger(UInt64(entries.count))
     if layout.firstPages != 0 { b.appendInteger(layout.firstPages) }
   }
-  /// Reads a superblock: takes the volume's extents and groups as they are, and gives the number of entry pages.
+  /// Decodes a superblock, adopts its extent and group sizes, and returns the number of entry pages.
   mutating func load(superblock: UnsafeRawBufferPointer) throws(DecodeError) -> Int {
     var r = ByteReader(superblock, structure: "catalog.superblock")
     guard try r.u64() == VolumeCatalog.magic else { throw DecodeError(.badMagic, "catalog.superblock") }
@@ -286,7 +290,7 @@ struct VolumeCatalog: Sendable {
     groupPages = group
     return (Int(count) + entriesPerPage - 1) / entriesPerPage
   }
-  /// Takes over the entries in `bytes`, the first of which has this number.
+  /// Decodes and applies consecutive entries, starting with entry number `first`.
   mutating func apply(entries bytes: UnsafeRawBufferPointer, from first: Int, lsn: LSN) throws(DecodeError) {
     guard bytes.count % VolumeCatalog.entrySize == 0 else { throw DecodeError(.invalidField, "catalog.entries") }
     var r = ByteReader(bytes, structure: "catalog.entry")
@@ -316,7 +320,7 @@ struct VolumeCatalog: Sendable {
       if old.state == .live { markDying(number, at: lsn) }
       return
     }
-    // In another group it is another place: what was there before went without this reader's knowing.
+    // A different group means a new mapping: the writer has freed the old one, which this reader still holds.
     if old.state != .free, old.object == object, old.extent == extent, old.group == group {
       entries[number].state = .live
       return
@@ -324,13 +328,13 @@ struct VolumeCatalog: Sendable {
     if old.state != .free { release(number) }
     if find(object: object, extent: extent) != nil { throw DecodeError(.invalidField, "catalog.entry") }
     if let at = freeEntries.lastIndex(of: UInt32(number)) { freeEntries.remove(at: at) }
-    // What was written to the extent before is not known: everything may have been.
+    // Earlier writes to the extent are unknown, so every page counts as written.
     entries[number] = Entry(
       object: object, extent: extent, group: group, touched: UInt32(truncatingIfNeeded: layout.size(of: extent)),
       state: .live)
     link(number)
   }
-  /// Applies a record of object 0: how a reader follows the writer's catalog.
+  /// Applies a log record of object 0, which keeps a reader's catalog in sync with the writer's.
   mutating func apply(_ record: RecordHeader, payload: UnsafeRawBufferPointer) throws(DecodeError) {
     if record.page.index == 0 {
       let bytes = Array(payload) + [UInt8](repeating: 0, count: max(0, VolumeCatalog.superblockSize - payload.count))
@@ -341,7 +345,7 @@ struct VolumeCatalog: Sendable {
     switch record.kind {
     case .discard: throw DecodeError(.invalidField, "catalog.record")
     case .image:
-      // Trailing zeros were left out: whole entries are needed.
+      // An image omits trailing zeros, so pad it to a whole number of entries.
       var bytes = Array(payload)
       while bytes.count % VolumeCatalog.entrySize != 0 { bytes.append(0) }
       try bytes.withUnsafeBytesTyped { raw throws(DecodeError) in try apply(entries: raw, from: first, lsn: record.lsn)
@@ -357,7 +361,7 @@ struct VolumeCatalog: Sendable {
     }
   }
 
-  /// What is wrong with the structure; empty when nothing.
+  /// Returns a description of each violated invariant.
   func checkInvariants() -> [String] {
     var problems: [String] = []
     var counted = [Int](repeating: 0, count: used.count)

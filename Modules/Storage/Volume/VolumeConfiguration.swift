@@ -5,83 +5,84 @@ public import BorealisReplicationPolicy
 ///
 /// Times are in nanoseconds.
 public struct VolumeWriterConfiguration: Sendable {
-  /// Bytes of a page: a power of two from 512 to 65,536.
+  /// The page size in bytes, which is a power of two from 512 to 65,536.
   ///
-  /// The catalog of an existing volume must agree.
+  /// It must match the catalog of an existing volume.
   public var pageSize = 4096
-  /// Pages of an object that are given to a group together.
+  /// The number of pages in an extent, the unit in which pages are assigned to protection groups.
   public var extentPages: UInt64 = 1024
-  /// Pages of an object's first extent: a part of `extentPages`, or 0 where all extents are equal.
+  /// The number of pages in an object's first extent, or 0 if all extents have `extentPages` pages.
   ///
-  /// The next extents end at sixteen times that, and so on. The catalog of an existing volume counts.
+  /// Each further boundary is sixteen times the previous one until `extentPages` is reached. An existing volume uses
+  /// the value in its catalog.
   public var firstExtentPages: UInt64 = 0
-  /// Pages of one protection group (10 GiB with pages of 4 KiB).
+  /// The capacity of a protection group in pages; the default is 10 GiB with pages of 4 KiB.
   public var groupPages: UInt64 = 2_621_440
-  /// Bytes of pages kept in memory.
+  /// The size of the page cache, in bytes.
   public var cacheBytes = 64 << 20
-  /// LAL: no LSN above VDL + this is issued.
+  /// The LSN allocation limit (LAL); the writer issues no LSN above VDL + LAL.
   ///
-  /// Source: P17 §4.2.1 (10,000,000). Counted from the end of the void range until VDL has passed it.
+  /// After a recovery, it is counted from the end of the truncation range until the VDL has passed that range. The
+  /// default follows P17 §4.2.1.
   public var allocationLimit: UInt64 = 10_000_000
-  /// A batch is sent when it has this many bytes, even while another of its group is under way.
+  /// The size at which a batch is sent even if another batch of its group is in flight.
   public var batchBytesMax = 256 << 10
-  /// Whether open batches wait a moment for clients that were just woken: see `CommitHold`.
+  /// Whether group commit briefly delays batches for clients that were just woken; see `CommitHold`.
   public var holdsForWoken = true
-  /// Bytes of records above VDL; a commit beyond it is refused with `.wouldBlock`.
+  /// The maximum size of the records above the VDL, beyond which a commit fails with `.wouldBlock`.
   ///
-  /// A single mini-transaction may be larger, up to `transactionBytesMax`: then nothing else is accepted until it is
+  /// A single mini-transaction may be larger, up to `transactionBytesMax`. No other is then accepted until it is
   /// durable.
   public var bytesInFlightMax = 16 << 20
-  /// Bytes of records of one mini-transaction; beyond it a commit is refused with `.tooLarge`.
+  /// The maximum size of the records of one mini-transaction, beyond which a commit fails with `.tooLarge`.
   ///
-  /// It must fit the log of each node beside what cannot be folded into pages yet, since nothing of it can be folded
-  /// before all of it is durable: half of a node's `logLimit`, by default 1 GiB.
+  /// No part of a mini-transaction can be coalesced until all of it is durable, so it must fit in each node's log
+  /// together with the other uncoalesced records. Use half of a node's `logLimit`, which is 1 GiB by default.
   public var transactionBytesMax = 512 << 20
-  /// Bytes of records after which a read point that is still open is given up, a reader's too.
+  /// The amount of log, in bytes, after which an open read point of the writer or of a reader expires.
   ///
-  /// Nodes cannot fold their logs above the lowest read point: half of a node's `logLimit`, by default 1 GiB, or a
-  /// reader that forgets its transaction would end all commits.
+  /// Nodes cannot coalesce records above the lowest read point, so an abandoned transaction would otherwise fill their
+  /// logs and block all commits. Use half of a node's `logLimit`, which is 1 GiB by default.
   public var readPointBytesMax: UInt64 = 512 << 20
-  /// Bytes of batches of a group that were sent and have no write quorum; what comes on top waits in the writer.
+  /// The maximum size of a group's sent batches that have no write quorum yet; further batches queue in the writer.
   ///
-  /// Below a node's `stagedLimit`, 4 MiB by default, above which it refuses, and half of it, so that a node may be
-  /// late.
+  /// A node rejects batches above its `stagedLimit`, which is 4 MiB by default. Half of that leaves a margin for a node
+  /// that lags.
   public var sendWindowBytes = 2 << 20
-  /// A member that has not acked for this long is sent its missing batches again.
+  /// The time without an acknowledgement after which a member's missing batches are resent.
   public var resendAfter: UInt64 = 100_000_000
-  /// A page read is given up as `.unavailable` when no node has answered for this long; "busy" is an answer.
+  /// The time after which a page read fails with `.unavailable`; a `busy` response restarts it.
   public var readTimeout: UInt64 = 5_000_000_000
   /// A page read that has not been answered for this long is also sent to the next segment.
   public var readHedgeAfter: UInt64 = 20_000_000
-  /// The time between two heartbeats to a group that has news or commits in progress.
+  /// The interval between heartbeats to a group that has commits in progress or needs a new VDL or PGMRPL.
   ///
-  /// Idle groups get none. Each node gets one heartbeat in eight intervals.
+  /// Idle groups get no heartbeats. Each node also gets one heartbeat every eight intervals.
   public var heartbeatInterval: UInt64 = 50_000_000
   /// How long a reader's read point holds back PGMRPL without being renewed.
   public var readerDeadline: UInt64 = 10_000_000_000
-  /// Copies, quorums and placement of groups that the volume grows by.
+  /// The replication policy, which determines the copies, quorums and placement of new groups.
   public var policy: any ReplicationPolicy = AuroraPolicy()
-  /// The nodes that new groups, and new copies in place of lost ones, may be placed on; with none the volume does not
-  /// grow.
+  /// The nodes that are available for new groups and replacement copies; if it is empty, the volume cannot grow.
   public var topology: [NodePlacement] = []
-  /// When members are replaced, and zones given up and taken back, without anybody asking; nil: never.
+  /// The settings for automatically replacing members and for removing and restoring zones, or nil to disable this.
   public var repair: RepairPlanner.Settings?
-  /// What records carry: changes, or whole pages (always whole where the page is in the cache).
+  /// Whether records contain deltas, or a whole image for every change to a cached page.
   public var payload: ReplicationPayload { policy.payload }
-  /// Pages that may be asked for before anybody wants them, where a reader reads one after the other; 0: none.
+  /// The number of pages to prefetch for a sequential scan, or 0 to disable read-ahead.
   ///
-  /// At most an eighth of the cache.
+  /// It is capped at an eighth of the cache.
   public var readAheadPages = 0
   /// Whether page images are compressed, which needs format level 2.
   package var compressesImages = false
-  /// LSNs that it leaves out where a secondary Region may need some for records of its own; 0: it leaves none out.
+  /// The base length of an LSN gap, in which a secondary Region can write its own records; 0 disables gaps.
   package var gap: UInt64 = 0
-  /// Whether the opening has voided less than LAL, so that only the log that the volume mirrors may go on.
+  /// Whether recovery voided fewer than LAL LSNs, so that the volume may only continue to mirror the primary's log.
   package var isMirroring = false
-  /// A fault to plant.
+  /// A deliberate bug, with which tests verify the simulator's checkers.
   package var plantedBug: PlantedBug?
 
-  /// The defaults.
+  /// Creates the default configuration.
   public init() {}
 }
 
@@ -89,33 +90,33 @@ public struct VolumeWriterConfiguration: Sendable {
 ///
 /// Times are in nanoseconds.
 public struct VolumeReaderConfiguration: Sendable {
-  /// Bytes of a page, as the volume has it.
+  /// The page size in bytes, which must match that of the volume.
   public var pageSize = 4096
-  /// Bytes of pages kept in memory.
+  /// The size of the page cache, in bytes.
   public var cacheBytes = 64 << 20
-  /// Bytes of stream records that wait for VDL or for a hole to fill; beyond it the reader attaches anew.
+  /// The maximum size of the records that are received but not yet applied, beyond which the reader attaches again.
   public var streamBytesMax = 64 << 20
-  /// A hole in the stream below VDL for longer than this makes the reader attach anew.
+  /// The time for which a record at or below the VDL may be missing from the stream before the reader attaches again.
   public var holeTimeout: UInt64 = 500_000_000
   /// How often the lowest read point is reported.
   public var reportInterval: UInt64 = 100_000_000
   /// How often an unchanged read point is reported once the reader is idle; 0 means at every `reportInterval`.
   package var idleReportInterval: UInt64 = 0
-  /// Whether the writer is also told of read points that it has given up and that are still in use.
+  /// Whether the reader also reports expired read points that are still open.
   package var reportsLapsedReadPoints = false
-  /// An attach that has not been answered is sent again after this.
+  /// The time after which an unanswered `attach` request is resent.
   public var attachRetryAfter: UInt64 = 200_000_000
-  /// A page read is given up as `.unavailable` when no node has answered for this long; "busy" is an answer.
+  /// The time after which a page read fails with `.unavailable`; a `busy` response restarts it.
   public var readTimeout: UInt64 = 5_000_000_000
   /// A page read that has not been answered for this long is also sent to the next segment.
   public var readHedgeAfter: UInt64 = 20_000_000
-  /// Pages that may be asked for before anybody wants them, where a reader reads one after the other; 0: none.
+  /// The number of pages to prefetch for a sequential scan, or 0 to disable read-ahead.
   ///
-  /// At most an eighth of the cache.
+  /// It is capped at an eighth of the cache.
   public var readAheadPages = 0
-  /// A fault to plant.
+  /// A deliberate bug, with which tests verify the simulator's checkers.
   package var plantedBug: PlantedBug?
 
-  /// The defaults.
+  /// Creates the default configuration.
   public init() {}
 }

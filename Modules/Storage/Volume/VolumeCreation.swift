@@ -1,14 +1,16 @@
 public import BorealisCore
 public import BorealisWire
 
-/// Creates a volume: gives its first groups their members.
+/// The state machine that creates a volume by storing the configurations of its initial groups on their members.
 ///
-/// Group 0 comes last, because its `geometry` vouches for the others: an opener that finds it must find all of them.
-/// Creating again after a crash, with the same groups and a higher epoch, takes up where the first attempt stopped.
-/// Each node is asked what it holds first: a configuration that a writer has changed since is no attempt's, and a
-/// higher epoch must not write over it.
+/// Group 0 is configured last, because its `geometry` holds the number of groups, and a recovery that finds it must be
+/// able to find all of them. After a crash, another attempt with the same groups and a higher epoch resumes the
+/// creation.
+///
+/// Each node is first asked for its inventory. A configuration that a writer has changed shows that the volume is
+/// already in use, and it must not be overwritten with a higher epoch.
 public struct VolumeCreation: ~Copyable, Sendable {
-  /// Where it stands.
+  /// The phases of a creation.
   public enum Phase: String, Sendable, Hashable {
     /// Configuring all groups but the first.
     case configuringGroups
@@ -27,24 +29,24 @@ public struct VolumeCreation: ~Copyable, Sendable {
   private var groups: [GroupConfiguration]
   /// Members of each group that hold its configuration durably.
   private var configured: [MemberSet]
-  /// Nodes that have said what they hold, and hold nothing that stands in the way.
+  /// The nodes that have reported an inventory without a conflicting configuration.
   private var inventoried: [NodeID] = []
   private var nextResend: Instant
 
-  /// Where it stands.
+  /// The current phase.
   public private(set) var phase: Phase
-  /// What the writer needs to begin, once the volume is there.
+  /// The initial state of the writer, once the volume has been created.
   public private(set) var outcome: OpenedVolume?
-  /// Why it gave up.
+  /// The error, if the creation has failed.
   public private(set) var failure: VolumeError?
-  /// The epoch for which it gave up, where that is why: whoever tries again needs a higher one.
+  /// The volume epoch that fenced this attempt, if any; a retry needs a higher one.
   public private(set) var refusedFor: VolumeEpoch?
 
-  /// Prepares the creation of a volume with `groups`, numbered from 0 without a gap; at least one.
+  /// Prepares the creation of a volume with one or more `groups`, which are numbered consecutively from 0.
   ///
   /// - Parameters:
-  ///   - epoch: won in the metadata store by this creation.
-  ///   - opening: drawn at random for this creation alone; see `VolumeRecovery`.
+  ///   - epoch: The volume epoch that the metadata store issued for this attempt.
+  ///   - opening: A random ID that is unique to this attempt; see `VolumeRecovery`.
   public init(
     volume: VolumeID, epoch: VolumeEpoch, instance: PeerID, groups: [GroupConfiguration],
     opening: OpeningID = .none, now: Instant
@@ -65,16 +67,16 @@ public struct VolumeCreation: ~Copyable, Sendable {
     nextResend = now.advanced(byNanoseconds: VolumeRecovery.resendInterval)
   }
 
-  /// Nodes that cannot do what they are asked to for their disks.
+  /// The nodes that reject requests because their disks are full or have failed.
   package private(set) var refusals = DiskRefusals()
 
-  /// Begins.
+  /// Sends the first requests.
   public mutating func start(now: Instant, into out: inout [Outgoing]) {
     nextResend = now.advanced(byNanoseconds: VolumeRecovery.resendInterval)
     ask(into: &out)
   }
 
-  /// Takes a message; malformed ones and those of other volumes are ignored.
+  /// Handles a message, and ignores it if it is malformed or belongs to another volume.
   public mutating func receive(_ bytes: [UInt8], now: Instant, into out: inout [Outgoing]) {
     guard phase != .failed, phase != .opened else { return }
     let decoded: (header: MessageHeader, message: Message)
@@ -109,14 +111,14 @@ public struct VolumeCreation: ~Copyable, Sendable {
     advance(into: &out)
   }
 
-  /// Repeats what was not answered; call every 5 ms or so.
+  /// Resends unanswered requests; call it about every 5 ms.
   public mutating func tick(now: Instant, into out: inout [Outgoing]) {
     guard phase != .failed, phase != .opened, now >= nextResend else { return }
     nextResend = now.advanced(byNanoseconds: VolumeRecovery.resendInterval)
     ask(into: &out)
   }
 
-  /// What it is waiting for, for people: which group, which nodes.
+  /// A description for operators of the group and the nodes for which the creation is waiting.
   public var progress: String {
     switch phase {
     case .opened: return "open"

@@ -1,91 +1,91 @@
 public import BorealisCore
 public import BorealisWire
 
-/// Names somebody who waits for an LSN to become durable; chosen by the shell.
+/// The driver's identifier for a caller that waits for an LSN to become durable.
 public typealias WaiterID = UInt64
-/// Names a page read; chosen by the shell, unique among those under way.
+/// The driver's identifier for a page read, which must be unique among the reads in progress.
 public typealias ReadID = UInt64
 
 /// A page as of some read point.
 public struct PageImage: Hashable, Sendable {
-  /// LSN of the last record applied; `.zero` where the page was never written.
+  /// The LSN of the last record applied, or `.zero` if the page was never written.
   public var lsn: LSN
-  /// The whole page: its count is the page size.
+  /// The contents of the whole page.
   public var bytes: [UInt8]
-  /// Makes an image.
+  /// Creates an image of a page as of `lsn`.
   public init(lsn: LSN, bytes: [UInt8]) {
     self.lsn = lsn
     self.bytes = bytes
   }
 }
 
-/// The end of a page read.
+/// The result of a page read.
 public struct CompletedRead: Sendable {
-  /// The read, as it was named when it began.
+  /// The ID with which the read was started.
   public var id: ReadID
-  /// The page, or why there is none.
+  /// The page or the error.
   public var result: Result<PageImage, VolumeError>
-  /// Makes one.
+  /// Creates the result of the read `id`.
   public init(id: ReadID, result: Result<PageImage, VolumeError>) {
     self.id = id
     self.result = result
   }
 }
 
-/// Something that people or the control plane may want to know of; nothing depends on it.
+/// A notification for operators or the control plane, on whose delivery correctness does not depend.
 public enum VolumeEvent: Sendable, Hashable {
   /// A node refused this instance because of a higher volume epoch.
   case fenced(by: VolumeEpoch)
   /// The volume has grown by this group, which may be written to from now on.
   case grown(ProtectionGroupID)
-  /// Growth is needed and the policy finds no place for another group, or no answer comes.
+  /// A new group is needed, but the policy cannot place it or its members do not respond.
   case growthStalled(ProtectionGroupID, reason: String)
   /// A configuration is in force: decided on a write quorum, or learnt from a node.
   case configured(GroupConfiguration)
   /// A reader attached.
   case readerAttached(PeerID)
-  /// A reader's registration expired; its read point holds nothing back any more.
+  /// A reader's registration expired, so its read point no longer holds back garbage collection.
   case readerExpired(PeerID)
-  /// Read points below this LSN were given up, because too much was written since: see `readPointBytesMax`.
+  /// The read points below this LSN expired because more than `readPointBytesMax` was written after them.
   case readPointsExpired(below: LSN)
   /// This reader (re)attached to its writer at a VDL, with an empty cache.
   case attached(vdl: LSN)
-  /// This reader lost its stream and attaches anew.
+  /// This reader lost its stream and is attaching again.
   case lostStream(reason: String)
-  /// Repair has begun, or taken back, a change of members.
+  /// Repair has started or reverted a membership change.
   case repair(RepairPlanner.Action)
-  /// Repair wanted a change that cannot be made now; it is tried again later.
+  /// A membership change that repair planned is not possible now and will be retried.
   case repairRefused(RepairPlanner.Action, reason: String)
-  /// A node says that its disk is full or failed; told once, until the trouble is over.
+  /// A node's disk is full or has failed; this is reported once per incident.
   case nodeTrouble(NodeID, RejectReason)
-  /// The disk of a node that was full or had failed takes records again.
+  /// A disk that was full or had failed accepts records again.
   case nodeTroubleEnded(NodeID)
 }
 
-/// What a volume's machine wants done, and what it has to tell.
+/// The output of one step of the writer's or reader's state machine, on which the driver must act.
 ///
-/// Reused by the shell, which clears it before each step.
+/// A driver that reuses the value must clear it before each step.
 public struct VolumeEffects: Sendable {
   /// Messages to send, in order.
   public var sends: [Outgoing] = []
   /// Waiters whose LSN is durable now.
   public var durable: [WaiterID] = []
-  /// Waiters that will never know, because the instance is fenced: whether their LSN is durable is unknown.
+  /// The waiters that have failed because the instance is fenced; whether their LSNs are durable is unknown.
   public var failedWaiters: [WaiterID] = []
-  /// Page reads that ended.
+  /// The page reads that have completed.
   public var reads: [CompletedRead] = []
-  /// The new VDL, where it advanced in this step (a reader: the applied VDL).
+  /// The writer's VDL or the reader's applied VDL, if it advanced in this step.
   public var vdl: LSN?
   /// Whether a commit that was refused with `.wouldBlock` may be tried again.
   public var hasRoom = false
   /// Whether the instance is fenced.
   public var isFenced = false
-  /// When the machine wants a `tick`, where the next one would be too late.
+  /// The time at which the state machine needs a `tick`, if the next regular one would be too late.
   public var timer: Instant?
-  /// News for people.
+  /// The events to report.
   public var events: [VolumeEvent] = []
 
-  /// No effects.
+  /// Creates an empty set of effects.
   public init() {}
   /// Clears everything, keeping capacity.
   public mutating func removeAll() {
@@ -99,7 +99,7 @@ public struct VolumeEffects: Sendable {
     timer = nil
     events.removeAll(keepingCapacity: true)
   }
-  /// Whether there is nothing to do or tell.
+  /// Whether there are no effects.
   public var isEmpty: Bool {
     sends.isEmpty && durable.isEmpty && failedWaiters.isEmpty && reads.isEmpty && vdl == nil && !hasRoom
       && !isFenced && timer == nil && events.isEmpty

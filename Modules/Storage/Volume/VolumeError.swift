@@ -56,7 +56,7 @@ public struct VolumeError: Error, Hashable, Sendable, CustomStringConvertible {
   public let detail: String
   /// Advice for this specific cause, or nil if the general `hint` for the code applies.
   public let advice: String?
-  /// Whether an opening has run out of time, and no node has refused anything.
+  /// Whether recovery or creation timed out, rather than failing because nodes rejected it.
   package var isLate = false
 
   /// Creates an error whose outcome is `.notApplied` unless another is given.

@@ -3,9 +3,9 @@ import BorealisReplicationPolicy
 import BorealisWire
 
 extension VolumeEvent: CustomStringConvertible {
-  /// A sentence for whoever operates the volume: what is, and where it is not obvious, what becomes of it.
+  /// A sentence for operators that describes the event and, unless it is obvious, its consequence.
   ///
-  /// It names nodes and zones, not groups, where all groups of a volume tell the same: who listens can tell it once.
+  /// An event that affects many groups alike mentions only nodes and zones, so that listeners can remove duplicates.
   public var description: String {
     switch self {
     case .fenced(let epoch):
@@ -37,7 +37,7 @@ extension GroupConfiguration {
     let copying = copyingNodes.map(\.description).joined(separator: ", ")
     return copying.isEmpty ? "only the copies on \(targetNodes) will be used" : "data is being copied to \(copying)"
   }
-  /// The nodes that shall have the copies once a change under way is over.
+  /// The nodes that will hold the copies when the change in progress is complete.
   private var targetNodes: String {
     let target = isHandedOver ? rule.members : targetMembers
     return members.indices.filter { target.contains(MemberSet(member: $0)) }.map { members[$0].node.description }
@@ -46,7 +46,7 @@ extension GroupConfiguration {
 }
 
 extension RepairPlanner.Action {
-  /// Why, and what is done.
+  /// Describes the action and its reason.
   fileprivate var sentence: String {
     switch plan {
     case .replace(_, let member): "\(reason); replacing it with \(member.node)"

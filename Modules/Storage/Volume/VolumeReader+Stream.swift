@@ -2,7 +2,7 @@ import BorealisCore
 package import BorealisWire
 
 extension VolumeReader {
-  /// Takes a message from the writer or a node; malformed ones and those of other volumes are counted and dropped.
+  /// Handles a message from the writer or a node, and drops it if it is malformed or belongs to another volume.
   public mutating func receive(_ bytes: [UInt8], now: Instant, into e: inout VolumeEffects) {
     guard let (header, message) = try? Message.decode(bytes) else {
       counters.messagesDropped += 1
@@ -10,7 +10,7 @@ extension VolumeReader {
     }
     receive(header, message, now: now, into: &e)
   }
-  /// Takes a message that was decoded, and so checked, before.
+  /// Handles a message that has already been decoded and verified.
   package mutating func receive(
     _ header: MessageHeader, _ message: Message, now: Instant, into e: inout VolumeEffects
   ) {
@@ -50,14 +50,14 @@ extension VolumeReader {
   private mutating func receive(
     _ message: Message, fromWriter header: MessageHeader, now: Instant, into e: inout VolumeEffects
   ) {
-    // A word of an earlier opening of the volume.
+    // Ignore messages from an earlier volume epoch.
     guard header.volumeEpoch >= epoch else { return }
     switch message {
     case .attached(let vdl, let lowest, let tails, let configurations):
       guard phase == .attaching else { return }
       attached(at: vdl, tails: tails, configurations: configurations, header, now: now, into: &e)
-      // Expired: storage refuses reads there, and what is reported must not include them, or new ones would expire with
-      // them.
+      // Read points below `lowest` have expired, and storage rejects reads at them. They must no longer be reported, or
+      // newer read points would expire with them.
       if phase == .loading { _ = pages.readPoints.removeAll(below: lowest) }
     case .stream(let vdl, let batch):
       guard phase == .attaching || header.volumeEpoch == epoch else { return }
@@ -93,7 +93,7 @@ extension VolumeReader {
     let header = MessageHeader(volume: volume, sender: instance, volumeEpoch: epoch, opening: opening)
     e.sends.append(Outgoing(to: writer, bytes: message.encoded(header)))
   }
-  /// The stream cannot be followed any more: begin again with an empty cache, while reads of the head wait.
+  /// Abandons the stream and attaches again with an empty cache; reads of the latest page versions wait until then.
   mutating func lose(_ reason: String, now: Instant, into e: inout VolumeEffects) {
     guard phase == .loading || phase == .attached else { return }
     let hadCatalog = phase == .attached
@@ -157,7 +157,7 @@ extension VolumeReader {
       return
     }
     loader.receive(completion.page, lsn: lsn, image: image, into: &catalog)
-    // A volume whose first mini-transaction is not durable yet: the stream will bring the catalog.
+    // The volume's first mini-transaction is not durable yet, so the catalog will arrive in the stream.
     if loader.phase == .absent { loader.finish() }
     if loader.phase == .failed {
       lose("the volume catalog is damaged", now: now, into: &e)
@@ -222,8 +222,7 @@ extension VolumeReader {
       }
     }
     if applicableCount > 0 {
-      // First: the writer gives the room of extents that no read point needs to others, which the records to come may
-      // tell.
+      // Purge first, because the next records may reuse the entries of discarded extents that no read point needs.
       catalog.purge(upTo: lowestReadPoint)
       formerCatalogs.purge(pages.readPoints)
       guard applyReady(now: now, into: &e) else { return }
@@ -260,12 +259,12 @@ extension VolumeReader {
       scannedCount -= 1
     }
     guard let failure else { return true }
-    // What was applied of the mini-transaction is no state that the volume ever had.
+    // Return to the last consistency point, because a partly applied mini-transaction must not be visible.
     appliedVDL = whole
     lose(failure, now: now, into: &e)
     return false
   }
-  /// Applies one record; what is wrong with it, nil when nothing.
+  /// Applies one record, and returns an error message if it is invalid.
   private mutating func apply(_ header: RecordHeader, _ payload: UnsafeRawBufferPointer) -> String? {
     ensure(header.previousInVolume == appliedVDL, "a reader would skip or repeat a record of the log")
     let number = Int(header.group.value)
@@ -300,13 +299,16 @@ extension VolumeReader {
 
   // MARK: Time
 
-  /// Ends reads that have waited for the stream for too long.
+  /// Fails the reads that have timed out while the reader was not attached.
   private mutating func endWaitingReads(now: Instant, into e: inout VolumeEffects) {
     pages.failUnasked("the reader is not attached to a log stream", now: now, into: &e)
   }
 
   private var hasNewsToReport: Bool { lowestReadPoint != lastReport.lowest || appliedVDL != lastReport.applied }
-  /// The reader is idle after three equal reports, each of which makes the writer repeat a lost end of the stream.
+  /// The time of the next read point report.
+  ///
+  /// The reader counts as idle only after three identical reports. Each makes the writer resend its VDL if the reader
+  /// is behind, which reveals a loss at the end of the stream.
   private var nextReport: Instant {
     let isIdle = lastReport.repeats >= 2 && !hasNewsToReport
     return reportedAt.advanced(
@@ -322,7 +324,7 @@ extension VolumeReader {
 
   /// Performs the work that depends on time: reports, deadlines and attempts to attach again.
   ///
-  /// Call it about every 5 ms. The hosts of this package omit the calls while the reader rests (`restsUntil`).
+  /// Call it about every 5 ms. The drivers in this package omit the calls while the reader is idle (`restsUntil`).
   public mutating func tick(now: Instant, into e: inout VolumeEffects) {
     switch phase {
     case .idle, .fenced: return

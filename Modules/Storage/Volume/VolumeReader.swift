@@ -1,31 +1,34 @@
 public import BorealisCore
 public import BorealisWire
 
-/// A group as a reader sees it: it knows no SCLs, so any full member may be asked.
+/// A reader's view of a protection group, which has no SCLs, so any full segment is a candidate for a read.
 struct ReaderGroup: ReadableGroup, Sendable {
   var configuration: GroupConfiguration
   var tail: TailHistory
   func mayServe(member: Int, upTo lsn: LSN) -> Bool { true }
 }
 
-/// A reader instance: follows the writer's stream, never ahead of durability, and reads pages from the same segments.
+/// The state machine of a read replica, which applies the durable part of the writer's stream to its cache.
 ///
-/// Invariants, checked by `checkInvariants()` (protocol §10):
-/// - I8: what is visible is the volume at the *applied VDL*: a consistency point at or below the writer's VDL; whole
-///   mini-transactions become visible in one step.
-/// - A record for a page in the cache is applied, for a page on its way is queued, for another is dropped.
-/// - The lowest read point in use is reported to the writer; where that is not heard for the deadline, reads are
-///   refused and the reader attaches anew.
+/// It fetches uncached pages from the same segments as the writer. It follows these rules (protocol §10; see also
+/// `checkInvariants()`):
+///
+/// - I8: Reads see the volume at the *applied VDL*, a consistency point at or below the writer's VDL. Each
+///   mini-transaction becomes visible atomically.
+/// - A record is applied if its page is cached, queued if its page is being fetched, and dropped otherwise.
+/// - The lowest open read point is reported to the writer. If no report arrives within the writer's deadline, reads at
+///   old read points are rejected and the reader attaches again.
+///
 /// Source: P17 §4.2.4, P18 §3.3 and §3.4.
 public struct VolumeReader: ~Copyable, Sendable {
   enum Phase: Sendable, Equatable {
     case idle
-    /// Waits for `attached`.
+    /// The reader is waiting for the writer's `attached` message.
     case attaching
-    /// Attached; the catalog is being read.
+    /// The writer has responded, and the catalog is being loaded.
     case loading
     case attached
-    /// A newer writer has the volume: this reader has no source any more.
+    /// A newer writer has opened the volume, so this reader's stream has ended permanently.
     case fenced
   }
   let configuration: VolumeReaderConfiguration
@@ -40,23 +43,23 @@ public struct VolumeReader: ~Copyable, Sendable {
   var reportedAt = Instant.zero
   /// The read points of the last report, and the number of reports before it that had the same ones.
   var lastReport = (lowest: LSN.zero, applied: LSN.zero, repeats: 0)
-  /// Since when a hole below VDL stands in the way.
+  /// The time since which a missing record at or below the VDL has blocked progress.
   var holeSince: Instant?
 
-  /// VDL up to which the stream has been applied: what reads see.
+  /// The LSN up to which the stream has been applied, at which reads see the volume.
   public internal(set) var appliedVDL = LSN.zero
-  /// The writer's VDL as last heard.
+  /// The latest VDL received from the writer.
   public internal(set) var knownVDL = LSN.zero
   var lastAppliedIsConsistencyPoint = true
   var buffer = StreamBuffer()
-  /// Ready records looked at and at or below the known VDL.
+  /// The number of ready records that have been found to be at or below `knownVDL`.
   var scannedCount = 0
-  /// Ready records up to the last consistency point among those.
+  /// The number of scanned records up to and including the last consistency point.
   var applicableCount = 0
 
   var groups: [ReaderGroup] = []
   var catalog: VolumeCatalog
-  /// Catalogs from before the reader attached anew, for read points of that time that are still open.
+  /// The catalogs of earlier attachments, which are kept for read points that are still open.
   var formerCatalogs = FormerCatalogs()
   var loader = CatalogLoader()
   var pages: PageReads
@@ -75,7 +78,7 @@ public struct VolumeReader: ~Copyable, Sendable {
     self.instance = instance
     self.writer = writer
     catalog = VolumeCatalog(pageSize: configuration.pageSize, extentPages: 1, groupPages: 1)
-    // Apart for each life of the instance, so that a late answer to an earlier one is not mistaken.
+    // Request numbers derive from the start time, so that a late response to an earlier instance matches no request.
     let segments = SegmentReads(
       envelope: MessageHeader(volume: volume, sender: instance, volumeEpoch: .zero),
       timeout: configuration.readTimeout, hedgeAfter: configuration.readHedgeAfter,
@@ -87,9 +90,9 @@ public struct VolumeReader: ~Copyable, Sendable {
 
   /// Whether the stream is being followed; reads wait otherwise.
   public var isAttached: Bool { phase == .attached }
-  /// Whether a newer writer has taken the volume: make a new reader for that one.
+  /// Whether a newer writer has opened the volume; following that writer requires a new reader.
   public var isFenced: Bool { phase == .fenced }
-  /// Members and rules of every group as last heard.
+  /// The latest known configuration of every group.
   public var configurations: [GroupConfiguration] { groups.map(\.configuration) }
 
   /// Asks the writer for its stream.
@@ -99,7 +102,7 @@ public struct VolumeReader: ~Copyable, Sendable {
     sendAttach(now: now, into: &e)
   }
 
-  /// Ends all use, and gives the cache's memory back: somebody may hold the instance for long after.
+  /// Stops the reader and frees its cache, because the value itself may be retained for much longer.
   public mutating func close() {
     phase = .idle
     _ = pages.takeCache()
@@ -107,13 +110,12 @@ public struct VolumeReader: ~Copyable, Sendable {
 
   // MARK: Read points
 
-  /// The applied VDL as a read point, held back from garbage collection until it is closed (or the registration
-  /// lapses).
+  /// Opens a read point at the applied VDL, which holds back garbage collection until it is closed or expires.
   public mutating func openReadPoint() -> LSN {
     pages.readPoints.open(appliedVDL)
     return appliedVDL
   }
-  /// Gives a read point back.
+  /// Closes a read point that `openReadPoint` returned.
   public mutating func closeReadPoint(_ lsn: LSN) {
     pages.readPoints.close(lsn)
     if phase == .attached { formerCatalogs.purge(pages.readPoints) }
@@ -138,15 +140,15 @@ public struct VolumeReader: ~Copyable, Sendable {
 
   // MARK: Pages
 
-  /// The page at the applied VDL out of memory, copied into `buffer`; nil when storage must be asked (`read`).
+  /// Copies a cached page at the applied VDL into `buffer` and returns its LSN, or returns nil if `read` is needed.
   public mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
     guard phase == .attached, buffer.count >= configuration.pageSize else { return nil }
     return pages.readCached(page, into: buffer)
   }
 
-  /// The first pages of `object` from `index` on that may hold data, for the applied VDL and every read point in use.
+  /// Returns the first page range of `object`, from `index` on, that may hold data now or at any open read point.
   ///
-  /// Only an attached reader knows (`isAttached`).
+  /// The reader must be attached (`isAttached`).
   public func pagesInUse(of object: ObjectID, from index: UInt64) -> Range<UInt64>? {
     precondition(phase == .attached, "the catalog is not known")
     let now = catalog.pagesInUse(of: object, from: index)
@@ -155,9 +157,10 @@ public struct VolumeReader: ~Copyable, Sendable {
     return now.lowerBound <= before.lowerBound ? now : before
   }
 
-  /// Reads a page at the applied VDL (`readPoint` nil) or at a read point; ends in `VolumeEffects.reads`.
+  /// Starts a page read at `readPoint`, or at the applied VDL if that is nil.
   ///
-  /// While the reader is not attached a read waits, up to the time limit. Errors as for the writer.
+  /// The result is delivered in `VolumeEffects.reads`, with the same errors as for the writer. While the reader is not
+  /// attached, a read at the applied VDL waits until the timeout, and a read at a read point fails immediately.
   public mutating func read(
     _ page: PageID, at readPoint: LSN?, id: ReadID, now: Instant, into e: inout VolumeEffects
   ) {
@@ -165,14 +168,14 @@ public struct VolumeReader: ~Copyable, Sendable {
     if phase == .attached, pages.finishFromCache(id, page, at: readPoint, into: &e) { return }
     pages.cacheMisses += 1
     if let readPoint {
-      // Not the catalog itself: a copy of it would be made for each page.
+      // `former ?? catalog` would copy the catalog for every page read.
       let former = formerCatalogs.catalog(at: readPoint)
       let known = former == nil ? catalog.group(of: page) : former?.group(of: page)
       guard let group = known, Int(group.value) < groups.count else { return e.finish(id, with: pages.zeros) }
       return pages.ask(page, group: group, at: readPoint, purpose: .point(id), groups: groups, now: now, into: &e)
     }
     if pages.pending.join(page, id: id) {
-      // Who has caught up with what was asked for ahead asks for more.
+      // The scan may have caught up with the read-ahead, so request more pages.
       _ = readAhead(now: now, into: &e)
       return
     }
@@ -195,12 +198,12 @@ public struct VolumeReader: ~Copyable, Sendable {
     return nil
   }
 
-  /// True once when somebody who reads one page after the other wants more.
+  /// Returns true once each time a sequential scan needs more pages prefetched.
   ///
-  /// The host then calls `readAhead`, on another thread than theirs.
+  /// The driver then calls `readAhead` on a thread other than that of the scan.
   public mutating func takeReadAheadWish() -> Bool { pages.ahead.takeWish() }
 
-  /// Asks storage for the next pages that are wanted ahead; returns whether there may be more.
+  /// Requests the next run of pages to prefetch, and returns whether more may be due.
   public mutating func readAhead(now: Instant, into e: inout VolumeEffects) -> Bool {
     guard let run = pages.nextRun(isOpen: isAttached) else { return false }
     askForRun(run, isFirstPending: false, now: now, into: &e)
@@ -215,7 +218,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   private var storage: PageReads.Storage<ReaderGroup> {
     PageReads.Storage(catalog: catalog, groups: groups, head: appliedVDL, knowsUntouched: false)
   }
-  /// Asks storage for pages that wait: the page is registered as pending before it is asked for.
+  /// Requests the pending pages that have not been requested yet.
   mutating func issueWaitingReads(now: Instant, into e: inout VolumeEffects) {
     guard phase == .attached else { return }
     var cursor = 0
@@ -227,12 +230,12 @@ public struct VolumeReader: ~Copyable, Sendable {
       }
     }
   }
-  /// Takes the end of a request to storage.
+  /// Handles the result of a request to storage.
   mutating func complete(_ answer: PageReads.Answer, now: Instant, into e: inout VolumeEffects) {
     let leftover = pages.complete(answer, of: storage, now: now, into: &e)
     switch leftover {
     case .catalog(let read): completeCatalog(read, now: now, into: &e)
-    // The writer has given this reader up, or never knew of its read point.
+    // The writer has expired this reader's registration, or never learned of its read point.
     case .headTooOld: lose("a read point has expired", now: now, into: &e)
     case nil: break
     }

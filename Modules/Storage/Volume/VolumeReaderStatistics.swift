@@ -1,43 +1,43 @@
 import BorealisCore
 import BorealisWire
 
-/// What a reader has done since it began, and how far behind its writer it is.
+/// The counters of a reader since it started, and its current replica lag.
 public struct VolumeReaderStatistics: Sendable, Hashable {
-  /// Times that it attached.
+  /// The number of times that the reader has attached.
   public var attaches: UInt64 = 0
-  /// Times that it lost the stream and had to attach anew.
+  /// The number of times that the reader lost the stream and had to attach again.
   public var streamsLost: UInt64 = 0
   /// Records applied to pages in the cache.
   public var recordsApplied: UInt64 = 0
-  /// Records queued for pages on their way.
+  /// Records queued for pages that were being fetched.
   public var recordsQueued: UInt64 = 0
-  /// Records of pages that it does not have.
+  /// Records dropped because their pages were not cached.
   public var recordsDiscarded: UInt64 = 0
-  /// Bytes of records that the writer's stream has brought.
+  /// Bytes of records received from the writer's stream.
   public var streamBytes: UInt64 = 0
-  /// Messages that could not be decoded or did not belong here.
+  /// Messages dropped because they were malformed or unexpected.
   public var messagesDropped: UInt64 = 0
   /// Page reads served from the cache.
   public var cacheHits: UInt64 = 0
   /// Page reads that went to storage.
   public var cacheMisses: UInt64 = 0
-  /// Pages asked for ahead of a reader who reads one after the other.
+  /// Pages prefetched for sequential scans.
   public var pagesAhead: UInt64 = 0
   /// Pages in the cache at the moment.
   public var cachedPages = 0
   /// Bytes of stream messages kept at the moment.
   public var bufferedBytes = 0
-  /// LSNs between the applied VDL and the writer's VDL as last heard.
+  /// The number of LSNs between the applied VDL and the latest VDL received from the writer.
   public var lagRecords: UInt64 = 0
-  /// Timestamp of the last mini-transaction applied, in nanoseconds since 1970: the wall clock less this is the lag.
+  /// The commit time of the last mini-transaction applied, in nanoseconds since 1970; its age is the replica lag.
   public var lastTimestamp: UInt64 = 0
 
-  /// All zero.
+  /// Creates statistics in which all values are zero.
   public init() {}
 }
 
 extension VolumeReader {
-  /// What the reader has done so far, and what it holds.
+  /// The reader's current statistics.
   public var statistics: VolumeReaderStatistics {
     var s = counters
     s.cacheHits = pages.cacheHits
@@ -48,14 +48,13 @@ extension VolumeReader {
     s.lagRecords = knownVDL.value - min(appliedVDL, knownVDL).value
     return s
   }
-  /// Which invariants do not hold, by number; empty when all do.
+  /// Returns a description of each violated invariant, or an empty array if all hold.
   public func checkInvariants() -> [String] {
     var problems = buffer.checkInvariants() + catalog.checkInvariants()
     if appliedVDL > knownVDL { problems.append("I8: applied \(appliedVDL) above the known VDL \(knownVDL)") }
     if !lastAppliedIsConsistencyPoint { problems.append("I8: applied \(appliedVDL) is inside a mini-transaction") }
     problems += pages.cache.checkInvariants(lastIssued: appliedVDL)
-    // Where a mini-transaction could not be applied to its end, the tails are those of the attempt until it is attached
-    // anew.
+    // After a partly applied mini-transaction, the tails can exceed the applied VDL until the reader attaches again.
     for group in groups where phase == .attached && group.tail.current > appliedVDL {
       problems.append("I8: the tail of \(group.configuration.group) is above the applied VDL")
     }

@@ -2,36 +2,37 @@ public import BorealisCore
 public import BorealisReplicationPolicy
 import BorealisWire
 
-// Opening after a zone and one copy more were lost for good (P17 §2.1, "AZ+1"): a read quorum is left, no write quorum.
+// Recovery after the permanent loss of a zone and one more copy (P17 §2.1, "AZ+1"), which leaves a read quorum but no
+// write quorum.
 //
-// Aurora's promise is that a read quorum is enough to make a write quorum anew. With the policy's rule for a lost zone
-// that takes no new copy: of the four members outside the zone three are left, which write by 3/4. Repair goes on from
-// there.
+// Aurora guarantees that a write quorum can be rebuilt from a read quorum. With the policy's rule for a lost zone, this
+// needs no new copy: three of the four members outside the zone remain, and that rule requires three of four. Normal
+// repair then restores the other copies.
 //
-// It takes somebody's word, since silence proves nothing: two read quorums of three can be disjoint, and what looks
-// lost from here may have gone on without us. With the word true, that the disks of these nodes are gone and never come
-// back:
+// An operator must declare the nodes lost, because a timeout proves nothing. Two read quorums of three can be disjoint,
+// so unreachable nodes may have continued on their own. If the declared disks really never return, these conditions
+// make the recovery safe:
 //
-// - Every other node has answered: there is nobody left who could have been acknowledged, or hold a later
+// - Every other node has responded, so no remaining node can hold an unseen acknowledged record or a later
 //   configuration.
-// - Those who answered are a read quorum of the rule in force: the end of the log is found by it, as always, and
-//   everything up to it is on a write quorum of the new rule before anybody hears of that rule.
-// - It opens only when a read quorum of the old rule holds the new configuration: later openers find it.
+// - The responding nodes are a read quorum of the rule in force, so the end of the log is found as usual. All records
+//   up to it are on a write quorum of the new rule before that rule is sent to any node.
+// - The volume opens only when a read quorum of the old rule holds the new configuration, so later recoveries find it.
 extension VolumeRecovery {
-  /// What to go on without.
+  /// A declaration of permanently lost nodes, which allows recovery to proceed without them.
   public struct Rebuild: Sendable {
-    /// Nodes whose disks are gone for good, all of some zone among them.
+    /// The nodes whose disks are permanently lost, which must include all nodes of one zone.
     public var lost: [NodeID]
     /// The volume's policy.
     public var policy: any ReplicationPolicy
-    /// Makes one.
+    /// Creates a declaration that the nodes in `lost` will never return.
     public init(lost: [NodeID], policy: any ReplicationPolicy) {
       self.lost = lost
       self.policy = policy
     }
   }
 
-  /// What the group becomes without the lost zone; nil where its rule can be met as it is, or nothing can be done.
+  /// Returns the group's configuration without the lost zone, or nil if that change is unnecessary or impossible.
   func successor(of id: Int) -> GroupConfiguration? {
     guard let rebuild, let configuration = groups[id].configuration, !configuration.isHandedOver else { return nil }
     let answered = groups[id].answered
@@ -48,7 +49,7 @@ extension VolumeRecovery {
     return nil
   }
 
-  /// Whether everybody who is not said to be lost has answered.
+  /// Whether every node that was not declared lost has responded.
   private func isSilenceExplained(_ id: Int, _ rebuild: Rebuild) -> Bool {
     guard let configuration = groups[id].configuration else { return false }
     return nodes.allSatisfy { node in
@@ -58,7 +59,7 @@ extension VolumeRecovery {
     }
   }
 
-  /// Puts it in force for this opening: from here on it is proposed.
+  /// Makes the group's `successor` the configuration that this recovery proposes.
   mutating func adoptSuccessor(of id: Int) {
     guard let successor = groups[id].successor else { return }
     groups[id].predecessor = groups[id].configuration

@@ -1,12 +1,14 @@
 import BorealisCore
 import BorealisWire
 
-// What is asked of whom, and what people are told meanwhile.
+// The requests that recovery sends in each phase, and its progress messages.
 extension VolumeRecovery {
-  /// Groups that a volume can have: 256 TiB in groups of 10 GiB, rounded up; bounds what a damaged inventory can claim.
+  /// The maximum number of groups, which bounds the effect of a corrupt inventory.
+  ///
+  /// It is enough for 256 TiB in groups of 10 GiB.
   static var groupsMax: Int { 65_536 }
 
-  /// Repeats what the present phase waits for.
+  /// Resends the unanswered requests of the current phase.
   mutating func resend(into out: inout [Outgoing]) {
     for node in nodes where !inventoried.contains(node) { send(.inventoryRequest, to: node, into: &out) }
     if phase == .learning {
@@ -16,7 +18,7 @@ extension VolumeRecovery {
     for id in groups.indices { ask(id, into: &out) }
   }
 
-  /// Asks the group's members for what the present phase needs and they have not given.
+  /// Sends the current phase's requests to the members of a group that have not yet satisfied them.
   mutating func ask(_ id: Int, into out: inout [Outgoing]) {
     guard let configuration = groups[id].configuration else { return }
     switch phase {
@@ -39,7 +41,8 @@ extension VolumeRecovery {
           send(.truncate(list, vdl: chain.vdl, tail: chain.tails[id]), to: member.node, group: id, into: &out)
         }
       }
-      // Who answered and is no member (any more) may have missed that; no peer's word would do now.
+      // A node that responded but is no longer a member may have missed its removal, and would not accept it from a
+      // peer at this point.
       for answer in groups[id].answers where isProposed && configuration.index(of: answer.node) == nil {
         send(.configure(configuration), to: answer.node, group: id, into: &out)
       }
@@ -48,12 +51,14 @@ extension VolumeRecovery {
     }
   }
 
-  /// Gives members that say that they have no segment an empty one, which then counts for the read quorum, catches up,
-  /// and counts for repair.
+  /// Creates an empty segment on each member that reports having none.
   ///
-  /// They were down when the group was made, and never acknowledged anything of it: "nothing" is a true answer. A node
-  /// that has lost its disk does not come back under its old number (`FaultModel.md`), and one that a later
-  /// configuration has left out refuses this one and names that: so nobody who says so has forgotten anything.
+  /// The segment counts toward the read quorum, and toward the write quorum after it has caught up.
+  ///
+  /// This is safe because such a member was down when the group was created and has never acknowledged one of its
+  /// records. It cannot have lost a segment: a node that loses its disk never returns with the same ID
+  /// (`FaultModel.md`), and a node that a later configuration removed rejects this configuration and reports the later
+  /// one.
   private func giveMissingSegments(_ id: Int, _ configuration: GroupConfiguration, into out: inout [Outgoing]) {
     let group = groups[id]
     guard id < geometry, !group.lacking.isEmpty else { return }
@@ -63,12 +68,12 @@ extension VolumeRecovery {
     }
   }
 
-  /// Tells members that have not heard of the list that this recovery honours.
+  /// Sends the newest truncation list found to the members that have an older one.
   ///
-  /// One that was away at an earlier opening may have followed its chain into a range that the list voids: what its
-  /// peers send would never link to that. Gossip must not bring the list once a member is sampled, but the opener may:
-  /// it has found the list, so its own will hold all of its ranges. VDL is left as the member knows it, out of void
-  /// ranges.
+  /// A member that missed an earlier recovery may have an SCL inside a truncation range, and the records from its peers
+  /// would never link to it. Gossip must not deliver the list after a member has responded to `prepare`. Recovery may
+  /// deliver it, because its own list will include all ranges of the one that it found. The message carries the
+  /// member's own known VDL, lowered to the start of any range that contains it.
   private func bringFoundList(_ id: Int, into out: inout [Outgoing]) {
     guard id < geometry, let chain else { return }
     for answer in groups[id].answers where answer.truncation.epoch < found.epoch {
@@ -78,9 +83,9 @@ extension VolumeRecovery {
     }
   }
 
-  /// Whether the configuration is to be sent to this member before truncation ends.
+  /// Whether the configuration should be sent to this member during truncation.
   ///
-  /// A member of the rule in force that has not answered is left alone: it will be configured by the writer.
+  /// A member of the rule in force that has not responded is skipped, and the writer configures it later.
   private func mayBeConfigured(_ node: NodeID, _ id: Int, _ configuration: GroupConfiguration) -> Bool {
     let group = groups[id]
     guard let index = configuration.index(of: node) else { return false }
@@ -103,7 +108,7 @@ extension VolumeRecovery {
     }
   }
 
-  /// Step 6: members behind the tail pull from one that has it; another one each time.
+  /// Asks the members that are behind the tail to fetch records from a complete member, rotating the source (step 6).
   private mutating func askToCatchUp(_ id: Int, _ configuration: GroupConfiguration, into out: inout [Outgoing]) {
     guard let chain, id < geometry, plantedBug != .skipRepairBeforeOpening else { return }
     let tail = chain.tails[id]
@@ -113,7 +118,7 @@ extension VolumeRecovery {
     groups[id].sourceTurn += 1
     var turn = groups[id].sourceTurn
     for (index, member) in configuration.members.enumerated() where !complete.contains(MemberSet(member: index)) {
-      // Only those that have promised: others may still hold a list that takes records away again.
+      // Skip members that have not promised the epoch, because they may hold a list that would void the records again.
       guard groups[id].answers.contains(where: { $0.node == member.node }) else { continue }
       let source = configuration.members[sources[turn % sources.count]].node
       turn += 1
@@ -121,7 +126,7 @@ extension VolumeRecovery {
     }
   }
 
-  /// What it is waiting for, for people: which group, which nodes.
+  /// A description for operators of the group and the nodes for which recovery is waiting.
   public var progress: String {
     switch phase {
     case .opened: return "open"
@@ -152,7 +157,7 @@ extension VolumeRecovery {
     }
   }
 
-  /// The nodes of which the first group without a quorum needs more.
+  /// The nodes that are missing from the first group that has no quorum yet.
   package var awaitedNodes: [NodeID] {
     guard phase != .learning else { return nodes.filter { !inventoried.contains($0) } }
     guard let id = groups.prefix(geometry).firstIndex(where: { !$0.isReady }),

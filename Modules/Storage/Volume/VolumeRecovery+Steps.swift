@@ -1,17 +1,18 @@
 import BorealisCore
 import BorealisWire
 
-// The steps of protocol §6, and what each answer does to them.
+// The response handlers and phase transitions of recovery. The step numbers refer to protocol §6, and the rules R1 to
+// R8 are listed on `VolumeRecovery`.
 extension VolumeRecovery {
-  // MARK: Answers
+  // MARK: Responses
 
-  /// A configuration was seen.
+  /// Adopts a configuration that a node has reported, if it supersedes the known one.
   mutating func learn(_ configuration: GroupConfiguration, into out: inout [Outgoing]) {
     let id = Int(configuration.group.value)
     guard phase != .failed, id < VolumeRecovery.groupsMax else { return }
     guard configuration.proposedBy <= epoch else { return fail(by: configuration.proposedBy) }
-    // Another one that turns up now is not decided: a decided one would have been seen on a read quorum, all of which
-    // had promised. Ours has the higher ballot, and replaces it.
+    // A configuration that first appears during truncation is undecided, because the read quorum that promised this
+    // epoch would have reported a decided one. This recovery's proposal has a higher ballot and replaces it.
     guard phase != .truncating else { return }
     while groups.count <= id { groups.append(RecoveryGroup()) }
     if let known = groups[id].configuration, !configuration.supersedes(known) { return }
@@ -28,7 +29,7 @@ extension VolumeRecovery {
     ask(id, into: &out)
   }
 
-  /// A node has promised the epoch (unless a bug is planted) and says what it holds.
+  /// Handles a response to `prepare`, in which a node promises the epoch and reports the state of its segment.
   mutating func prepared(
     _ answer: RecoveryAnswer, group: ProtectionGroupID, by promised: VolumeEpoch, into out: inout [Outgoing]
   ) {
@@ -40,11 +41,11 @@ extension VolumeRecovery {
       }
       if isFencingSampled { return refresh(id) }
     } else if promised != epoch {
-      return  // R1: an answer to an earlier opener, still on its way.
+      return  // R1: This is a delayed response to an earlier recovery.
     }
     if let known = groups[id].answers.firstIndex(where: { $0.node == answer.node }) {
-      // Once promised, a segment only gains records. What it says later differs for this opener only if it has adopted
-      // a truncation list meanwhile.
+      // After its promise, a segment can only gain records. A repeated response matters only if the segment has adopted
+      // a newer truncation list in the meantime.
       guard answer.truncation.epoch > groups[id].answers[known].truncation.epoch else { return }
       groups[id].answers[known] = answer
       groups[id].completeness[known] = answer.status.scl
@@ -52,11 +53,11 @@ extension VolumeRecovery {
       groups[id].answers.append(answer)
       groups[id].completeness.append(answer.status.scl)
     }
-    // R2: a late answer may bring a truncation list that must be honoured, or more of the log.
+    // R2: A late response may contain more of the log, or a truncation list that must be honored.
     if phase == .repairing, plantedBug != .recoverWithTwoAnswers { startOver() } else { refresh(id) }
   }
 
-  /// A segment's status came.
+  /// Updates a segment's completeness from a status message.
   mutating func heard(
     _ status: SegmentStatus, from node: NodeID, header: MessageHeader, into out: inout [Outgoing]
   ) {
@@ -65,7 +66,8 @@ extension VolumeRecovery {
       let known = groups[id].answers.firstIndex(where: { $0.node == node })
     else { return }
     if status.truncationEpoch == epoch {
-      // It holds our list, so its SCL is exact; the first `truncated` sets what counts, later ones only add.
+      // The segment holds this recovery's list, so its SCL is exact. Its first `truncated` response resets the
+      // completeness, and later messages can only raise it.
       guard groups[id].truncated.contains(node) else { return }
       groups[id].completeness[known] = max(groups[id].completeness[known], status.scl)
     } else if status.truncationEpoch > groups[id].answers[known].truncation.epoch {
@@ -78,7 +80,7 @@ extension VolumeRecovery {
     refresh(id)
   }
 
-  /// A node holds our list durably.
+  /// Records that a node holds this recovery's truncation list durably.
   mutating func truncated(_ status: SegmentStatus, by node: NodeID, header: MessageHeader) {
     let id = Int(header.group.value)
     guard phase == .truncating, header.volumeEpoch == epoch, status.truncationEpoch == epoch, id < geometry else {
@@ -89,7 +91,7 @@ extension VolumeRecovery {
     if let known = groups[id].answers.firstIndex(where: { $0.node == node }) {
       groups[id].completeness[known] = status.scl
     } else {
-      // It answers only now; what it held before does not matter any more.
+      // This is the node's first response, and its state before the truncation no longer matters.
       groups[id].answers.append(
         RecoveryAnswer(
           node: node, status: status, truncation: list, retention: Retention(), configuration: configuration, links: [])
@@ -99,7 +101,7 @@ extension VolumeRecovery {
     refresh(id)
   }
 
-  /// A node holds a configuration durably.
+  /// Records that a node holds a configuration durably.
   mutating func configured(_ configuration: GroupConfiguration, by node: NodeID) {
     let id = Int(configuration.group.value)
     guard id < groups.count, let mine = groups[id].configuration, configuration.isSameProposal(as: mine) else { return }
@@ -116,7 +118,7 @@ extension VolumeRecovery {
 
   // MARK: Phases
 
-  /// Goes on as far as the answers allow.
+  /// Advances through as many phases as the responses allow.
   mutating func advance(into out: inout [Outgoing]) {
     if phase == .learning, isEveryGroupKnown { enter(.preparing) }
     if phase == .preparing, isEveryGroupReady, isGraceOver {
@@ -136,7 +138,7 @@ extension VolumeRecovery {
       settleList()
       for id in 0..<geometry { propose(in: id) }
       enter(.truncating)
-      isFirstProposed = isEveryOtherGroupReady  // there is no other
+      isFirstProposed = isEveryOtherGroupReady  // True if group 0 is the only group.
       for id in 0..<geometry { ask(id, into: &out) }
     }
     if phase == .truncating, !isFirstProposed, isEveryOtherGroupReady {
@@ -152,14 +154,14 @@ extension VolumeRecovery {
     recount()
   }
 
-  /// More is known than when VDL' was found: find it again.
+  /// Discards the recovered VDL, so that it is computed again from newer responses.
   private mutating func startOver() {
     chain = nil
     for id in groups.indices { groups[id].successor = nil }
     enter(isEveryGroupKnown ? .preparing : .learning)
   }
 
-  /// Whether of every group that group 0 speaks of a configuration is known that may be the decided one (R8).
+  /// Whether every group that group 0 counts has a known configuration that may be the decided one (R8).
   private var isEveryGroupKnown: Bool {
     for id in 0..<geometry where !isKnown(id) { return false }
     return geometry > 0
@@ -172,7 +174,7 @@ extension VolumeRecovery {
   /// Whether all groups but group 0 meet the phase's condition.
   private var isEveryOtherGroupReady: Bool { readyCount - (groups[0].isReady ? 1 : 0) == geometry - 1 }
 
-  /// Forgets the answers and asks for them again (R6): promises stand, and what was held then is held now.
+  /// Discards the responses and requests them again (R6), which is safe because nodes keep their promises and records.
   mutating func sampleAgain(into out: inout [Outgoing]) {
     for id in groups.indices {
       groups[id].answers.removeAll()
@@ -213,13 +215,14 @@ extension VolumeRecovery {
       if !configuration.isCommitQuorum(group.members { group.configured.contains($0) }) { return false }
       if plantedBug == .skipTruncation { return true }
       guard configuration.isCommitQuorum(group.members { group.truncated.contains($0) }) else { return false }
-      // Once more: a segment that adopted some other list between its answer and ours may have dropped records.
+      // Check completeness again, because a segment that adopted another list after responding may have dropped
+      // records.
       if plantedBug == .skipRepairBeforeOpening { return true }
       return configuration.isCommitQuorum(group.members(completeTo: chain.tails[id]))
     }
   }
 
-  /// Looks at one group's condition again.
+  /// Reevaluates whether one group is ready.
   mutating func refresh(_ id: Int) {
     guard id < geometry else { return }
     let ready = isReady(id)
@@ -229,7 +232,7 @@ extension VolumeRecovery {
     }
   }
 
-  /// Looks at every group's condition again.
+  /// Reevaluates whether each group is ready.
   mutating func recount() {
     readyCount = 0
     for id in groups.indices {
@@ -240,7 +243,7 @@ extension VolumeRecovery {
 
   // MARK: Steps 3 to 8
 
-  /// Steps 3 to 5.
+  /// Computes the end of the log from the responses (steps 3 to 5).
   private mutating func findEnd() {
     found = TruncationList()
     for group in groups.prefix(geometry) {
@@ -265,7 +268,7 @@ extension VolumeRecovery {
     }
   }
 
-  /// From here on VDL' stands.
+  /// Builds this epoch's truncation list, after which the recovered VDL must not change (R2).
   private mutating func settleList() {
     guard let chain else { return }
     // An epoch that has left no list is normally that of a failed attempt. If a disk was rolled back, however, it may
@@ -276,9 +279,10 @@ extension VolumeRecovery {
     if plantedBug == .reuseLSNAfterRecovery { list.ranges = found.ranges }
   }
 
-  /// Puts the group's configuration, or what it becomes without lost copies, under this epoch's ballot (R4).
+  /// Proposes the group's configuration, or its `successor`, with this epoch as the ballot (R4).
   ///
-  /// The records up to the tail may be on the rule in force alone, so the hydration target rises to the tail.
+  /// Only the members of the rule in force may have the records up to the tail, so the hydration target rises to the
+  /// tail.
   private mutating func propose(in id: Int) {
     adoptSuccessor(of: id)
     guard var configuration = groups[id].configuration else { return }
@@ -288,7 +292,7 @@ extension VolumeRecovery {
     groups[id].configured.removeAll()
   }
 
-  /// Step 8.
+  /// Builds the initial state of the writer (step 8).
   private mutating func open() {
     guard let chain else { return }
     var opened: [OpenedGroup] = []

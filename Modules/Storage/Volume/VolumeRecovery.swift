@@ -1,43 +1,46 @@
 public import BorealisCore
 public import BorealisWire
 
-/// Opens an existing volume for writing: fences the old writer, finds the end of the kept log, repairs, voids the rest.
+/// The state machine that opens an existing volume for writing.
 ///
-/// Protocol §6, in that order; its step 1, winning the volume epoch in the metadata store, is the shell's.
+/// It fences the previous writer, finds the end of the log, copies the log up to there to write quorums, and voids the
+/// rest. The numbers below are the steps of protocol §6, and VDL' is the recovered VDL. The driver performs step 1,
+/// which obtains the volume epoch from the metadata store.
 ///
-///     phase        asks                         leaves when
-///     learning     inventoryRequest             a configuration of every group is known (group 0 says how many; R8)
+///     phase        sends                        ends when
+///     learning     inventoryRequest             a configuration of every group is known (group 0 has the count; R8)
 ///     preparing    prepare              (2)     read quorums have promised the epoch; then steps 3-5, `RecoveredChain`
 ///     repairing    catchUp              (6)     write quorums have SCL >= tail(g, VDL')
 ///     truncating   truncate, configure  (7)     write quorums hold the truncation list and the configuration
 ///     opened | failed
 ///
-/// - R1: an answer counts only if it was given after its node had promised this epoch (else a commit acknowledged
-///   between sampling and fencing would be annulled).
-/// - R2: VDL' may still be found anew while repairing, when a node answers late; from the first `truncate` on it
-///   stands, because a list must never have two contents under one epoch.
-/// - R3: no `truncate` before step 6 has ended for every group: so the lower end of any range ever found is on write
-///   quorums.
-/// - R4: the configuration in which the volume is opened is decided by this opening: proposed again with this epoch as
-///   ballot, and on a write quorum. That a found one is on a write quorum *now* does not say that it is decided: peers
-///   hand it on, also where a later opener has not seen it and has gone on without it.
-/// - R5: nothing is concluded from silence: with less than a read quorum it waits, and says for whom.
+/// - R1: A response counts only if its node had already promised this epoch. Otherwise a commit that was acknowledged
+///   between the response and the fencing would be voided.
+/// - R2: A late response can change VDL' during repair. VDL' is fixed once this epoch's truncation list has been sent,
+///   because one epoch must never have two different lists.
+/// - R3: The new list is not sent until step 6 is complete for every group. The log up to the lower end of any
+///   truncation range is therefore on write quorums.
+/// - R4: Recovery decides each configuration again, by storing it on a write quorum with this epoch as its ballot
+///   (`proposedBy`). Finding a configuration on a write quorum does not prove that it was decided, because gossip
+///   spreads it even if a later recovery missed it and continued without it.
+/// - R5: Nothing is inferred from a missing response. Without a read quorum, recovery waits and reports the missing
+///   nodes.
+/// - R6: If repair makes no progress, recovery restarts at step 2, because a node that has become unreachable may be
+///   the only one with the end of the log. A record that a whole read quorum lacks was never acknowledged.
+/// - R7: Copies are abandoned only if an operator has declared their disks permanently lost and all other nodes have
+///   responded; see `VolumeRecovery+Rebuild`.
+/// - R8: Group 0 is proposed after all other groups are decided under the same ballot, as in creation and growth. Every
+///   group that group 0 counts therefore has a decided configuration with at least the ballot of group 0. A
+///   configuration with a lower ballot is ignored even if a read quorum of its own members holds it, because a writer
+///   that crashed while adding a group may have left it behind.
 ///
-/// - R6: while repairing gets nowhere, sampling begins again: a node that has fallen silent since may have been the
-///   only one with the end of the log. What all others lack was never acknowledged, as they are a read quorum.
-/// - R7: copies are given up only where somebody has said that their disks are gone for good, and everybody else has
-///   answered; see `VolumeRecovery+Rebuild`.
-/// - R8: group 0 is proposed last, when the others are decided under the same ballot (so do creation and growth). So a
-///   group that group 0 speaks of has a decided configuration of at least group 0's ballot, and one of a lower ballot
-///   is not it: what a writer that died while it grew has left somewhere, perhaps on a read quorum of its own.
-///
-/// Every request is repeated until answered, and every message is idempotent. A node that has lost its disk must not
-/// come back under its old identity: it would answer for records that it has forgotten. Members that say that they hold
-/// no segment have never held one, and are given it.
+/// Every request is idempotent and is resent until it is answered. A node that has lost its disk must not return with
+/// the same ID, because it would count toward a read quorum without the records that it had acknowledged. A member that
+/// reports no segment has therefore never had one, and is given an empty one.
 public struct VolumeRecovery: ~Copyable, Sendable {
-  /// Where it stands.
+  /// The phases of a recovery.
   public enum Phase: String, Sendable, Hashable {
-    /// Finding out which groups there are and who holds them.
+    /// Discovering the groups and their members.
     case learning
     /// Fencing the old writer.
     case preparing
@@ -51,11 +54,11 @@ public struct VolumeRecovery: ~Copyable, Sendable {
     case failed
   }
 
-  /// Requests that were not answered are repeated this often.
+  /// The interval at which unanswered requests are resent, in nanoseconds.
   static let resendInterval: UInt64 = 50_000_000
-  /// Ticks that it waits for more answers than a read quorum.
+  /// The number of ticks to wait for further responses once every group has a read quorum.
   static let graceTicks = 4
-  /// Ticks without progress in repairing after which nodes are asked again what they hold.
+  /// The number of ticks without progress in repair after which recovery restarts at step 2 (R6).
   static let stallTicks = 400
 
   let volume: VolumeID
@@ -63,62 +66,62 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   let opening: OpeningID
   let instance: PeerID
   let allocationLimit: UInt64
-  /// What to go on without, where that is what opening takes.
+  /// The nodes that were declared lost, which are removed only if recovery cannot complete otherwise.
   let rebuild: Rebuild?
-  /// Whom to ask for their inventory: those given, and all that any configuration names.
+  /// The nodes to ask for their inventory: those passed to `init` and the members of all known configurations.
   var nodes: [NodeID]
-  /// Nodes whose inventory has come.
+  /// The nodes whose inventory has been received.
   var inventoried: [NodeID] = []
-  /// By group id.
+  /// The state of each group, indexed by group ID.
   var groups: [RecoveryGroup] = []
-  /// How many groups there are: from group 0's configuration.
+  /// The number of groups according to the configuration of group 0.
   var geometry = 0
-  /// Groups below `geometry` that meet the present phase's condition.
+  /// The number of groups below `geometry` that meet the current phase's condition.
   var readyCount = 0
-  /// The truncation list to write, once it stands.
+  /// The truncation list to write, which is set when repair is complete.
   var list = TruncationList()
-  /// The list found: of the highest epoch among the answers.
+  /// The truncation list with the highest epoch among the responses.
   var found = TruncationList()
   var chain: RecoveredChain?
   /// Ticks since read quorums were complete.
   var ticksReady = 0
   /// Ticks in the phase `repairing` without any progress.
   var ticksStalled = 0
-  /// Whether group 0's configuration may be told (R8).
+  /// Whether the configuration of group 0 may be sent (R8).
   var isFirstProposed = false
   var nextResend: Instant
   var obstacle: RecoveredChain.Obstacle?
-  /// Nodes that cannot do what they are asked to for their disks.
+  /// The nodes that reject requests because their disks are full or have failed.
   package private(set) var refusals = DiskRefusals()
-  /// Highest volume epoch that a node named below ours, and its opening.
+  /// The highest volume epoch in any response, and its opening ID; used only by the planted bug `sampleBeforeFencing`.
   var highestEpochSeen = VolumeEpoch.zero
   var openingSeen = OpeningID.none
-  /// Only with the bug `sampleBeforeFencing`: whether sampling has ended and fencing has begun.
+  /// Whether the planted bug `sampleBeforeFencing` has collected its responses and started fencing.
   var isFencingSampled = false
   package var plantedBug: PlantedBug?
   /// Whether the LSNs of a writer whose truncation list was not found are voided too: see `settleList`.
   package var voidsUnknownWriters = false
 
-  /// Where it stands.
+  /// The current phase.
   public internal(set) var phase: Phase = .learning
-  /// What the writer needs to begin, once the volume is open.
+  /// The initial state of the writer, once recovery is complete.
   public internal(set) var outcome: OpenedVolume?
-  /// Why it gave up: only ever because the epoch, or a newer one, is somebody else's.
+  /// The error, if recovery has failed; the only cause is that another attempt holds this epoch or a newer one.
   public internal(set) var failure: VolumeError?
-  /// The epoch for which it gave up, as a node named it: whoever tries again needs a higher one.
+  /// The volume epoch that fenced this attempt, if any; a retry needs a higher one.
   public internal(set) var refusedFor: VolumeEpoch?
 
-  /// Prepares an opening of `volume`.
+  /// Prepares a recovery of `volume`.
   ///
   /// - Parameters:
-  ///   - epoch: won in the metadata store by this opening.
-  ///   - opening: drawn at random for this opening, never used by another, not even by a restart of this one: should
-  ///     the metadata store give the epoch out twice, one of the two gets nowhere.
-  ///   - instance: who asks: answers go there.
-  ///   - nodes: all storage nodes that may hold segments.
-  ///   - allocationLimit: the LSNs to be voided: LAL, not below that of any writer that ever had the volume open. Only
-  ///     a secondary Region gives less, which issues the same records again and no others.
-  ///   - rebuild: nodes whose disks are gone for good, to go on without where a write quorum cannot be had with them.
+  ///   - epoch: The volume epoch that the metadata store issued for this attempt.
+  ///   - opening: A random ID that no other attempt uses, including a restart of this one. If the metadata store issues
+  ///     an epoch twice, it ensures that only one of the attempts can succeed.
+  ///   - instance: The peer to which nodes send their responses.
+  ///   - nodes: All storage nodes that may hold segments.
+  ///   - allocationLimit: The number of LSNs to void, which must be at least the LAL of every earlier writer. Only a
+  ///     secondary Region may pass less, because it reissues exactly the same records.
+  ///   - rebuild: The permanently lost nodes, which are removed if no write quorum is possible otherwise.
   public init(
     volume: VolumeID, epoch: VolumeEpoch, instance: PeerID, nodes: [NodeID], allocationLimit: UInt64,
     rebuild: Rebuild? = nil, opening: OpeningID = .none, now: Instant
@@ -133,13 +136,13 @@ public struct VolumeRecovery: ~Copyable, Sendable {
     nextResend = now.advanced(byNanoseconds: VolumeRecovery.resendInterval)
   }
 
-  /// Begins: asks all nodes what they hold.
+  /// Starts recovery by requesting the inventory of every node.
   public mutating func start(now: Instant, into out: inout [Outgoing]) {
     for node in nodes { send(.inventoryRequest, to: node, into: &out) }
     nextResend = now.advanced(byNanoseconds: VolumeRecovery.resendInterval)
   }
 
-  /// Takes a message; malformed ones and those of other volumes are ignored.
+  /// Handles a message, and ignores it if it is malformed or belongs to another volume.
   public mutating func receive(_ bytes: [UInt8], now: Instant, into out: inout [Outgoing]) {
     guard phase != .failed, phase != .opened else { return }
     let decoded: (header: MessageHeader, message: Message)
@@ -184,7 +187,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
     if phase != .failed { advance(into: &out) }
   }
 
-  /// Repeats what was not answered; call every 5 ms or so.
+  /// Resends unanswered requests; call it about every 5 ms.
   public mutating func tick(now: Instant, into out: inout [Outgoing]) {
     switch phase {
     case .learning, .truncating: break
@@ -200,7 +203,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
     resend(into: &out)
   }
 
-  /// Checks what must hold between any two steps; empty when it does.
+  /// Returns a description of each violated invariant, or an empty array if all hold.
   public func checkInvariants() -> [String] {
     var broken: [String] = []
     let ready = groups.prefix(geometry).count { $0.isReady }
@@ -227,7 +230,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
     refusedFor = newer
     failure = VolumeError(.fenced, operation: "open", detail: VolumeRecovery.refusal(newer, of: epoch))
   }
-  /// Why an opening at `epoch` gives up, for people.
+  /// Returns the error detail for an attempt at `epoch` that was fenced by `newer`.
   static func refusal(_ newer: VolumeEpoch, of epoch: VolumeEpoch) -> String {
     newer > epoch
       ? "volume epoch \(newer) is newer than \(epoch)" : "volume epoch \(epoch) was granted to another recovery attempt"

@@ -2,23 +2,23 @@ import BorealisCore
 import BorealisReplicationPolicy
 import BorealisWire
 
-/// Drives repair: asks the nodes how they are, asks the planner what to do, and begins it, about once a second.
+/// Schedules the writer's health checks of storage nodes and runs `RepairPlanner`, about once per second.
 ///
-/// Members of groups are heard of anyway, by their acks to records and heartbeats. What is asked besides, once a check:
-/// each member node for the status of one of its groups in turn (is it damaged?), and of each group that it said was
-/// damaged; a node in no group for its inventory, so that a spare is known to be up, and so that one that was left out
-/// while it was away hears of it.
+/// Acknowledgements of records and heartbeats already show which members are up. To detect corruption, each check also
+/// asks every member node for the status of one of its groups in turn, and of each group that it has reported as
+/// damaged. A node that is in no group is asked for its inventory. This shows whether a spare is up, and finds nodes
+/// that were removed from a group while they were down.
 ///
-/// The planner reads all groups, so it is not asked while the last review found every group healthy and nothing has
-/// changed since.
+/// The planner examines all groups, so it is skipped if its last run found every group healthy and nothing has changed
+/// since.
 struct VolumeRepair: Sendable {
   typealias Question = (message: Message, group: Int, node: NodeID)
 
   private enum NodeState { case down, returning, up }
 
-  /// How long a group is left alone after it refused a change.
+  /// The number of checks for which a group is skipped after a change was rejected.
   static let refusalChecks: UInt64 = 10
-  /// Groups with damage that are asked for in one check.
+  /// The maximum number of damaged segments whose status is requested in one check.
   static let damagedAsked = 64
 
   var planner: RepairPlanner
@@ -26,9 +26,9 @@ struct VolumeRepair: Sendable {
   private var nextCheck: Instant
   /// The states of the nodes at the last review, if that found every group healthy and is still valid.
   private var healthyWith: [NodeState]?
-  /// The next group to ask each node for, by place of the node.
+  /// The next group whose status to request from each node, indexed like `nodes`.
   private var cursors: [UInt32]
-  /// Groups that refused a change, and until when they are left alone.
+  /// The groups for which a change was rejected, and the time until which each is skipped.
   private var postponed: [(group: ProtectionGroupID, until: Instant)] = []
 
   init(_ settings: RepairPlanner.Settings, policy: any ReplicationPolicy, topology: [NodePlacement], now: Instant) {
@@ -38,7 +38,7 @@ struct VolumeRepair: Sendable {
     cursors = [UInt32](repeating: 0, count: nodes.count)
   }
 
-  /// Whether it is time to look; then the next time is set.
+  /// Returns whether a check is due, and if so schedules the next one.
   mutating func isCheckDue(now: Instant) -> Bool {
     nodes.tick(now: now)
     guard now >= nextCheck else { return false }
@@ -47,7 +47,7 @@ struct VolumeRepair: Sendable {
     return true
   }
 
-  /// When the next tick is needed; `NodeHealthTracker` takes a longer gap for a pause of this process.
+  /// The time of the next required tick; `NodeHealthTracker` would interpret a long gap as a pause of this process.
   var nextTick: Instant { min(nextCheck, nodes.lastTick.advanced(byNanoseconds: planner.settings.downAfter / 8)) }
 
   /// Makes the next check review all groups.
@@ -70,7 +70,7 @@ struct VolumeRepair: Sendable {
       }
   }
 
-  /// Says what is to be done now, and notes in the groups since when their members are ailing.
+  /// Updates how long each member has been unhealthy, and returns the planner's actions.
   func actions(for groups: inout [WriterGroup], now: Instant) -> [RepairPlanner.Action] {
     var known: [RepairPlanner.GroupHealth] = []
     known.reserveCapacity(groups.count)
@@ -82,13 +82,13 @@ struct VolumeRepair: Sendable {
     }
     return planner.plan(groups: known, nodes: nodes.health(now: now), now: now)
   }
-  /// Leaves a group alone for a while, because it has refused a change.
+  /// Skips a group for `refusalChecks` checks after a change was rejected.
   mutating func postpone(_ group: ProtectionGroupID, now: Instant) {
     reviewAllGroups()
     postponed.append((group, now.advanced(byNanoseconds: VolumeRepair.refusalChecks * planner.settings.checkEvery)))
   }
 
-  /// Returns one question for each node, and more only for what is known to be damaged.
+  /// Returns one health request for each node, and additional ones for segments that are known to be damaged.
   mutating func questions(about groups: [WriterGroup], _ memberNodes: MemberNodes) -> [Question] {
     var damaged: [(group: Int, node: NodeID)] = []
     for i in healthyWith == nil ? groups.indices : 0..<0 {
@@ -114,7 +114,9 @@ struct VolumeRepair: Sendable {
 }
 
 extension WriterGroup {
-  /// Remembers since when members are ailing; one that is down has time to mend itself when it is back.
+  /// Records since when each member has been damaged or lagging.
+  ///
+  /// The time is reset while a member is down, so that it gets the full period to repair itself after it returns.
   mutating func noteAiling(lagMax: UInt64, now: Instant, isUp: (NodeID) -> Bool) {
     if membership.phase == .stable { isRepair = false }
     for i in members.indices {
@@ -126,9 +128,9 @@ extension WriterGroup {
       }
     }
   }
-  /// What the planner wants to know.
+  /// Returns the state of the group for the planner.
   func health(now: Instant) -> RepairPlanner.GroupHealth {
-    // A proposal that ends the transition is as good as decided: nothing is to be taken back any more.
+    // A proposal that ends the transition can no longer be reverted, so the planner sees its result.
     let ending = membership.proposed.flatMap { $0.pending == nil ? $0 : nil }
     if let ending { return RepairPlanner.GroupHealth(configuration: ending, isProposing: true) }
     return RepairPlanner.GroupHealth(
@@ -148,7 +150,7 @@ extension VolumeWriter {
   /// Sets `RepairPlanner.keepsLostZones` until the topology changes.
   package mutating func keepLostZones(_ keeps: Bool) { repair?.planner.keepsLostZones = keeps }
 
-  /// Goes on with other nodes to choose from: those that are new become spares, and the others count as down.
+  /// Replaces the set of available nodes; added nodes become spares, and removed nodes count as down.
   package mutating func setTopology(_ topology: [NodePlacement], now: Instant) {
     guard topology != configuration.topology else { return }
     configuration.topology = topology

@@ -1,16 +1,16 @@
 import BorealisCore
 import BorealisWire
 
-/// Keeps durable batches for an archiver or for other Regions, from the moment at which the writer forgets them.
+/// Retains the durable batches that the writer no longer needs, for the archiver or for other Regions.
 ///
-/// Nothing is copied.
+/// The batches are not copied.
 struct ArchiveTap: Sendable {
-  /// Bytes of memory that wait for the archiver at most.
+  /// The limit on the memory of the retained batches.
   ///
-  /// It pulls from the nodes what did not fit.
+  /// The consumer fetches batches that did not fit from the storage nodes.
   private static let bytesMax = 64 << 20
   var isOpen = false
-  /// The nodes keep the records above this LSN, as they do for a read point; nil where they need not.
+  /// The LSN above which the nodes must retain records, as they do for a read point, or nil if there is none.
   var hold: LSN?
   private var batches: [[UInt8]] = []
   private var bytes = 0
@@ -26,7 +26,7 @@ struct ArchiveTap: Sendable {
   }
 }
 
-/// Those who are given the durable log.
+/// The buffers for the two consumers of the durable log.
 struct LogTaps: Sendable {
   var archive = ArchiveTap()
   var regions = ArchiveTap()
@@ -38,28 +38,30 @@ struct LogTaps: Sendable {
 }
 
 extension VolumeWriter {
-  /// The durable batches that it has forgotten since the last call; the first call begins to keep them.
+  /// Returns the batches that have become durable since the last call; the first call enables their retention.
   package mutating func takeDurableBatches() -> [RecordBatch] {
     tap.archive.isOpen = true
     for group in activeGroups { groups[group].purge(vdl: vdl, into: &tap) }
     return tap.archive.take().map(Message.records(ofAppend:))
   }
-  /// Has the nodes keep the records above `lsn`, which are not archived yet; nil lets them go.
+  /// Makes the nodes retain the unarchived records above `lsn`, or releases them if `lsn` is nil.
   ///
-  /// Invariant I22: commits win. The hold ends as a read point does, and when a node says that its disk takes nothing.
-  /// Records of earlier writers are held by keeping PGMRPL at the VDL of the recovery (`StorageNode.mayFold`).
+  /// Commits take priority over the backup (I22), so the hold expires like a read point, and also ends when a node
+  /// reports a full or failed disk. Records of earlier writers are retained by keeping the PGMRPL at the recovered VDL
+  /// (see `StorageNode+Coalesce`).
   package mutating func holdLog(after lsn: LSN?) {
     tap.archive.hold = lsn.flatMap { $0 >= minReadPoint || minReadPoint < firstLSN ? max($0, minReadPoint) : nil }
     updateMinReadPoint()
   }
-  /// The same batches for other Regions; they are kept from a call that wants more to one that does not.
+  /// Returns the durable batches for other Regions, and retains further ones only if `wantingMore` is set.
   package mutating func takeBatchesForRegions(wantingMore: Bool) -> [RecordBatch] {
     tap.regions.isOpen = wantingMore
     for group in activeGroups { groups[group].purge(vdl: vdl, into: &tap) }
     return tap.regions.take().map(Message.records(ofAppend:))
   }
-  /// Has the nodes keep the records that other Regions lack, on the same terms: above the lowest LSN that they still
-  /// can.
+  /// Makes the nodes retain the records above the lowest of `lsns` that is still available, for other Regions.
+  ///
+  /// The hold ends under the same conditions as that of `holdLog`.
   package mutating func holdLogForRegions(after lsns: [LSN]) {
     tap.regions.hold = troubles.isEmpty ? lsns.filter { $0 >= max(minReadPoint, expiredBelow) }.min() : nil
     updateMinReadPoint()

@@ -2,25 +2,26 @@ public import BorealisCore
 import BorealisWire
 
 extension VolumeWriter {
-  /// Issues a mini-transaction: allocates contiguous LSNs, applies it to the cache, and sends its records.
+  /// Assigns consecutive LSNs to a mini-transaction, applies it to the cache, and sends its records.
   ///
-  /// Atomic: readers and recovery see all of it or nothing. Not durable on return: `wait(for:)` tells.
+  /// Readers and recovery see all of it or none of it. It is not durable on return; use `wait(for:)` for that.
   ///
   /// - Parameters:
-  ///   - timestamp: wall clock in nanoseconds since 1970, kept in the consistency point.
-  ///   - isAwaited: If false, sending is deferred until a caller waits for this LSN or a later one, or for about
-  ///     25 ms at most.
-  /// - Returns: the LSN of its consistency point. Where nothing needed a record (only discards of pages never written),
-  ///   the last LSN issued before.
-  /// - Throws: `.wouldBlock`: nothing was applied, try again after `hasRoom`; `.tooLarge`; `.fenced`; `.closed`;
-  ///   `.invalidArgument` for an empty one, another page size, or a page of object 0.
+  ///   - timestamp: The wall-clock time in nanoseconds since 1970, which is stored in the consistency point.
+  ///   - isAwaited: If false, sending is deferred until a caller waits for this LSN or a later one, or for about 25 ms
+  ///     at most.
+  /// - Returns: The LSN of the consistency point. If the mini-transaction only discards pages that were never written,
+  ///   it needs no record, and the result is the last LSN issued.
+  /// - Throws: `.wouldBlock`, in which case nothing was applied and the caller can retry after `hasRoom`; `.tooLarge`;
+  ///   `.fenced`; `.closed`; or `.invalidArgument` for an empty mini-transaction, a different page size or a page of
+  ///   object 0.
   public mutating func commit(
     _ mtr: borrowing MiniTransaction, isAwaited: Bool = true, timestamp: UInt64, now: Instant,
     into e: inout VolumeEffects
   ) throws(VolumeError) -> LSN {
     try commit(mtr, afterGap: 0, isAwaited: isAwaited, timestamp: timestamp, now: now, into: &e)
   }
-  /// The same, with so many LSNs left out before it at least; half of LAL at most.
+  /// Commits a mini-transaction after an LSN gap of at least `wanted`, which must not exceed half of the LAL.
   package mutating func commit(
     _ mtr: borrowing MiniTransaction, afterGap wanted: UInt64, isAwaited: Bool, timestamp: UInt64, now: Instant,
     into e: inout VolumeEffects
@@ -32,7 +33,7 @@ extension VolumeWriter {
     issue(mtr, mapsOnly: false, isAwaited: isAwaited, timestamp: timestamp, now: now, into: &e)
     return lastRecord
   }
-  /// Makes the records of the mini-transaction that was admitted last.
+  /// Generates the records of the mini-transaction that was last passed to `admit`.
   mutating func issue(
     _ mtr: borrowing MiniTransaction, mapsOnly: Bool, isAwaited: Bool, timestamp: UInt64, now: Instant,
     into e: inout VolumeEffects
@@ -50,14 +51,14 @@ extension VolumeWriter {
     considerGrowth(now: now, into: &e)
   }
 
-  // MARK: Planning: nothing changes that cannot be taken back
+  // MARK: Planning, which `unplan` can undo
 
   /// Throws what `commit` would throw now, such as `.wouldBlock`; applies nothing.
   public mutating func checkRoom(for mtr: borrowing MiniTransaction) throws(VolumeError) {
     _ = try admit(mtr, gap: 0)
     unplan()
   }
-  /// Plans a mini-transaction that may be issued now; the most records that it makes.
+  /// Plans a mini-transaction, checks that it may be issued now, and returns an upper bound on its number of records.
   mutating func admit(_ mtr: borrowing MiniTransaction, gap wanted: UInt64) throws(VolumeError) -> Int {
     try checkUsable("commit")
     guard mtr.pageSize == configuration.pageSize, !mtr.isEmpty else {
@@ -138,8 +139,10 @@ extension VolumeWriter {
     counters.commitsBlocked += 1
     return VolumeError(.wouldBlock, operation: operation, detail: detail)
   }
-  /// Records of one mini-transaction in one group: a node names those above VDL to the next writer in one message
-  /// (`prepared`, 2,000,000), and none may be missing there, or the volume could not be opened.
+  /// The maximum number of records that one mini-transaction may have in one group.
+  ///
+  /// During recovery, a node lists its records above the VDL in one `prepared` message, which holds 2,000,000 links. If
+  /// any were missing from it, the volume could not be opened.
   package static var recordsMax: Int { 1_500_000 }
 
   private func checkNames() throws(VolumeError) {
@@ -151,7 +154,7 @@ extension VolumeWriter {
       detail: "\(most) records in one protection group exceed the limit of \(VolumeWriter.recordsMax) per "
         + "mini-transaction")
   }
-  /// I5, and the bound on what is in flight.
+  /// Throws if the records would exceed the LAL (I5), the size of a mini-transaction or the limit on bytes in flight.
   mutating func checkRoom(records: Int, bytes: Int) throws(VolumeError) {
     guard UInt64(records) <= configuration.allocationLimit else {
       throw VolumeError(
@@ -167,7 +170,8 @@ extension VolumeWriter {
     if configuration.plantedBug != .ignoreAllocationLimit, last > allocationBound.value {
       throw block("commit", detail: "LAL")
     }
-    // A great one comes on top of what is in flight; then nothing is accepted until it is durable.
+    // A mini-transaction that exceeds the limit by itself is admitted in addition to the bytes in flight. No other is
+    // then accepted until it is durable.
     let ahead = bytes > configuration.bytesInFlightMax ? 0 : bytes
     if bytesInFlight + ahead > configuration.bytesInFlightMax {
       throw block("commit", detail: "too many bytes are in flight")
@@ -180,7 +184,7 @@ extension VolumeWriter {
 
   // MARK: Records of the catalog
 
-  /// Entries of extents that this mini-transaction touches first, and the superblock that counts them.
+  /// Logs the entries of the extents that this mini-transaction maps, and the superblock with the new entry count.
   private mutating func emitCatalog(now: Instant, into e: inout VolumeEffects) {
     guard !newEntries.isEmpty else { return }
     for i in newEntries.indices {
@@ -230,11 +234,11 @@ extension VolumeWriter {
       }
     }
   }
-  /// Nothing had changed: the consistency point needs a record all the same, the smallest there is.
+  /// Logs a one-byte delta for a mini-transaction that changed nothing, because its consistency point needs a record.
   private mutating func emitMinimal(_ mtr: borrowing MiniTransaction, now: Instant, into e: inout VolumeEffects) {
     for i in mtr.entries.indices where planned[i] >= 0 && !mtr.entries[i].isDiscard {
       let entry = mtr.entries[i]
-      // A write that changed nothing was a write to a cached page; it may have left since: then it is blind.
+      // The page was cached when it was compared. If it has been evicted since, this is a blind write.
       let frame = pages.cache.find(entry.page)
       delta.set(offset: Int(entry.offset), count: 1)
       mtr.contents.withUnsafeBytes { raw in
@@ -266,7 +270,7 @@ extension VolumeWriter {
     let isWhole = bytes.count == configuration.pageSize
     var frame = pages.cache.find(page)
     if frame == nil, catalog.isUntouched(page, entry: entry), !pages.pending.contains(page) {
-      // Never written: its bytes are known without asking.
+      // The page was never written, so it is known to be all zeros without a read.
       frame = pages.insert(page, lsn: .zero, head: vdl)
       if let frame { pages.cache.bytes(frame).initializeMemory(as: UInt8.self, repeating: 0) }
     }
@@ -293,11 +297,11 @@ extension VolumeWriter {
     delta.compare(old: old + offset, new: new, count: bytes.count, at: offset)
     if delta.spans.isEmpty {
       counters.identicalWrites += 1
-      // Until an extent has a record, each write to it comes after a gap.
+      // Log one byte anyway if the extent has no record yet, or every further write to it would need another LSN gap.
       guard configuration.gap > 0, !catalog.entries[entry].hasRecords else { return }
       delta.set(offset: offset, count: 1)
     }
-    // An image that is a third longer is still the better record: nodes need nothing else to know the page.
+    // Prefer an image that is up to a third larger than the delta, because nodes need no earlier version to apply it.
     let isImage = isWhole && 4 * delta.payloadSize >= 3 * DeltaEncoder.trimmedCount(bytes)
     if isWhole { pages.ahead.noteOverwrite(page, isImage ? .unlike : .similar) }
     if isImage {
@@ -307,7 +311,7 @@ extension VolumeWriter {
     }
   }
 
-  /// A record with the ranges that `delta` found; `bytes` stand at `offset` of the page.
+  /// Logs a delta record with the ranges in `delta`; `bytes` is the new content at `offset` in the page.
   private mutating func emitDelta(
     _ page: PageID, at offset: Int, _ bytes: UnsafeRawBufferPointer, entry: Int, frame: Int?, now: Instant,
     into e: inout VolumeEffects
@@ -332,7 +336,7 @@ extension VolumeWriter {
     }
   }
 
-  /// A record with the whole page, which is then in the cache where there is room.
+  /// Logs a full-page image, and caches the page if a frame is available.
   private mutating func emitImage(
     _ page: PageID, _ bytes: UnsafeRawBufferPointer, entry: Int, frame: Int?, now: Instant, into e: inout VolumeEffects
   ) {
@@ -360,12 +364,14 @@ extension VolumeWriter {
     }
     pages.cache.setLSN(frame, lastRecord)
     pages.forgetBlindWrites(of: page)
-    // Who waited for the page from storage can have it, but only as it is after the whole mini-transaction.
+    // Reads that were waiting for this page can now use the cache, but only after the whole mini-transaction is
+    // applied.
     if let waiting = pages.pending.take(page) { landed.append(waiting) }
   }
 
-  /// The page was changed without being in the cache: it is read from storage only once VDL has come so far, and an
-  /// image on its way must get the change.
+  /// Records a blind write, which is a change to an uncached page.
+  ///
+  /// A later fetch of the page must wait until the VDL reaches the change, and a fetch in progress must apply it.
   mutating func noteBlind(_ page: PageID, group: Int, kind: RecordKind, start: Int) {
     counters.blindWrites += 1
     if pages.pending.contains(page) {
@@ -375,9 +381,9 @@ extension VolumeWriter {
     pages.noteBlindWrite(page, lsn: lastRecord)
   }
 
-  // MARK: Chains and seals
+  // MARK: Linking and sealing records
 
-  /// Gives the next LSN to a record of `group` and begins it in the group's open batch; returns where it begins.
+  /// Starts a record with the next LSN in the group's open batch, and returns its offset in the batch.
   mutating func beginRecord(
     _ page: PageID, group: Int, kind: RecordKind, isCompressed: Bool = false, previous: LSN, now: Instant,
     into e: inout VolumeEffects
@@ -388,8 +394,7 @@ extension VolumeWriter {
     let lsn = nextLSN
     ensure(lsn > lastRecord, "an LSN would be issued twice")
     ensure(groups[group].lastIssued <= lastRecord, "the log of a protection group is ahead of the log of the volume")
-    // An object that was discarded and is written again may lie in another group, which has no older version of the
-    // page.
+    // A page that was discarded and is written again may now be in another group, which has no older version of it.
     let previousOfPage = previous <= groups[group].lastIssued ? previous : .zero
     var header = RecordHeader(
       lsn: lsn, previousInVolume: lastRecord, previousInGroup: groups[group].lastIssued, previousOfPage: previousOfPage,
@@ -404,7 +409,7 @@ extension VolumeWriter {
     if !touched.contains(group) { touched.append(group) }
     return start
   }
-  /// Ends the record begun last, where there is one.
+  /// Finishes the encoding of the current record, if there is one.
   private mutating func seal() {
     guard let record = unsealed else { return }
     unsealed = nil
@@ -421,7 +426,7 @@ extension VolumeWriter {
       Outstanding(
         lsn: record.lsn, group: UInt32(record.group), sizeAndFlag: UInt32(size) | (isConsistencyPoint ? 1 << 31 : 0)))
   }
-  /// Makes the record begun last the consistency point, and sends what may be sent.
+  /// Seals the current record as the consistency point, and sends the batches that are due.
   mutating func finishTransaction(
     isAwaited: Bool = true, timestamp: UInt64, now: Instant, into e: inout VolumeEffects
   ) {
@@ -444,7 +449,7 @@ extension VolumeWriter {
 }
 
 extension MiniTransaction.Entry {
-  /// The most bytes that the payload of its record can have.
+  /// Returns an upper bound on the payload size of this entry's record.
   fileprivate func payloadBound(_ wholePages: Bool, _ pageSize: Int) -> Int {
     if isDiscard { return 0 }
     return wholePages ? pageSize : Int(count) + RecordPayload.rangeOverhead

@@ -2,19 +2,19 @@ public import BorealisCore
 import BorealisWire
 
 extension VolumeWriter {
-  /// Gives back one extent of an object that is being deleted; to be repeated until it returns nil.
+  /// Discards one extent of an object that is being deleted; call it repeatedly until it returns nil.
   ///
-  /// Its pages read as zeros, and its room is used again once no read point can need it.
-  /// Each call is a mini-transaction of its own. Writing to the object meanwhile maps extents anew.
+  /// The extent's pages then read as zeros, and its space is reused once no read point can need it. Each call is a
+  /// separate mini-transaction. A write to the object between the calls maps extents again.
   ///
-  /// - Returns: the LSN of its consistency point; nil where there is nothing to give back.
-  /// - Throws: as `commit`.
+  /// - Returns: The LSN of the consistency point, or nil if no extent is left.
+  /// - Throws: The same errors as `commit`.
   public mutating func discardExtent(
     of object: ObjectID, timestamp: UInt64, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) -> LSN? {
     try discardExtent(of: object, within: 0..<UInt64.max, timestamp: timestamp, now: now, into: &e)
   }
-  /// The same for an extent that lies within some pages of the object.
+  /// Discards one extent of an object that lies entirely within `pages`, or returns nil if there is none.
   package mutating func discardExtent(
     of object: ObjectID, within pages: Range<UInt64>, timestamp: UInt64, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) -> LSN? {
@@ -39,7 +39,7 @@ extension VolumeWriter {
       let address = PageID(object: object, index: catalog.firstPage(ofEntry: number) + page)
       emitDiscard(address, entry: number, now: now, into: &e)
     }
-    // The entry's record is the last one of the mini-transaction: `nextLSN` is the LSN that it will have.
+    // The catalog record comes next and ends the mini-transaction, so its LSN is `nextLSN`.
     catalog.markDying(number, at: nextLSN)
     emitEntry(number, now: now, into: &e)
     finishTransaction(timestamp: timestamp, now: now, into: &e)

@@ -2,20 +2,22 @@ import BorealisCore
 import BorealisReplicationPolicy
 import BorealisWire
 
-/// Growing by one protection group: the new group is configured on a write quorum of its members, then group 0 with
-/// one more group in its geometry, and only then may a record be issued to it.
+/// The state of adding one protection group to the volume.
+///
+/// The new group's configuration is first stored on a write quorum of its members. The number of groups (`geometry`) in
+/// the configuration of group 0 is then increased. Only after that may the new group receive records.
 struct Growth: Sendable {
   enum Phase: Sendable, Equatable {
     case idle
-    /// The new group's configuration is on its way to its members.
+    /// The new group's configuration is being sent to its members.
     case configuring
-    /// The new group is there; group 0 must learn of it.
+    /// The new group's configuration is decided, and the new geometry has yet to be proposed.
     case configured
-    /// Group 0 is learning that there is one group more.
+    /// The new geometry has been proposed to group 0.
     case recording
   }
   var phase = Phase.idle
-  /// A commit found no room.
+  /// Whether a commit has found no group with free space.
   var isNeeded = false
   /// The new group.
   var proposal: GroupConfiguration?
@@ -23,9 +25,9 @@ struct Growth: Sendable {
   var answered: [NodeID] = []
   var begun = Instant.zero
   var lastSent = Instant.zero
-  /// Told once that too few nodes answer.
+  /// Whether the event about unresponsive members has been reported.
   var isLateTold = false
-  /// Told once that it cannot go on.
+  /// Whether the new group could not be placed, which is reported once.
   var isStalled = false
 
   /// Whether the new group's configuration is on a write quorum of its members.
@@ -40,7 +42,7 @@ struct Growth: Sendable {
 }
 
 extension VolumeWriter {
-  /// Begins to grow where little room is left, ahead of need.
+  /// Starts adding a group if the last one is nearly full or a commit needs space.
   mutating func considerGrowth(now: Instant, into e: inout VolumeEffects) {
     guard growth.phase == .idle, !fenced, loader.phase == .done, !growth.isStalled,
       growth.isNeeded || catalog.needsGrowth(groupCount: groups.count)
@@ -61,10 +63,11 @@ extension VolumeWriter {
     growth.answered.removeAll()
     sendGrowth(now: now, into: &e)
   }
-  /// On nodes that are up, where they suffice: a write quorum of the members has to answer.
+  /// Places a new group, preferably on nodes that are up, because a write quorum of its members must respond.
   ///
-  /// Otherwise members of other groups fill in, and not nodes that were replaced for being dead. Soon after an opening
-  /// those have not been silent for long, so a node that is no member counts only once it has been heard of.
+  /// If too few nodes are up, it also uses members of other groups, in preference to failed nodes that have been
+  /// replaced. Soon after recovery, such failed nodes have not timed out yet, so a non-member counts only once it has
+  /// responded.
   private func firstConfiguration(
     of group: ProtectionGroupID, now: Instant
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
@@ -105,7 +108,7 @@ extension VolumeWriter {
       sendGrowth(now: now, into: &e)
       tellOfSilence(now: now, into: &e)
     case .configured: recordGeometry(now: now, into: &e)
-    // Group 0's own machine sends and repeats what is proposed.
+    // The `GroupMembership` of group 0 resends the proposal.
     case .recording: return
     }
   }
@@ -120,9 +123,9 @@ extension VolumeWriter {
     let reason = "no response from \(names); start these nodes, or fail over to place the new group on others"
     e.events.append(.growthStalled(proposal.group, reason: reason))
   }
-  /// Nanoseconds after which people hear that too few nodes of a new group answer.
+  /// The time in nanoseconds after which unresponsive members of a new group are reported.
   private static var growthPatience: UInt64 { 10_000_000_000 }
-  /// A node of the group to come has its configuration.
+  /// Records that a member of the new group holds its configuration durably.
   mutating func receiveGrowth(
     _ configured: GroupConfiguration, from node: NodeID, now: Instant, into e: inout VolumeEffects
   ) {
@@ -132,7 +135,7 @@ extension VolumeWriter {
     growth.phase = .configured
     recordGeometry(now: now, into: &e)
   }
-  /// Group 0 is told, unless a change of its members is being decided: then a later tick tries again.
+  /// Proposes the new geometry to group 0; if that group has an undecided proposal, a later tick tries again.
   private mutating func recordGeometry(now: Instant, into e: inout VolumeEffects) {
     growth.lastSent = now
     let proposed: Void? = try? groups[0].membership.propose(
@@ -141,7 +144,7 @@ extension VolumeWriter {
     growth.phase = .recording
     adoptCounted(0, now: now, into: &e)
   }
-  /// Something was decided for group 0: perhaps that there is one group more.
+  /// Completes the growth if the decided configuration of group 0 now includes the new group.
   mutating func considerEndOfGrowth(now: Instant, into e: inout VolumeEffects) {
     guard growth.phase == .recording, let proposal = growth.proposal,
       groups[0].membership.decided.geometry > proposal.group.value

@@ -1,16 +1,19 @@
 import BorealisCore
 import BorealisWire
 
-// Heartbeats, and the silence of idle protection groups (protocol §3).
+// Heartbeats and the tracking of idle protection groups (protocol §3).
 //
-// A group is active from its first new record or change of members until every member has acknowledged its last record
-// and was told that VDL and PGMRPL have passed it. Only active groups are visited and get heartbeats. Each node also
-// gets one heartbeat per round, whatever the number of its groups. That one carries VDL and PGMRPL for all of its
-// segments, its acknowledgement shows that the node is up, and its refusal shows that this writer is fenced.
+// A group becomes active with a new record or a membership change. It becomes idle when every member has acknowledged
+// its last record and has been sent a VDL and a PGMRPL that cover that record. Ticks visit only active groups, and only
+// those get heartbeats.
+//
+// Each node also gets one heartbeat per round, regardless of its number of groups. That heartbeat carries the VDL and
+// the PGMRPL for all of the node's segments. Its acknowledgement shows that the node is up, and its rejection shows
+// that this writer is fenced.
 extension VolumeWriter {
   /// The number of heartbeat intervals in a round.
   static var roundIntervals: UInt64 { 8 }
-  /// The unanswered heartbeats after which a group becomes idle without a member, until that node is reachable again.
+  /// The number of unanswered heartbeats after which a member no longer keeps its group active, until it responds.
   private static var unansweredMax: Int { 4 }
 
   /// The number of groups that are not idle.
@@ -29,7 +32,7 @@ extension VolumeWriter {
   private func isInFlux(_ group: Int) -> Bool {
     !groups[group].open.isEmpty || !groups[group].batches.isEmpty || groups[group].membership.phase != .stable
   }
-  /// Whether VDL or PGMRPL has moved over records of the group since its members were last told.
+  /// Whether the VDL or the PGMRPL has passed records of the group since they were last sent to its members.
   private func hasNews(_ group: Int) -> Bool {
     let last = groups[group].lastIssued
     return groups[group].toldVDL < min(vdl, last) || groups[group].toldReadPoint < min(minReadPoint, last)
@@ -41,7 +44,7 @@ extension VolumeWriter {
     groups[group].isActive = true
     activeGroups.insertSorted(group)
   }
-  /// Activates the groups that became idle while a node, which has just responded, did not.
+  /// Reactivates the groups that became idle while this node was unreachable.
   mutating func activateGroups(missedBy node: NodeID) {
     for group in memberNodes.takeMissed(by: node) {
       guard let member = groups[group].configuration.index(of: node) else { continue }
@@ -61,8 +64,10 @@ extension VolumeWriter {
     Message.advance(vdl: vdl, minReadPoint: minReadPoint).encoded(envelope(group))
   }
 
-  /// Tells the members of an active group VDL and PGMRPL: all of them when there is news, and once per round those
-  /// that have not confirmed the group's last record.
+  /// Sends the VDL and the PGMRPL to the members of an active group.
+  ///
+  /// All members get them after a relevant change and while batches are outstanding. Members that have not confirmed
+  /// the group's last record get them once per round.
   mutating func heartbeat(_ group: Int, isRound: Bool, now: Instant, into e: inout VolumeEffects) {
     guard now.nanoseconds(since: groups[group].lastToldAt) >= configuration.heartbeatInterval else { return }
     // While commits wait for a quorum, a member that restarts must soon learn which writer to acknowledge.

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisWire
 
 extension VolumeWriter {
-  /// What the writer has done so far, and what it holds.
+  /// The writer's current statistics.
   public var statistics: VolumeWriterStatistics {
     var s = counters
     s.evictions = pages.cache.evictions
@@ -20,9 +20,9 @@ extension VolumeWriter {
     return s
   }
 
-  /// Which invariants do not hold, by number; empty when all do.
+  /// Returns a description of each violated invariant, or an empty array if all hold.
   ///
-  /// Costs as much as there is in flight.
+  /// The cost grows with the number of records in flight, cached pages and extents.
   public func checkInvariants() -> [String] {
     var problems: [String] = []
     if !(minReadPoint <= vdl && vdl <= vcl) {

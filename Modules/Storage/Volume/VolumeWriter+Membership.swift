@@ -3,43 +3,44 @@ public import BorealisReplicationPolicy
 import BorealisWire
 
 extension VolumeWriter {
-  /// Begins, changes, takes back or ends a change of a group's members: replace one, lose a zone, return to full.
+  /// Starts, changes, reverts or completes a membership change of a group.
   ///
-  /// Goes on by itself: the new members hydrate, then the new rule comes into force. Reads and commits go on. Repair
-  /// does not take it back, but brings a group that was told to go on without a zone that is up back to all its copies.
+  /// The change replaces a member, or removes or restores a zone. It proceeds automatically while reads and commits
+  /// continue: the new members hydrate, and then the new rule comes into force. Automatic repair does not revert it
+  /// merely because the old members are healthy, but it does restore the copies in a removed zone that is up.
   ///
-  /// - Throws: `.conflict` while another change must end first; `.invalidArgument` where the policy refuses;
-  ///   `.notFound`, `.fenced`, `.closed`.
+  /// - Throws: `.conflict` if another change must finish first; `.invalidArgument` if the policy rejects the plan;
+  ///   `.notFound`, `.fenced` or `.closed`.
   public mutating func change(
     _ group: ProtectionGroupID, to plan: MembershipPlan, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) {
     try begin(group, plan, now: now, into: &e)
     groups[Int(group.value)].isRepair = false
   }
-  /// `change`, whoever asks for it.
+  /// Proposes a membership change, for both `change` and automatic repair.
   mutating func begin(
     _ group: ProtectionGroupID, _ plan: MembershipPlan, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) {
     try checkUsable("change")
     let number = Int(group.value)
     guard number < groups.count else { throw VolumeError(.notFound, operation: "change", group: group) }
-    // Recovery has put everything up to the tail on a write quorum, whether or not all have said so to this writer.
+    // Recovery put all records up to the tail on a write quorum, even if this writer has not seen the acknowledgements.
     let pgcl = max(groups[number].pgcl, groups[number].tail.current)
     try groups[number].membership.propose(
       plan, policy: configuration.policy, pgcl: pgcl, envelope: envelope(number), now: now, into: &e.sends)
     adoptCounted(number, now: now, into: &e)
     finishStep(into: &e)
   }
-  /// Where a change of the group's members stands; nil where there is no such group.
+  /// Returns the state of a group's membership change, or nil if the group does not exist.
   public func membershipPhase(of group: ProtectionGroupID) -> MembershipPhase? {
     Int(group.value) < groups.count ? groups[Int(group.value)].membership.phase : nil
   }
-  /// Whether a change of the group's members is under way; nil where there is no such group.
+  /// Returns whether a membership change is in progress, or nil if the group does not exist.
   public func isChanging(_ group: ProtectionGroupID) -> Bool? {
     Int(group.value) < groups.count ? groups[Int(group.value)].membership.phase != .stable : nil
   }
 
-  /// A node has made a configuration durable (or has a superseding one, which it names).
+  /// Handles a node's report of its durable configuration, which is the one sent to it or one that supersedes it.
   mutating func receiveConfigured(
     _ configured: GroupConfiguration, from node: NodeID, _ header: MessageHeader, now: Instant,
     into e: inout VolumeEffects
@@ -59,7 +60,7 @@ extension VolumeWriter {
     adoptCounted(number, now: now, into: &e)
     if number == 0 { considerEndOfGrowth(now: now, into: &e) }
   }
-  /// A member says where it stands: news for a change that waits for hydration.
+  /// Handles a member's status, which reports corruption and the progress of hydration.
   mutating func receiveStatus(
     _ status: SegmentStatus, from node: NodeID, _ header: MessageHeader, now: Instant, into e: inout VolumeEffects
   ) {
@@ -79,7 +80,7 @@ extension VolumeWriter {
     groups[number].membership.tick(envelope: envelope(number), now: now, into: &e.sends)
     adoptCounted(number, now: now, into: &e)
   }
-  /// Counts acks by what the group's machine says from now on, sends members what they lack, and tells the readers.
+  /// Adopts `membership.counted` for counting acknowledgements, resends missing batches, and notifies the readers.
   mutating func adoptCounted(_ number: Int, now: Instant, into e: inout VolumeEffects) {
     let counted = groups[number].membership.counted
     if groups[number].membership.phase != .stable { activate(number) }

@@ -1,23 +1,25 @@
 import BorealisCore
 import BorealisWire
 
-// The writer of a secondary Region, which gives records the LSNs that they have in the primary.
+// Log mirroring, in which the writer of a secondary Region issues the primary's records with their original LSNs.
 extension VolumeWriter {
-  /// Bytes of records of the largest mini-transaction.
+  /// The maximum size of the records of one mini-transaction.
   package var transactionBytesMax: Int { max(configuration.bytesInFlightMax, configuration.transactionBytesMax) }
-  /// Whether the extent of a page has room, so that records for it can be mirrored.
+  /// Whether the page's extent is assigned to a group, which is required before its records can be mirrored.
   package func isMapped(_ page: PageID) -> Bool { liveEntry(of: page) != nil }
   private func liveEntry(of page: PageID) -> Int? {
     catalog.entry(of: page).flatMap { catalog.entries[$0].state == .live ? $0 : nil }
   }
 
-  /// Issues a mini-transaction of another log; from then on the volume takes records of its own only in gaps.
+  /// Issues a mini-transaction from the primary's log, after which local writes are possible only in LSN gaps.
   ///
-  /// What it sends follows from the mini-transaction and the log before it, apart from the epoch. So an opening that
-  /// has voided nothing may send a record again that some nodes have already. Not durable on return.
+  /// Apart from their epoch, the records depend only on the mini-transaction and the preceding log. After a recovery
+  /// that voided nothing, it is therefore safe to reissue a record that some nodes already have. The records are not
+  /// durable on return.
   ///
-  /// - Returns: false, and nothing was applied, where an LSN is taken, an extent has no room, or it is too large.
-  /// - Throws: `.wouldBlock`, `.fenced`, `.closed`.
+  /// - Returns: False, with nothing applied, if an LSN is already used, an extent is not mapped, or the
+  ///   mini-transaction is too large.
+  /// - Throws: `.wouldBlock`, `.fenced` or `.closed`.
   package mutating func mirror(_ transaction: borrowing MirroredTransaction, now: Instant, into e: inout VolumeEffects)
     throws(VolumeError) -> Bool
   {
@@ -64,12 +66,14 @@ extension VolumeWriter {
     pages.cache.setLSN(frame, record.lsn)
   }
 
-  /// Issues a mini-transaction of the volume's own in a gap of the log that it mirrors; no backup names it.
+  /// Issues a local mini-transaction in an LSN gap of the mirrored log.
+  ///
+  /// All earlier records must be durable. The commit has no timestamp, so it is not a restore point.
   ///
   /// - Parameters:
-  ///   - recordsMax: the LSNs that the next opening will void; all records before must be durable.
-  ///   - mapsOnly: the extents of its pages are given room, and the pages stay as they are.
-  /// - Throws: as `commit`.
+  ///   - recordsMax: The record limit, which is the number of LSNs that the next recovery will void.
+  ///   - mapsOnly: Whether to map the extents of the pages without changing the pages.
+  /// - Throws: The same errors as `commit`.
   package mutating func commitInGap(
     _ mtr: borrowing MiniTransaction, recordsMax: Int, mapsOnly: Bool, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) -> LSN {
@@ -92,12 +96,12 @@ extension VolumeWriter {
 
   // MARK: The primary's side
 
-  /// Has the next record of each extent come after a gap, as the first one of an opening does.
+  /// Makes an LSN gap precede the next write to each extent, as it does after a recovery.
   package mutating func leaveGapsAnew() { catalog.forgetRecords() }
-  /// The LSNs to be left out before the mini-transaction that was planned last.
+  /// Returns the number of LSNs to skip before the mini-transaction that was planned last.
   ///
-  /// Where it is the first to write to an extent, a secondary may have to give that room. Once a second it notes the
-  /// time.
+  /// A secondary Region may need LSNs to map each extent that is written for the first time. It also needs one LSN per
+  /// second to record the time.
   func gap(before mtr: borrowing MiniTransaction, isNewSecond: Bool) -> UInt64 {
     guard configuration.gap > 0 else { return 0 }
     var (extents, last): (UInt64, Int32) = (0, -1)

@@ -1,35 +1,34 @@
 public import BorealisCore
 import BorealisWire
 
-/// The last record when the nodes' logs had been given so many bytes.
+/// A sample of the last LSN issued and the cumulative size of the log at that point.
 struct LogMark: Sendable {
   var last: LSN
   var bytes: UInt64
 }
 
 extension VolumeWriter {
-  /// What a record takes of a node's log besides its own bytes: its place in the chunk's index
-  /// (Documentation/Internals/Formats-Node.md).
+  /// The overhead of a record in a node's log, for its chunk index entry (Documentation/Internals/Formats-Node.md).
   static var logBytesOfRecord: UInt64 { 66 }
-  /// What a batch takes: the head of its flush, and the rest of the last sector.
+  /// The maximum overhead of a batch in a node's log, for the flush header and the padding of the last sector.
   static var logBytesOfBatch: UInt64 { 64 + 511 }
 
-  /// The current VDL as a read point, held back from garbage collection until it is closed.
+  /// Opens a read point at the current VDL, which holds back garbage collection until it is closed.
   ///
-  /// It is given up when the nodes' logs have taken `readPointBytesMax` since: reads there fail with `.readPointTooOld`
-  /// then.
+  /// It expires after `readPointBytesMax` of further log, and reads at it then fail with `.readPointTooOld`.
   public mutating func openReadPoint() -> LSN {
     pages.readPoints.open(vdl)
     return vdl
   }
-  /// Gives a read point back.
+  /// Closes a read point that `openReadPoint` returned.
   public mutating func closeReadPoint(_ lsn: LSN) {
     pages.readPoints.close(lsn)
     updateMinReadPoint()
   }
-  /// The oldest read point that somebody uses on any instance, also where it was given up; VDL where there is none.
+  /// The oldest open read point on any instance, including expired ones, or the VDL if there is none.
   ///
-  /// It holds nothing back. Who can choose when to overwrite or discard pages waits for it, so that long reads go on.
+  /// It does not hold back garbage collection. Callers that can postpone overwriting or discarding pages wait for it to
+  /// advance, so that long-running reads can continue.
   package var oldestReadPoint: LSN {
     let own = min(pages.readPoints.lowest ?? vdl, pages.readPoints.lowestLapsed ?? vdl)
     return (readers + lapsedReaders).reduce(own) { min($0, $1.lowest) }
@@ -46,20 +45,20 @@ extension VolumeWriter {
     catalog.purge(upTo: lowest)
   }
 
-  /// Gives up read points that too much was written after.
+  /// Expires the read points and log holds that are more than `readPointBytesMax` of log behind.
   ///
-  /// The nodes can fold nothing above the lowest one; when their logs are full they take nothing more, and every commit
-  /// would wait for whoever holds the read point, who may be waiting for a commit himself.
+  /// Nodes cannot coalesce records above the lowest read point, and they reject writes when their logs are full. Every
+  /// commit would then wait for the holder of that read point, which may itself be waiting for a commit.
   mutating func expireReadPoints(into e: inout VolumeEffects) {
     let most = configuration.readPointBytesMax
     if marks.last.map({ logBytes - $0.bytes >= most / 16 }) ?? true {
       marks.append(LogMark(last: lastRecord, bytes: logBytes))
     }
     var bound = LSN.zero
-    // Behind a read point between two marks there may be all that came after the first one.
+    // A read point between two marks is treated as if it were at the earlier mark.
     while marks.count > 1, logBytes - marks[0].bytes >= most {
       bound = min(marks[1].last, vdl)
-      // Once that is durable, what is held before it has to go, too.
+      // Keep the mark until the next one is durable, so that the remaining read points between them also expire.
       if marks[1].last > vdl { break }
       marks.removeFirst()
     }

@@ -2,7 +2,7 @@ public import BorealisCore
 import BorealisWire
 
 extension VolumeWriter {
-  /// Readers at once: the stream is sent to each.
+  /// The maximum number of attached readers, each of which is sent the whole stream.
   static var readersMax: Int { 64 }
 
   mutating func receive(_ message: Message, fromReader peer: PeerID, now: Instant, into e: inout VolumeEffects) {
@@ -15,12 +15,12 @@ extension VolumeWriter {
       lapsedReaders.append(ReaderRegistration(peer: peer, lowest: lapsed, applied: .zero, deadline: deadline))
     case .readPoint(let lowest, let applied):
       for i in readers.indices where readers[i].peer == peer {
-        // Reports may overtake each other.
+        // Reports can arrive out of order.
         readers[i].lowest = max(readers[i].lowest, min(lowest, vdl))
         readers[i].applied = max(readers[i].applied, min(applied, vdl))
         readers[i].deadline = now.advanced(byNanoseconds: configuration.readerDeadline)
         updateMinReadPoint()
-        // It may have missed the last word.
+        // The reader may have missed the last VDL update.
         if applied < vdl { send(.vdlAdvanced(vdl: vdl), to: peer, into: &e) }
         return
       }
@@ -36,14 +36,15 @@ extension VolumeWriter {
     e.sends.append(Outgoing(to: peer, bytes: message.encoded(envelope(0))))
   }
 
-  /// Registers a reader at VDL and begins its stream there: what is above VDL and was sent already comes at once, the
-  /// rest as it is sent.
+  /// Registers a reader and starts its stream at the VDL.
+  ///
+  /// Batches above the VDL that were already sent to storage are streamed immediately, and later ones as they are sent.
   private mutating func attach(_ peer: PeerID, now: Instant, into e: inout VolumeEffects) {
     guard isOpen else { return }
     let deadline = now.advanced(byNanoseconds: configuration.readerDeadline)
     var held: LSN?
     for i in readers.indices where readers[i].peer == peer {
-      // A repeated or late `attach` must not let go of a read point that the reader may have in use.
+      // A duplicate or delayed `attach` must not release a read point that the reader may be using.
       readers[i].deadline = deadline
       held = readers[i].lowest
     }
@@ -57,8 +58,9 @@ extension VolumeWriter {
     send(
       .attached(vdl: vdl, lowest: held ?? vdl, tails: tails, configurations: configurations),
       to: peer, into: &e)
-    // Of a large transaction that is more than a reader keeps: it would lose the stream and ask again at once. As it
-    // is, it shows VDL, and attaches anew when the transaction is durable and a hole in its stream.
+    // A large mini-transaction could overflow the reader's buffer and make it attach again immediately. Without these
+    // batches, the reader serves reads at the VDL. It attaches again only when the mini-transaction becomes durable and
+    // its records turn out to be missing.
     guard bytesInFlight <= configuration.bytesInFlightMax else { return }
     for group in activeGroups {
       for i in 0..<groups[group].sentCount where groups[group].batches[i].last > vdl {
@@ -69,7 +71,7 @@ extension VolumeWriter {
   private func streamMessage(_ batch: [UInt8]) -> [UInt8] {
     Message.encodedStream(ofAppend: batch, vdl: vdl, envelope(0))
   }
-  /// Sends the records of a batch to all readers; encoded once.
+  /// Sends the records of a batch to all readers, encoding the message only once.
   mutating func stream(_ batch: [UInt8], into e: inout VolumeEffects) {
     guard !readers.isEmpty else { return }
     let bytes = streamMessage(batch)
@@ -81,7 +83,7 @@ extension VolumeWriter {
     let bytes = Message.configurations(configurations).encoded(envelope(0))
     for reader in readers { e.sends.append(Outgoing(to: reader.peer, bytes: bytes)) }
   }
-  /// A dead reader must not hold back garbage collection for ever.
+  /// Expires the registrations that were not renewed, so that a failed reader cannot block garbage collection.
   mutating func tickReaders(now: Instant, into e: inout VolumeEffects) {
     lapsedReaders.removeAll { $0.deadline <= now }
     var at = 0
@@ -93,16 +95,16 @@ extension VolumeWriter {
       endRegistration(at, into: &e)
     }
   }
-  /// Nothing is held back for a reader any more; it is told, and attaches anew.
+  /// Releases a reader's read point and notifies the reader, which then attaches again.
   mutating func endRegistration(_ index: Int, into e: inout VolumeEffects) {
     let ended = readers.remove(at: index)
     let peer = ended.peer
-    // The reader says so itself once it knows.
+    // The reader may still use the expired read point. Its own reports replace this entry once it learns of the expiry.
     if !lapsedReaders.contains(where: { $0.peer == peer }) { lapsedReaders.append(ended) }
     send(.detached, to: peer, into: &e)
     e.events.append(.readerExpired(peer))
   }
-  /// Read points of the readers, as far as they were reported.
+  /// The lowest read point and the applied VDL that each reader has last reported.
   public var readerPositions: [(reader: PeerID, lowest: LSN, applied: LSN)] {
     readers.map { ($0.peer, $0.lowest, $0.applied) }
   }

@@ -2,9 +2,10 @@ public import BorealisCore
 import BorealisWire
 
 extension VolumeWriter {
-  /// The newest version of a page out of memory, copied into `buffer`; nil when storage must be asked (`read`).
+  /// Copies the latest version of a page from memory and returns its LSN, or returns nil if `read` is needed.
   ///
-  /// `buffer` must hold a whole page. The version may be above VDL: the writer sees its own changes at once.
+  /// `buffer` must hold a whole page. The version may be above the VDL, because the writer sees its own changes
+  /// immediately.
   public mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
     guard isOpen, buffer.count >= configuration.pageSize else { return nil }
     if let lsn = pages.readCached(page, into: buffer) {
@@ -16,20 +17,21 @@ extension VolumeWriter {
       .initializeMemory(as: UInt8.self, repeating: 0)
     return .zero
   }
-  /// Whether the last change of a page is neither in memory nor durable: then a read of the head waits until it is.
+  /// Whether the last change of a page is neither cached nor durable, so that reading its latest version must wait.
   public func isHeadOutOfReach(_ page: PageID) -> Bool {
     pages.needed(for: page) > vdl && !pages.cache.contains(page)
   }
 
-  /// The first pages of `object` from `index` on that may hold data, for the head and every read point in use.
+  /// Returns the first page range of `object`, from `index` on, that may hold data now or at any open read point.
   public func pagesInUse(of object: ObjectID, from index: UInt64) -> Range<UInt64>? {
     catalog.pagesInUse(of: object, from: index)
   }
 
-  /// Reads a page at the head (`readPoint` nil) or at a read point; ends in `VolumeEffects.reads`, maybe at once.
+  /// Starts a read of a page at `readPoint`, or of its latest version if that is nil.
   ///
-  /// Errors: `.unavailable` after the time limit, `.readPointTooOld`, `.damaged`, `.invalidArgument` for a read point
-  /// above VDL, `.fenced`, `.closed`. Pages that were never written read as zeros with LSN 0.
+  /// The result is delivered in `VolumeEffects.reads`, possibly by this call. A page that was never written reads as
+  /// zeros with LSN 0. The errors are `.unavailable` after the timeout, `.invalidArgument` for a read point above the
+  /// VDL, `.readPointTooOld`, `.damaged`, `.fenced` and `.closed`.
   public mutating func read(
     _ page: PageID, at readPoint: LSN?, id: ReadID, now: Instant, into e: inout VolumeEffects
   ) {
@@ -48,7 +50,7 @@ extension VolumeWriter {
       return pages.ask(page, group: group, at: readPoint, purpose: .point(id), groups: groups, now: now, into: &e)
     }
     if pages.pending.join(page, id: id) {
-      // Who has caught up with what was asked for ahead asks for more.
+      // The scan may have caught up with the read-ahead, so request more pages.
       _ = readAhead(now: now, into: &e)
       return
     }
@@ -69,12 +71,12 @@ extension VolumeWriter {
     if readPoint < minReadPoint { throw VolumeError(.readPointTooOld, operation: "read", lsn: readPoint, page: page) }
   }
 
-  /// True once when somebody who reads one page after the other wants more.
+  /// Returns true once each time a sequential scan needs more pages prefetched.
   ///
-  /// The host then calls `readAhead`, on another thread than theirs.
+  /// The driver then calls `readAhead` on a thread other than that of the scan.
   public mutating func takeReadAheadWish() -> Bool { pages.ahead.takeWish() }
 
-  /// Asks storage for the next pages that are wanted ahead; returns whether there may be more.
+  /// Requests the next run of pages to prefetch, and returns whether more may be due.
   public mutating func readAhead(now: Instant, into e: inout VolumeEffects) -> Bool {
     guard let run = pages.nextRun(isOpen: isOpen) else { return false }
     askForRun(run, isFirstPending: false, now: now, into: &e)
@@ -89,7 +91,7 @@ extension VolumeWriter {
   private var storage: PageReads.Storage<WriterGroup> {
     PageReads.Storage(catalog: catalog, groups: groups, head: vdl, knowsUntouched: true)
   }
-  /// Asks storage for the pages whose last change VDL has reached.
+  /// Requests the pending pages whose last change has become durable.
   mutating func issueWaitingReads(now: Instant, into e: inout VolumeEffects) {
     var cursor = 0
     while let waiting = pages.pending.nextReady(vdl: vdl, askingAt: vdl, from: &cursor) {
@@ -102,7 +104,7 @@ extension VolumeWriter {
     pages.failUnasked("the latest change of the page is not durable", now: now, into: &e)
   }
 
-  /// Takes the end of a request to storage, whose read point then holds nothing back any more.
+  /// Handles the result of a request to storage, and releases its read point.
   mutating func complete(_ answer: PageReads.Answer, now: Instant, into e: inout VolumeEffects) {
     let leftover = pages.complete(answer, of: storage, now: now, into: &e)
     switch leftover {
@@ -112,17 +114,17 @@ extension VolumeWriter {
     }
     updateMinReadPoint()
   }
-  /// Reads a page at the present VDL, since storage no longer serves the one at which it was asked.
+  /// Retries a read at the current VDL after storage has rejected its read point as too old.
   private mutating func readAnew(_ page: PageID, askedAt readPoint: LSN, now: Instant, into e: inout VolumeEffects) {
     guard pages.pending.isAwaited(page, at: readPoint) else { return }
     if let group = catalog.group(of: page) {
       pages.askAgain(page, group: group, of: storage, now: now, into: &e)
     } else {
-      // The page was given back meanwhile: it reads as zeros now.
+      // The page's extent was discarded in the meantime, so the page now reads as zeros.
       for id in pages.pending.take(page)?.ids ?? [] { read(page, at: nil, id: id, now: now, into: &e) }
     }
   }
-  /// Ends the reads of pages that a mini-transaction has brought into the cache.
+  /// Completes the waiting reads of the pages that the last mini-transaction has put in the cache.
   mutating func completeLanded(now: Instant, into e: inout VolumeEffects) {
     guard !landed.isEmpty else { return }
     let waiting = landed
@@ -144,12 +146,12 @@ extension VolumeWriter {
     _ completion: SegmentReads.Completion, now: Instant, into e: inout VolumeEffects
   ) {
     guard case .success(let (lsn, image)) = completion.result else {
-      // Opening goes on until it succeeds: at the VDL of the opening nothing is collected before it is open.
+      // Retrying indefinitely is safe, because the PGMRPL stays at the recovered VDL until the volume is open.
       if !fenced { pages.askCatalog(completion.page, at: completion.readPoint, groups: groups, now: now, into: &e) }
       return
     }
     loader.receive(completion.page, lsn: lsn, image: image, into: &catalog)
-    // The first writer died before its catalog was durable.
+    // The first writer stopped before its catalog was durable.
     if loader.phase == .absent { createCatalog(now: now, into: &e) }
     while let page = loader.next() {
       pages.askCatalog(page, at: loader.readPoint, groups: groups, now: now, into: &e)

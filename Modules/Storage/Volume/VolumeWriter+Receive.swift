@@ -2,7 +2,7 @@ import BorealisCore
 package import BorealisWire
 
 extension VolumeWriter {
-  /// Takes a message from a node or a reader; malformed ones and those of other volumes are counted and dropped.
+  /// Handles a message from a node or a reader, and drops it if it is malformed or belongs to another volume.
   public mutating func receive(_ bytes: [UInt8], now: Instant, into e: inout VolumeEffects) {
     guard let (header, message) = try? Message.decode(bytes) else {
       counters.messagesDropped += 1
@@ -10,7 +10,7 @@ extension VolumeWriter {
     }
     receive(header, message, now: now, into: &e)
   }
-  /// Takes a message that was decoded, and so checked, before.
+  /// Handles a message that has already been decoded and verified.
   package mutating func receive(
     _ header: MessageHeader, _ message: Message, now: Instant, into e: inout VolumeEffects
   ) {
@@ -45,7 +45,7 @@ extension VolumeWriter {
     finishStep(into: &e)
   }
 
-  // MARK: Acks
+  // MARK: Acknowledgements
 
   private mutating func acknowledge(
     _ scl: LSN, from node: NodeID, _ header: MessageHeader, now: Instant, into e: inout VolumeEffects
@@ -76,7 +76,7 @@ extension VolumeWriter {
     sendIfDue(number, now: now, into: &e)
   }
 
-  /// PGCL of some group has advanced: VCL and VDL follow, and all that waits for them.
+  /// Advances the VCL and the VDL after a PGCL has increased, and resumes the commits and reads that wait for them.
   mutating func advance(now: Instant, into e: inout VolumeEffects) {
     var durable = vdl
     while coveredCount < outstanding.count {
@@ -119,7 +119,7 @@ extension VolumeWriter {
       e.durable.append(id)
     }
   }
-  /// Only for the planted bug: the end of the mini-transaction that VCL has begun to cover.
+  /// The end of the mini-transaction that contains the VCL; used only by the planted bug `wakeOnVCLNotVDL`.
   private var consistencyPointAfterVCL: LSN {
     guard coveredCount > 0 else { return vdl }
     for i in (coveredCount - 1)..<outstanding.count where outstanding[i].isConsistencyPoint {
@@ -128,9 +128,9 @@ extension VolumeWriter {
     return vdl
   }
 
-  // MARK: Refusals
+  // MARK: Rejections
 
-  /// Acts on what a refusal says of the volume or the node; returns whether a read that was refused is to hear of it.
+  /// Handles the effect of a rejection on the volume or the node, and returns whether to pass it on to the read path.
   private mutating func takeRefusal(
     _ reason: RejectReason, _ offered: GroupConfiguration?, from node: NodeID, _ header: MessageHeader, now: Instant,
     into e: inout VolumeEffects
@@ -143,9 +143,9 @@ extension VolumeWriter {
         becomeFenced(by: header.volumeEpoch, into: &e)
         return false
       }
-      // A late refusal from before this opening says nothing. A node that has promised the epoch to another opening,
-      // which lost, goes over to this one when it hears of its truncation list (`StorageNode.follow`). A new volume has
-      // none: there only a newer epoch takes the node back.
+      // A delayed rejection from before this recovery is ignored. A node that promised this epoch to a losing attempt
+      // switches to this writer when it receives this writer's truncation list (`StorageNode.follow`). A new volume has
+      // no such list, so only a newer epoch can regain the node.
       guard header.volumeEpoch == epoch, header.opening != opening else { return false }
       if openedIsNew {
         becomeFenced(by: epoch, into: &e)
@@ -156,7 +156,7 @@ extension VolumeWriter {
         settle(number, offered: offered, from: node, now: now, into: &e)
       }
     case .noSuchSegment:
-      // A member that missed its configuration.
+      // The member may have missed the configuration that creates its segment.
       if number < groups.count, groups[number].configuration.index(of: node) != nil, header.volumeEpoch <= epoch {
         sendConfiguration(number, to: node, into: &e)
       }
@@ -165,7 +165,7 @@ extension VolumeWriter {
     }
     return true
   }
-  /// A node has another configuration than the message that it refused.
+  /// Sends the current configuration and any missing batches to a node that has an older configuration.
   private mutating func settle(
     _ number: Int, offered: GroupConfiguration, from node: NodeID, now: Instant, into e: inout VolumeEffects
   ) {
@@ -174,7 +174,7 @@ extension VolumeWriter {
       sendConfiguration(number, to: node, into: &e)
       return
     }
-    // Each refused batch ends here: one answer for all of them, or answers would breed refusals.
+    // Every rejected batch arrives here. Without a rate limit, each resend could cause further rejections and resends.
     let pause = now.nanoseconds(since: groups[number].members[member].lastResent)
     guard pause >= configuration.resendAfter / 8 else { return }
     sendConfiguration(number, to: node, into: &e)
@@ -186,7 +186,7 @@ extension VolumeWriter {
     counters.messagesSent += 1
     counters.bytesSent += UInt64(bytes.count)
   }
-  /// Another writer has the volume: whoever waits is told that the outcome is unknown.
+  /// Stops this writer because another has opened the volume, and fails all waiters with an unknown outcome.
   mutating func becomeFenced(by other: VolumeEpoch, into e: inout VolumeEffects) {
     guard !fenced else { return }
     fenced = true
@@ -199,7 +199,7 @@ extension VolumeWriter {
     readers.removeAll()
   }
 
-  /// At the end of each step: readers learn of VDL once, and only where no batch has told them.
+  /// Sends a new VDL to the readers at the end of a step, unless a streamed batch has already carried it.
   mutating func finishStep(into e: inout VolumeEffects) {
     guard streamedVDL < vdl else { return }
     streamedVDL = vdl

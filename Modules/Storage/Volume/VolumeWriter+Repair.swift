@@ -1,9 +1,9 @@
 import BorealisCore
 import BorealisWire
 
-// The writer sends the questions of `VolumeRepair`, and begins the changes of members that it wants.
+// The writer sends the health requests of `VolumeRepair`, and starts the membership changes that it plans.
 extension VolumeWriter {
-  /// Looks after the groups, when it is time to.
+  /// Runs the health check, repair and rebalancing if a check is due.
   mutating func tickRepair(now: Instant, into e: inout VolumeEffects) {
     guard repair?.isCheckDue(now: now) == true else { return }
     for (message, group, node) in repair?.questions(about: groups, memberNodes) ?? [] {
@@ -17,7 +17,7 @@ extension VolumeWriter {
 
   private mutating func perform(_ action: RepairPlanner.Action, now: Instant, into e: inout VolumeEffects) {
     let number = Int(action.group.value)
-    // A change that an operator began stays one.
+    // A change that an operator started is still treated as the operator's after repair has modified it.
     let isRepair = groups[number].configuration.pending == nil || groups[number].isRepair
     do throws(VolumeError) {
       try begin(action.group, action.plan, now: now, into: &e)
@@ -30,7 +30,7 @@ extension VolumeWriter {
     }
   }
 
-  /// What a node in no group holds: of what it was left out of while it was away, it is told so, and drops it.
+  /// Sends a node the current configuration of each group that removed it, so that it drops those segments.
   mutating func receiveInventory(_ held: [GroupConfiguration], from node: NodeID, into e: inout VolumeEffects) {
     for old in held {
       let number = Int(old.group.value)

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisWire
 
 extension VolumeWriter {
-  /// Batches sent again to one member in one tick.
+  /// The maximum number of batches that are resent to one member at a time.
   static var resendBatchesMax: Int { 16 }
   /// The shortest time between two batches of a group that are neither full nor awaited.
   static var deferralNanoseconds: UInt64 { 20_000_000 }
@@ -17,8 +17,10 @@ extension VolumeWriter {
     groups[group].open = Message.beginAppend(envelope(group), capacity: groups[group].batchSizeHint)
     groups[group].openFirst = nextLSN
   }
-  /// Sends what waits for the window, and the open batch when none of the group is under way and no client is waited
-  /// for, or when it is full.
+  /// Sends the queued batches that fit in the send window, and the open batch if it is due.
+  ///
+  /// A full batch is always due. Any other waits while a batch of the group is in flight, while it is deferred, and
+  /// while group commit holds it.
   mutating func sendIfDue(_ group: Int, now: Instant, into e: inout VolumeEffects) {
     if groups[group].queued > 0 { sendQueued(group, now: now, into: &e) }
     guard !groups[group].open.isEmpty else { return }
@@ -26,7 +28,7 @@ extension VolumeWriter {
       if groups[group].isUnderWay(now: now, timeout: configuration.resendAfter) { return }
       if isDeferred(group, now: now) { return }
       if isHolding(now: now) {
-        // Nobody waits for what is in it: the wait to come, or a tick, sends it.
+        // Without waiters no timer is needed, because the next wait or regular tick sends the batch.
         if !waiters.isEmpty { e.timer = e.timer ?? hold.takeTimer() }
         return
       }
@@ -43,7 +45,7 @@ extension VolumeWriter {
   private func isHolding(now: Instant) -> Bool {
     configuration.holdsForWoken && bytesInFlight < configuration.bytesInFlightMax / 2 && hold.isHolding(now: now)
   }
-  /// Ends the open batch, and sends it where the window has room.
+  /// Closes and queues the open batch, and sends it if it fits in the send window.
   mutating func sendBatch(_ group: Int, now: Instant, into e: inout VolumeEffects) {
     var bytes: [UInt8] = []
     swap(&bytes, &groups[group].open)
@@ -58,7 +60,7 @@ extension VolumeWriter {
     bytes = []
     sendQueued(group, now: now, into: &e)
   }
-  /// Sends batches to all members, and their records to all readers, as far as the window goes: the same bytes to each.
+  /// Sends the queued batches that fit in the send window to all members, and streams their records to all readers.
   private mutating func sendQueued(_ group: Int, now: Instant, into e: inout VolumeEffects) {
     let (vdl, minReadPoint, epoch) = (vdl, minReadPoint, groups[group].configuration.epoch)
     while let next = groups[group].nextToSend(window: configuration.sendWindowBytes) {
@@ -92,7 +94,7 @@ extension VolumeWriter {
 
   /// Performs the work that depends on time: retransmissions, heartbeats, deadlines, growth and repair.
   ///
-  /// Call it about every 5 ms. The hosts of this package omit the calls while the writer rests (`restsUntil`).
+  /// Call it about every 5 ms. The drivers in this package omit the calls while the writer is idle (`restsUntil`).
   public mutating func tick(now: Instant, into e: inout VolumeEffects) {
     guard !fenced else { return }
     let isRound = beginRoundIfDue(now: now, into: &e)
@@ -113,7 +115,7 @@ extension VolumeWriter {
     updateMinReadPoint()
     finishStep(into: &e)
   }
-  /// Sends members what they lack, when they have not acked for a while; less and less often while they stay silent.
+  /// Resends batches to the members whose acknowledgements are overdue, with exponential backoff.
   private mutating func resend(_ group: Int, now: Instant, into e: inout VolumeEffects) {
     guard !groups[group].batches.isEmpty else { return }
     for member in groups[group].members.indices
@@ -132,7 +134,7 @@ extension VolumeWriter {
     }
     groups[group].noteResend(member: member, now: now)
   }
-  /// Gives a kept batch the current membership epoch.
+  /// Updates the membership epoch in a retained batch.
   private mutating func restamp(_ group: Int, batch: Int) {
     let current = groups[group].configuration.epoch
     guard groups[group].batches[batch].epoch != current else { return }

@@ -1,19 +1,20 @@
 import BorealisCore
 import BorealisWire
 
-/// A node whose disk takes nothing, as it says at each request.
+/// A node that rejects requests because its disk is full or has failed.
 struct NodeTrouble: Sendable {
   var node: NodeID
   var reason: RejectReason
   var lastRefusal: Instant
-  /// Whether it has made records durable since.
+  /// Whether the node has made records durable since its last rejection.
   var hasProgressed = false
 }
 
-// One event for each trouble, and one for its end; not one for each refusal.
+// A disk problem produces one event when it starts and one when it ends, regardless of the number of rejections.
 extension VolumeWriter {
-  /// How long a node that takes records again must have refused nothing: a disk that is nearly full takes some now and
-  /// then.
+  /// The time without a rejection, in nanoseconds, before a problem counts as resolved.
+  ///
+  /// Progress alone is not enough, because a nearly full disk accepts writes intermittently.
   private static let calm: UInt64 = 5_000_000_000
 
   mutating func noteTrouble(_ reason: RejectReason, of node: NodeID, now: Instant, into e: inout VolumeEffects) {
@@ -31,7 +32,7 @@ extension VolumeWriter {
     for i in troubles.indices where troubles[i].node == node { troubles[i].hasProgressed = true }
   }
 
-  /// Tells of the troubles that are over.
+  /// Reports and removes the disk problems that are resolved.
   mutating func tickTroubles(now: Instant, into e: inout VolumeEffects) {
     for trouble in troubles where Self.isOver(trouble, now) { e.events.append(.nodeTroubleEnded(trouble.node)) }
     troubles.removeAll { Self.isOver($0, now) }

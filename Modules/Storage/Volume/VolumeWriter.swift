@@ -2,27 +2,32 @@ public import BorealisCore
 import BorealisReplicationPolicy
 public import BorealisWire
 
-/// The one writer of a volume: gives LSNs, keeps the chains, sends batches, counts quorums, wakes waiters, feeds
-/// readers.
+/// The state machine of a volume's single writer.
 ///
-/// A pure machine (see `Documentation/Internals/Architecture.md`): the shell steps it, then performs the effects.
-/// Invariants, checked by `checkInvariants()`:
-/// - I2: VDL, VCL and PGCL never decrease, and `minReadPoint <= VDL <= VCL`.
-/// - I5: no LSN above `VDL + LAL` is issued (counted from the end of the void range until VDL has passed it).
-/// - I11: a page leaves the cache only when its LSN is at or below VDL.
-/// - VDL is a consistency point, and every record at or below VCL is on a write quorum of its group.
+/// It assigns LSNs, links and batches records, counts acknowledgements, wakes the callers whose commits are durable,
+/// and streams the log to readers. It performs no I/O: a driver calls it and then carries out the `VolumeEffects` (see
+/// `Documentation/Internals/Architecture.md`).
+///
+/// It maintains these invariants (see `checkInvariants()`):
+///
+/// - I2: The VDL, the VCL and each PGCL never decrease, and `minReadPoint <= VDL <= VCL`.
+/// - I5: No LSN above `VDL + LAL` is issued. The limit is counted from the end of the last truncation range until the
+///   VDL has passed it.
+/// - I11: A page is evicted only if its LSN is at or below the VDL.
+/// - The VDL is a consistency point, and every record at or below the VCL is on a write quorum of its group.
+///
 /// Source: P17 §4, P18 §2 and §3.
 public struct VolumeWriter: ~Copyable, Sendable {
   /// A record above VDL.
   struct Outstanding: Sendable {
     var lsn: LSN
     var group: UInt32
-    /// Encoded bytes; bit 31 marks a consistency point.
+    /// The encoded size in bytes, with bit 31 set for a consistency point.
     var sizeAndFlag: UInt32
     var size: Int { Int(sizeAndFlag & 0x7FFF_FFFF) }
     var isConsistencyPoint: Bool { sizeAndFlag >> 31 == 1 }
   }
-  /// The record whose end is not known yet: sealed when the next one begins.
+  /// The record that is being encoded, which is sealed when the next record starts or the mini-transaction ends.
   struct Unsealed: Sendable {
     var group: Int
     var start: Int
@@ -38,7 +43,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   // Identity
   var configuration: VolumeWriterConfiguration
   let volume: VolumeID
-  /// The volume epoch won by this opening.
+  /// The volume epoch of this writer.
   public let epoch: VolumeEpoch
   let opening: OpeningID
   let instance: PeerID
@@ -47,19 +52,19 @@ public struct VolumeWriter: ~Copyable, Sendable {
   let wholePages: Bool
   /// The compressor of page images, or nil if they are sent as they are.
   var images: CompressedImage?
-  /// No record lies between the last kept one and this LSN: LAL counts from here until VDL has passed it.
+  /// The first LSN that this writer may issue, from which the LAL is counted until the VDL has passed it.
   let firstLSN: LSN
 
   // The log
   /// The LSN that the next record will have.
   public internal(set) var nextLSN: LSN
-  /// The last record issued (or kept at opening): where the volume chain goes on.
+  /// The LSN of the last record that was issued or that recovery retained, to which the next record links back.
   package internal(set) var lastRecord: LSN
   /// Volume complete LSN.
   public internal(set) var vcl: LSN
   /// Volume durable LSN.
   public internal(set) var vdl: LSN
-  /// PGMRPL: no read below it will be served.
+  /// The PGMRPL, below which no read is served.
   public internal(set) var minReadPoint: LSN
   var groups: [WriterGroup]
   /// The groups that are not idle, in ascending order; see `VolumeWriter+Heartbeats`.
@@ -68,11 +73,11 @@ public struct VolumeWriter: ~Copyable, Sendable {
   /// When each node gets its next heartbeat.
   var nextRound: Instant
   var outstanding = Ring(filler: Outstanding(lsn: .zero, group: 0, sizeAndFlag: 0), capacity: 1024)
-  /// How many at the front of `outstanding` are at or below VCL.
+  /// The number of records at the front of `outstanding` that are at or below the VCL.
   var coveredCount = 0
   var bytesInFlight = 0
   var unsealed: Unsealed?
-  /// Whether LSNs are another volume's to give.
+  /// Whether the volume mirrors the log of a primary Region, which assigns the LSNs.
   package internal(set) var isMirroring: Bool
   /// The second of the wall clock in which the last commit was made.
   var lastSecond: UInt64 = 0
@@ -81,12 +86,12 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var fenced = false
   var loader = CatalogLoader()
   var catalog: VolumeCatalog
-  /// A commit was refused: tell when there is room.
+  /// Whether a commit has failed with `.wouldBlock`, so that `hasRoom` must be set when it can be retried.
   var isBlocked = false
   var growth = Growth()
-  /// Nodes whose disks take nothing, as they say.
+  /// The nodes that have reported a full or failed disk.
   var troubles: [NodeTrouble] = []
-  /// nil where the volume does not heal by itself.
+  /// The state of automatic repair, or nil if it is disabled.
   var repair: VolumeRepair?
   /// The machines between which segments are balanced; empty if the segments stay where they were placed.
   package var machines: [StorageMachine] = [] {
@@ -95,39 +100,41 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var waiters = WaiterQueue()
   var wakeCount: UInt64 = 0
   var hold = CommitHold()
-  /// Something was committed that nobody waited for: the next wait sends it.
+  /// Whether a deferred commit may still be unsent, in which case the next wait sends it.
   var hasUnsent = false
   /// The highest LSN that a caller waits for, or has said it will wait for.
   var awaited = LSN.zero
 
   // Pages
   var pages: PageReads
-  /// Pages that were waited for and that the mini-transaction being committed has written whole.
+  /// The pending pages that the current mini-transaction has overwritten completely, whose reads complete after it.
   var landed: [PendingPages.Page] = []
-  /// The oldest first; each a sixteenth of `readPointBytesMax` after the one before.
+  /// Samples of the log size for expiring read points, oldest first and at least `readPointBytesMax / 16` apart.
   var marks: [LogMark] = []
-  /// Bytes that a node's log has taken, at most, for what was written here.
+  /// An upper bound on the space that this writer's records have used in the log of one node, in bytes.
   var logBytes: UInt64 = 0
 
   // Readers
   var readers: [ReaderRegistration] = []
-  /// Read points of readers that were given up and may still be in use.
+  /// The readers' read points that have expired and may still be in use.
   var lapsedReaders: [ReaderRegistration] = []
-  /// VDL that readers were told last.
+  /// The last VDL that was sent to the readers.
   var streamedVDL: LSN
   var tap = LogTaps()
-  /// Read points below this LSN were given up.
+  /// The LSN below which read points have expired.
   var expiredBelow = LSN.zero
 
-  // Reused, so that a commit does not allocate.
+  // Scratch buffers, which are reused so that a commit does not allocate.
   var delta = DeltaEncoder()
   var planned: [Int32] = []
   var newEntries: [Int] = []
   var touched: [Int] = []
   var counters = VolumeWriterStatistics()
 
-  /// Takes an opened volume over, under the name `instance`, to which nodes and readers answer; and the cache of a
-  /// former writer of the same volume, where there is one.
+  /// Creates the writer of a volume that was just recovered or created.
+  ///
+  /// Nodes and readers send their messages to `instance`. If `surviving` is given, it must be the cache of an earlier
+  /// writer of the same volume.
   public init(
     opened: OpenedVolume, configuration: VolumeWriterConfiguration, instance: PeerID, now: Instant,
     surviving: consuming SurvivingCache? = nil
@@ -175,7 +182,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
     for (number, group) in opened.groups.enumerated() { memberNodes.update(number, from: nil, to: group.configuration) }
   }
 
-  /// Begins: writes the catalog of a new volume, or loads that of an existing one; then `isOpen`.
+  /// Writes the catalog of a new volume or starts loading that of an existing one, after which `isOpen` becomes true.
   public mutating func start(now: Instant, into e: inout VolumeEffects) {
     guard loader.phase == .idle, !groups.isEmpty else { return }
     if openedIsNew {
@@ -188,16 +195,16 @@ public struct VolumeWriter: ~Copyable, Sendable {
 
   /// Whether commits and reads are accepted.
   public var isOpen: Bool { loader.phase == .done && !fenced }
-  /// Whether another writer has taken the volume: nothing can be done with this one any more.
+  /// Whether another writer has opened the volume, which makes this one permanently unusable.
   public var isFenced: Bool { fenced }
-  /// Why the volume cannot be opened, where that is so: its catalog is not readable as one.
+  /// The error if the volume cannot be opened because its catalog is invalid.
   public var openFailure: VolumeError? {
     guard loader.phase == .failed else { return nil }
     return VolumeError(.damaged, operation: "open", detail: loader.failure?.description ?? "")
   }
-  /// Members and rules of every group, by number.
+  /// The configuration of every group, indexed by group ID.
   public var configurations: [GroupConfiguration] { groups.map(\.configuration) }
-  /// PGCL of a group; nil where there is no such group.
+  /// Returns the PGCL of a group, or nil if the group does not exist.
   public func completeLSN(of group: ProtectionGroupID) -> LSN? {
     Int(group.value) < groups.count ? groups[Int(group.value)].pgcl : nil
   }
@@ -206,9 +213,9 @@ public struct VolumeWriter: ~Copyable, Sendable {
     Int(group.value) < groups.count ? groups[Int(group.value)].scls : []
   }
 
-  /// Ends all use, and gives the cache's memory back: somebody may hold the instance for long after.
+  /// Stops the writer and frees its cache, because the value itself may be retained for much longer.
   ///
-  /// - Parameter keepsCache: it stays, for `surrenderCache`.
+  /// - Parameter keepsCache: Whether to keep the cache for `surrenderCache` instead.
   public mutating func close(keepsCache: Bool = false) {
     loader.cancel()
     if !keepsCache { _ = pages.takeCache() }
@@ -221,9 +228,9 @@ public struct VolumeWriter: ~Copyable, Sendable {
 
   // MARK: Waiting
 
-  /// Whether `lsn` is durable; where it is not, `VolumeEffects.durable` will name the waiter once.
+  /// Returns true if `lsn` is durable, and otherwise registers `waiter` to be reported once in `VolumeEffects.durable`.
   ///
-  /// - Throws: `.fenced` (outcome unknown), `.invalidArgument` for an LSN that was never issued.
+  /// - Throws: `.fenced` with an unknown outcome, or `.invalidArgument` for an LSN that was never issued.
   public mutating func wait(
     for lsn: LSN, waiter: WaiterID, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) -> Bool {

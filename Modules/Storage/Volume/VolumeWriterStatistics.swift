@@ -1,24 +1,24 @@
-/// What a writer has done since it was opened: counts, and bytes where the name says so.
+/// The counters of a writer since it opened the volume, and its current resource usage.
 public struct VolumeWriterStatistics: Sendable, Hashable {
   /// Mini-transactions committed.
   public var commits: UInt64 = 0
-  /// Commits refused for lack of room.
+  /// Commit attempts that failed with `.wouldBlock`.
   public var commitsBlocked: UInt64 = 0
   /// Log records issued.
   public var records: UInt64 = 0
-  /// Encoded bytes of those records, once (not times copies).
+  /// The encoded size of the records issued, counted for one copy.
   public var recordBytes: UInt64 = 0
   /// Writes that changed nothing and made no record.
   public var identicalWrites: UInt64 = 0
   /// Records of pages that were not in the cache.
   public var blindWrites: UInt64 = 0
-  /// Batches sent, once each.
+  /// Batches sent, counted once regardless of the number of members.
   public var batches: UInt64 = 0
-  /// The same batches, once for each 4 KiB that they begin: the write I/Os of a bill.
+  /// The write I/Os for the cost estimate: the size of each batch in units of 4 KiB, rounded up.
   public var writeIOs: UInt64 = 0
-  /// Batches whose quorum came while none was sent after them, and the nanoseconds that took in all.
+  /// Batches that reached their write quorum before the next batch of their group was sent.
   public var quorums: UInt64 = 0
-  /// Nanoseconds from sending those batches to their quorum, added up.
+  /// The total time from sending to the write quorum for the batches counted in `quorums`.
   public var quorumNanoseconds: UInt64 = 0
   /// Batches sent again to one member.
   public var batchesResent: UInt64 = 0
@@ -26,23 +26,23 @@ public struct VolumeWriterStatistics: Sendable, Hashable {
   public var messagesSent: UInt64 = 0
   /// Bytes of messages sent to nodes.
   public var bytesSent: UInt64 = 0
-  /// Acks taken.
+  /// Acknowledgements accepted.
   public var acks: UInt64 = 0
   /// Requests that a node refused.
   public var rejects: UInt64 = 0
-  /// Messages that could not be decoded or did not belong here.
+  /// Messages dropped because they were malformed or unexpected.
   public var messagesDropped: UInt64 = 0
   /// Page reads served from the cache.
   public var cacheHits: UInt64 = 0
   /// Page reads that went to storage.
   public var cacheMisses: UInt64 = 0
-  /// Pages asked for ahead of a reader who reads one after the other.
+  /// Pages prefetched for sequential scans.
   public var pagesAhead: UInt64 = 0
   /// Pages evicted from the cache.
   public var evictions: UInt64 = 0
-  /// Reads asked of a second segment because the first was late.
+  /// Reads that were sent to another segment because a response was late.
   public var readsHedged: UInt64 = 0
-  /// Changes of members that repair has begun or taken back.
+  /// Membership changes that repair has started or reverted.
   public var repairs: UInt64 = 0
   /// Waiters at the moment.
   public var waiters = 0
@@ -59,6 +59,6 @@ public struct VolumeWriterStatistics: Sendable, Hashable {
   /// Extents of objects that are mapped at the moment.
   public var extents = 0
 
-  /// All zero.
+  /// Creates statistics in which all values are zero.
   public init() {}
 }

@@ -1,6 +1,6 @@
 import BorealisCore
 
-/// Those who wait for VDL, in LSN order: waking costs as much as there are to wake.
+/// The callers that wait for the VDL, sorted by LSN so that each can be woken in constant time.
 struct WaiterQueue: Sendable {
   struct Waiter: Sendable {
     var lsn: LSN
@@ -10,7 +10,7 @@ struct WaiterQueue: Sendable {
 
   var count: Int { queue.count }
   var isEmpty: Bool { queue.isEmpty }
-  /// Adds a waiter: nearly always the newest LSN comes last, so that nothing has to move.
+  /// Inserts a waiter by searching from the end, because it almost always has the highest LSN.
   mutating func insert(_ lsn: LSN, id: WaiterID) {
     queue.append(Waiter(lsn: lsn, id: id))
     var at = queue.count - 1
@@ -20,7 +20,7 @@ struct WaiterQueue: Sendable {
     }
     queue[at] = Waiter(lsn: lsn, id: id)
   }
-  /// The first waiter whose LSN is at or below `lsn`, taken out.
+  /// Removes and returns the first waiter if its LSN is at or below `lsn`.
   mutating func pop(upTo lsn: LSN) -> WaiterID? {
     guard let first = queue.first, first.lsn <= lsn else { return nil }
     queue.popFirst()

@@ -1,17 +1,17 @@
 import BorealisCore
 
-/// Counts the distinct pages that were read in the last five or six minutes, to some 3 %, in 6 KiB.
+/// Estimates the number of distinct pages read in the last five to six minutes, within about 3 %, using 6 KiB.
 ///
-/// It is a HyperLogLog sketch for each minute; the sketch of several minutes is the greatest of each register. Source:
+/// It keeps one HyperLogLog sketch per minute, and merges them by taking the maximum of each register. Source:
 /// Flajolet, Fusy, Gandouet and Meunier, "HyperLogLog", 2007.
 struct WorkingSet: Sendable {
   private static let registerBits = 10
   private static let registers = 1 << registerBits
   private static let minutes = 6
 
-  /// The registers of one minute after those of the other: the longest run of zeros in a hash, and one.
+  /// The concatenated sketches, in which a register holds the highest number of leading zeros in a hash, plus 1.
   private var ranks = [UInt8](repeating: 0, count: WorkingSet.minutes * WorkingSet.registers)
-  /// Where the registers of this minute begin.
+  /// The offset of the current minute's sketch in `ranks`.
   private var current = 0
   private var minute: UInt64?
 
@@ -24,7 +24,7 @@ struct WorkingSet: Sendable {
     ranks[at] = max(ranks[at], UInt8(truncatingIfNeeded: (x | 1 << Self.registerBits).leadingZeroBitCount + 1))
   }
 
-  /// Forgets the minutes that are over, and gives the number of pages.
+  /// Clears the expired sketches and returns the estimate.
   mutating func pages(at now: Instant) -> Int {
     let new = now.nanoseconds / 60_000_000_000
     let passed = new - min(new, minute ?? new)
@@ -43,7 +43,7 @@ struct WorkingSet: Sendable {
     let count = Double(Self.registers)
     let estimate = 0.7213 / (1 + 1.079 / count) * count * count / sum
     guard estimate < 2.5 * count, empty > 0 else { return Int(estimate) }
-    // Few pages are told by the registers that they leave empty: so many draws it takes to fill the others.
+    // For small counts, use linear counting: the expected number of hashes that leaves this many registers empty.
     return Int((empty..<Self.registers).reduce(0.0) { $0 + count / Double($1 + 1) })
   }
 }

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisReplicationPolicy
 import BorealisWire
 
-/// A batch that was sent and whose records are not all below VDL.
+/// A closed batch, which is retained for sending and resending until the VDL reaches its last record.
 struct SentBatch: Sendable {
   /// The whole message.
   var bytes: [UInt8]
@@ -12,56 +12,54 @@ struct SentBatch: Sendable {
   var sentAt: Instant
 }
 
-/// What the writer remembers of one member.
+/// The writer's state for one member of a group.
 struct WriterMember: Sendable {
-  /// Acks at a lower membership epoch are of an earlier life of the segment.
+  /// The membership epoch at which the member joined; older acknowledgements refer to a previous segment on its node.
   var since: MembershipEpoch
-  /// When it was last sent missing batches again.
+  /// The time of the last resend to this member.
   var lastResent = Instant.zero
   /// Doublings of the resend interval, for a member that does not answer.
   var backoff = 0
   /// The heartbeats since its last acknowledgement; a member that has never responded starts at 1.
   var unanswered = 1
-  /// When its SCL last advanced, and the longest that it has recently needed for that.
+  /// The time at which the SCL last advanced; `latency` is a decaying maximum of the nanoseconds that this took.
   var lastProgress = Instant.zero
   var latency: UInt64 = 0
-  /// The batch whose acknowledgement is being timed; one at a time is, however far the member is behind.
+  /// The one batch whose acknowledgement is being timed, regardless of how far the member is behind.
   var timed: (last: LSN, sentAt: Instant)?
   /// The acknowledgements that were timed.
   var timing = Timing()
-  /// Whether it last said that it knows of damage.
+  /// Whether the member's last status reported corruption.
   var isDamaged = false
-  /// Since when it is damaged or far behind, as far as repair has noticed.
+  /// The time since which health checks have found the member damaged or lagging.
   var ailingSince: Instant?
 }
 
-/// One protection group as the writer sees it.
+/// The writer's state for one protection group: its members, their progress, and the batches that are not yet durable.
 struct WriterGroup: ReadableGroup, Sendable {
-  /// What acks are counted by and requests name: `membership.counted`, as last adopted.
+  /// The last adopted value of `membership.counted`, which is used for requests and for counting acknowledgements.
   private(set) var configuration: GroupConfiguration
-  /// Changes of the members and rules.
   var membership: GroupMembership
   private(set) var quorum: QuorumTable
-  /// By member index.
+  /// The state of each member, by its index in the configuration.
   var members: [WriterMember]
   /// SCL by member index.
   private(set) var scls: [LSN]
-  /// Highest point that a write quorum is complete up to.
+  /// The highest LSN up to which a write quorum is complete.
   private(set) var pgcl: LSN
   /// Last LSN issued to the group.
   var lastIssued: LSN
   var tail: TailHistory
-  /// The batch being filled: a message without its final envelope; empty where there is none.
+  /// The batch being filled, as a message whose header is not final yet; empty if no batch is open.
   var open: [UInt8] = []
   var openFirst = LSN.zero
-  ///
-  /// In order: those with a write quorum, those on their way, those that wait for the window.
+  /// The closed batches in LSN order: first those with a write quorum, then those in flight, then the queued ones.
   private(set) var batches = Ring(filler: SentBatch(bytes: [], first: .zero, last: .zero, epoch: .zero, sentAt: .zero))
-  /// How many at the front of `batches` have a write quorum.
+  /// The number of batches at the front of `batches` that are known to have a write quorum.
   private var covered = 0
-  /// How many at the end of `batches` were not sent: those on their way fill the window.
+  /// The number of batches at the end of `batches` that are unsent because the send window is full.
   private(set) var queued = 0
-  /// Bytes of the batches on their way.
+  /// The total size of the batches in flight.
   private var bytesUnderWay = 0
   /// Last LSN sent.
   private(set) var lastSent: LSN
@@ -71,7 +69,7 @@ struct WriterGroup: ReadableGroup, Sendable {
   var toldVDL = LSN.zero
   var toldReadPoint = LSN.zero
   var lastToldAt: Instant
-  /// Whether the change of members under way was begun by repair.
+  /// Whether automatic repair started the membership change in progress.
   var isRepair = false
   /// Whether the group is in `VolumeWriter.activeGroups`.
   var isActive = true
@@ -86,7 +84,7 @@ struct WriterGroup: ReadableGroup, Sendable {
     self.plantedBug = plantedBug
     quorum = QuorumTable(opened.configuration, countsAllRules: membership.countsAllRules, plantedBug: plantedBug)
     members = opened.configuration.members.map { _ in WriterMember(since: .zero) }
-    // A segment may hold void records for a moment: they count for nothing.
+    // A segment may briefly still hold void records, which must not count.
     scls = opened.scls.map { min($0, opened.tail) }
     pgcl = quorum.completeLSN(scls)
     lastIssued = opened.tail
@@ -98,7 +96,7 @@ struct WriterGroup: ReadableGroup, Sendable {
 
   func mayServe(member: Int, upTo lsn: LSN) -> Bool { scls[member] >= lsn }
 
-  /// Takes an ack; true when PGCL has advanced.
+  /// Records an acknowledgement, and returns whether the PGCL has advanced.
   mutating func acknowledge(member: Int, scl: LSN) -> Bool {
     members[member].unanswered = 0
     var reached = min(scl, lastSent)
@@ -119,11 +117,11 @@ struct WriterGroup: ReadableGroup, Sendable {
     if !quorum.countsAllRules { membership.countedAlone = complete }
     return true
   }
-  /// Whether the member is one that only the rule to come names.
+  /// Whether the member belongs only to the pending rule of a transition.
   private func isNew(_ member: Int) -> Bool {
     configuration.isHydrating && !configuration.rule.members.contains(MemberSet(member: member))
   }
-  /// Takes over a superseding configuration; true when PGCL has advanced (it never goes back).
+  /// Adopts a newer configuration, and returns whether the PGCL has advanced; the PGCL never decreases.
   mutating func adopt(_ new: GroupConfiguration) -> Bool {
     var newMembers: [WriterMember] = []
     var newSCLs: [LSN] = []
@@ -141,7 +139,7 @@ struct WriterGroup: ReadableGroup, Sendable {
     scls = newSCLs
     return recount()
   }
-  /// Counts by the rules that `membership` asks for now; true when PGCL has advanced.
+  /// Rebuilds the quorum table for the rules that `membership` now requires, and returns whether the PGCL has advanced.
   mutating func recount() -> Bool {
     quorum = QuorumTable(configuration, countsAllRules: membership.countsAllRules, plantedBug: plantedBug)
     return raisePGCL()
@@ -156,9 +154,10 @@ struct WriterGroup: ReadableGroup, Sendable {
     members[member].lastResent = now
     members[member].backoff = min(members[member].backoff + 1, 5)
   }
-  /// Whether a member lacks something that was sent long ago; longer each time for a member that stays silent.
+  /// Whether a member's acknowledgement is overdue, with exponential backoff for a member that does not respond.
   ///
-  /// A member behind a slow link keeps acknowledging, and is not sent batches again that are still on their way.
+  /// The timeout restarts with each advance of the SCL and adapts to the member's latency, so that batches still in
+  /// transit on a slow link are not resent.
   func isResendDue(member: Int, now: Instant, after interval: UInt64) -> Bool {
     for i in 0..<sentCount where batches[i].last > scls[member] {
       let state = members[member]
@@ -168,14 +167,13 @@ struct WriterGroup: ReadableGroup, Sendable {
     }
     return false
   }
-  /// Batches that were sent, at the front of `batches`.
+  /// The number of batches at the front of `batches` that have been sent.
   var sentCount: Int { batches.count - queued }
-  /// Adds a batch that is to be sent.
   mutating func enqueue(_ batch: SentBatch) {
     batches.append(batch)
     queued += 1
   }
-  /// The next batch that may be sent, where there is one and the window has room for it.
+  /// Returns the index of the first queued batch if it fits in the send window or no batch is in flight.
   mutating func nextToSend(window: Int) -> Int? {
     guard queued > 0 else { return nil }
     while covered < sentCount, batches[covered].last <= pgcl {
@@ -185,16 +183,16 @@ struct WriterGroup: ReadableGroup, Sendable {
     let next = sentCount
     return bytesUnderWay == 0 || bytesUnderWay + batches[next].bytes.count <= window ? next : nil
   }
-  /// Gives a batch what is true when it is sent; `bytes` is sealed by the caller.
+  /// Sets the membership epoch of a batch, and lets `body` update and seal its bytes in place.
   mutating func restamp(_ index: Int, epoch: MembershipEpoch, _ body: (inout [UInt8]) -> Void) {
     var batch = batches[index]
-    // Nobody else may hold the bytes, or they would be copied.
+    // Drop the second reference to the bytes to avoid a copy-on-write.
     batches[index].bytes = []
     body(&batch.bytes)
     batch.epoch = epoch
     batches[index] = batch
   }
-  /// The first of the queued batches is sent.
+  /// Records that the first queued batch has been sent.
   mutating func noteSent(now: Instant) {
     let index = sentCount
     ensure(batches[index].first > lastSent, "the batches of a protection group would be sent out of order")
@@ -211,7 +209,7 @@ struct WriterGroup: ReadableGroup, Sendable {
     members[member].timing += Timing(count: 1, nanoseconds: now.nanoseconds(since: timed.sentAt))
     members[member].timed = nil
   }
-  /// Forgets batches that VDL has passed; an archiver may want them.
+  /// Removes the batches at or below the VDL and passes them to `tap`.
   mutating func purge(vdl: LSN, into tap: inout LogTaps) {
     while let first = batches.first, first.last <= vdl {
       ensure(first.last <= pgcl, "a batch would be forgotten before it has a write quorum")
@@ -220,7 +218,7 @@ struct WriterGroup: ReadableGroup, Sendable {
       if covered > 0 { covered -= 1 } else { bytesUnderWay -= first.bytes.count }
     }
   }
-  /// What is wrong with the batches; empty when nothing.
+  /// Returns a description of any inconsistency in the accounting of the batches.
   func checkBatches() -> [String] {
     var bytes = 0
     for i in covered..<max(covered, sentCount) { bytes += batches[i].bytes.count }
@@ -229,7 +227,7 @@ struct WriterGroup: ReadableGroup, Sendable {
     }
     return []
   }
-  /// Whether a batch is on its way that has no quorum yet.
+  /// Whether the last batch was sent less than `timeout` ago and has no write quorum yet.
   func isUnderWay(now: Instant, timeout: UInt64) -> Bool {
     lastSent > pgcl && now.nanoseconds(since: lastSentAt) < timeout
   }
