@@ -2,12 +2,12 @@ import BorealisSystem
 import BorealisVolume
 import Synchronization
 
-/// Shrinks a page cache on a thread of its own, in steps between which everybody else gets the lock.
+/// Shrinks a page cache on a background thread, in short steps so that other threads can take the cache's lock.
 final class CacheTrimmer: Sendable {
-  /// Requests since the thread began; 0 where there is no thread.
+  /// The number of `run` calls since the thread started, or 0 if no thread is running.
   private let requests = Mutex(0)
 
-  /// Calls `step` until it says that the cache is within its size.
+  /// Calls `step` in the background until it returns `.done`.
   func run(_ step: @escaping @Sendable () -> CacheTrim) {
     let isFirst = requests.withLock { requests in
       requests += 1
@@ -18,7 +18,7 @@ final class CacheTrimmer: Sendable {
       var seen = 1
       while true {
         switch step() {
-        // The lock is not fair: without a pause this thread would have it again before a commit is awake.
+        // The lock is unfair, so without a pause this thread would reacquire it before a waiting commit wakes up.
         case .goesOn, .released: usleep(100)
         case .blocked: usleep(5000)
         case .done:

@@ -3,11 +3,13 @@ import BorealisGlobal
 import BorealisSystem
 import Synchronization
 
-/// What a Region of a global database asks of its volume's commits; one gate serves all openings of the volume.
+/// Applies the rules of a global database to a volume's commits, such as delaying acknowledgements to enforce the RPO.
+///
+/// A Region uses the same gate each time it opens its volume.
 package final class CommitGate: Sendable {
   private struct State: Sendable {
     var gate = RecoveryGate()
-    /// Those whose commits are durable and may not be acknowledged yet, the lowest LSN first.
+    /// The commits that are durable but may not be acknowledged yet, in LSN order.
     var waiting: [(lsn: LSN, body: @Sendable () -> Void)] = []
   }
   private let state = Guarded(State())
@@ -16,12 +18,12 @@ package final class CommitGate: Sendable {
 
   package init() {}
 
-  /// Whether the pages are no state of the database at the moment: commits then get no time, and no backup names them.
+  /// Whether the pages are temporarily inconsistent, so that commits get no timestamp and are not restore points.
   package var hidesCommits: Bool {
     get { isBetweenStates.load(ordering: .acquiring) }
     set { isBetweenStates.store(newValue, ordering: .releasing) }
   }
-  /// Whether the next opening voids all that may be in flight, without a look at whether the volume mirrors a log.
+  /// Whether the next recovery voids the full LAL without first checking whether the volume mirrors a log.
   var voidsAll: Bool {
     get { isOrdinary.load(ordering: .acquiring) }
     set { isOrdinary.store(newValue, ordering: .releasing) }
@@ -29,7 +31,7 @@ package final class CommitGate: Sendable {
   /// Whether commits wait for a secondary.
   package var isHolding: Bool { state.withLock { !$0.waiting.isEmpty } }
 
-  /// Whether a durable commit may be acknowledged now; where it may not, `body` is called once it may.
+  /// Returns true if a durable commit may be acknowledged now, and otherwise calls `body` as soon as it may.
   func admit(_ lsn: LSN, orCall body: @escaping @Sendable () -> Void) -> Bool {
     state.withLock { state in
       if state.gate.admit(lsn, now: SystemClock.now) { return true }
@@ -37,7 +39,7 @@ package final class CommitGate: Sendable {
       return false
     }
   }
-  /// Changes the rule, and lets those go whom it admits then.
+  /// Modifies the `RecoveryGate`, and releases the waiting commits that it then admits.
   package func update(_ change: (inout RecoveryGate) -> Void) {
     let admitted = state.withLock { state in
       change(&state.gate)
@@ -49,9 +51,9 @@ package final class CommitGate: Sendable {
     }
     for waiter in admitted { waiter.body() }
   }
-  /// Prepares for the next opening after the volume was closed, which has told all waiters that the outcome is unknown.
+  /// Resets the gate after the volume was closed, which has already failed all waiters with an unknown outcome.
   ///
-  /// Another host may use the volume in the meantime, and may start to mirror a log.
+  /// Before the volume is opened here again, another host may use it and start to mirror a log.
   package func reset() {
     state.withLock { $0.waiting = [] }
     voidsAll = false

@@ -3,9 +3,9 @@ import BorealisSystem
 import BorealisVolume
 import Synchronization
 
-/// The callers that wait for a commit to be durable, by waiter id: threads, or what is called then.
+/// The threads and callbacks that wait for commits, keyed by waiter ID.
 ///
-/// A waiter is entered here *before* the machine hears of it, so that its wake-up finds it.
+/// A waiter is registered here *before* its ID is passed to the state machine, so that no wake-up is lost.
 final class CommitWaiters: Sendable {
   /// How a wait ended.
   enum Outcome: Sendable {
@@ -28,9 +28,9 @@ final class CommitWaiters: Sendable {
   }
   private let state = Guarded(State())
 
-  /// Blocks the calling thread until `begin`'s waiter is woken.
+  /// Passes a new waiter ID to `begin`, and blocks until that waiter is finished.
   ///
-  /// `begin` says true where no wait is needed.
+  /// `begin` returns true if there is no need to wait.
   func wait(_ begin: (WaiterID) throws(VolumeError) -> Bool) throws(VolumeError) {
     let (blocked, id, closed) = state.withLock { state in
       let blocked = state.idle.popLast() ?? Blocked()
@@ -42,7 +42,7 @@ final class CommitWaiters: Sendable {
     if let closed { throw closed }
     do throws(VolumeError) {
       if try begin(id) {
-        // Nobody else knows the id: it was durable already.
+        // The commit was already durable, so the state machine has not kept the ID.
         state.withLock { state in
           state.callers[id] = nil
           state.idle.append(blocked)
@@ -59,14 +59,14 @@ final class CommitWaiters: Sendable {
     if case .failed(let error) = outcome { throw error }
   }
 
-  /// Suspends the calling task likewise.
+  /// Waits like `wait`, but suspends the calling task instead of blocking.
   func value(_ begin: @Sendable (WaiterID) -> Result<Bool, VolumeError>) async throws(VolumeError) {
     let outcome: Outcome = await withCheckedContinuation { continuation in
       call({ continuation.resume(returning: $0) }, begin)
     }
     if case .failed(let error) = outcome { throw error }
   }
-  /// Has `body` called once, likewise: on the thread that wakes, or at once on this one.
+  /// Calls `body` exactly once with the outcome, on the thread that finishes the wait or immediately on this one.
   func call(_ body: @escaping @Sendable (Outcome) -> Void, _ begin: (WaiterID) -> Result<Bool, VolumeError>) {
     let (id, closed) = state.withLock { state in
       let id = state.next
@@ -82,19 +82,18 @@ final class CommitWaiters: Sendable {
     }
   }
 
-  /// Ends a wait; an id that is not waited for is ignored.
+  /// Finishes a wait, and ignores an unknown ID.
   func finish(_ id: WaiterID, _ outcome: Outcome) {
     guard let caller = state.withLock({ $0.callers.removeValue(forKey: id) }) else { return }
     finish(caller, outcome)
   }
 
-  /// Ends several waits.
   func finish(_ ids: [WaiterID], _ outcome: Outcome) {
     let callers = state.withLock { state in ids.compactMap { state.callers.removeValue(forKey: $0) } }
     for caller in callers { finish(caller, outcome) }
   }
 
-  /// Fails every caller, now and later.
+  /// Fails all current and future waits.
   func close(_ error: VolumeError) {
     let callers = state.withLock { state in
       state.closed = error

@@ -4,10 +4,10 @@ import BorealisTransport
 import BorealisVolume
 import BorealisWire
 
-/// The requests of one scan for filtered pages, which go to all copies at once and bypass the cache.
+/// Sends one scan's requests for filtered pages, which are spread over all copies and bypass the cache.
 ///
-/// They are a best effort: a run that no node returns is left to the ordinary reads, which also report the errors. One
-/// thread uses this object, and it keeps the read point open.
+/// The requests are best-effort. If no node returns a run, the caller falls back to ordinary reads, which also report
+/// any error. Only one thread may use this object, and that thread must keep the read point open.
 package final class FilteredReads {
   /// A run that has been requested.
   package final class Request {
@@ -25,7 +25,7 @@ package final class FilteredReads {
   }
   private final class Replies: MessageReceiver {
     struct State: Sendable {
-      /// The nodes of the requests that have no reply yet, and the replies; a refusal is an empty run.
+      /// The node of each unanswered request; replies move to `runs`, where a rejection is stored as an empty run.
       var awaited: [UInt64: NodeID] = [:]
       var runs: [UInt64: PageRun] = [:]
       var heardAt: [NodeID: Instant] = [:]
@@ -47,7 +47,7 @@ package final class FilteredReads {
       signal.raise()
     }
   }
-  /// The silence after which a node gets no more requests from this scan.
+  /// The time without a response after which a node gets no more requests from this scan.
   private static let silenceMilliseconds: UInt64 = 1000
 
   private let access: VolumeAccess

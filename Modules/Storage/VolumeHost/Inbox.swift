@@ -1,7 +1,7 @@
 import BorealisSystem
 import BorealisTransport
 
-/// Keeps the nodes' answers until whoever has asked looks.
+/// A thread-safe buffer that holds received messages until its owner polls for them.
 package final class Inbox: MessageReceiver {
   private let messages = Guarded<[[UInt8]]>([])
 

@@ -4,23 +4,23 @@ import BorealisSystem
 import BorealisVolume
 import Synchronization
 
-/// Shows a writer or a reader the pages of a volume that inherits some (`Inheritance`).
+/// Reads the pages of a cloned, restored or backtracked volume, which inherits some from a backup (see `Inheritance`).
 package final class InheritedPageReader: Sendable {
   package let inheritance: Inheritance
   package let pages: any InheritedPages
-  /// The LSN of the header, which inherited pages give as that of their last change.
+  /// The LSN of the inheritance header, which is reported as the page LSN of every inherited page.
   private let since: LSN
   /// The LSN from which nothing is inherited any more, once that is known.
   ///
   /// It is signed because `Atomic.min` of Swift 6.3 compares unsigned numbers as signed ones.
   private let endedAt = Atomic<Int64>(.max)
-  /// Held by whoever commits, so that no bit changes between the look at it and the commit.
+  /// The lock that serializes commits, so that no ownership bit changes between its check and the commit.
   let turn = Guarded(())
 
   init(_ inheritance: Inheritance, pages: any InheritedPages, since: LSN) {
     (self.inheritance, self.pages, self.since) = (inheritance, pages, since)
   }
-  /// Reads a volume's header, and opens what it names; nil where nothing is inherited.
+  /// Reads a volume's inheritance header and opens its source backup, or returns nil if nothing is inherited.
   static func find(on access: VolumeAccess, _ read: Inheritance.RawRead) throws(VolumeError) -> InheritedPageReader? {
     let (page, lsn) = try Inheritance.whole(Inheritance.headerPage, size: access.limits.pageSize, read)
     guard let inheritance = try Inheritance(header: page) else { return nil }
@@ -32,14 +32,14 @@ package final class InheritedPageReader: Sendable {
     return InheritedPageReader(inheritance, pages: try open(inheritance.origin), since: lsn)
   }
 
-  /// Whether pages may be inherited at a read point, or at the head where that is nil.
+  /// Whether pages may be inherited at a read point, or in the latest state if `readPoint` is nil.
   func isActive(at readPoint: LSN? = nil) -> Bool {
     let end = endedAt.load(ordering: .acquiring)
     return inheritance.isActive(at: readPoint, end: end == .max ? nil : LSN(UInt64(end)))
   }
   func end(at lsn: LSN) { endedAt.min(Int64(clamping: lsn.value), ordering: .releasing) }
 
-  /// Reads a page, the volume's own or the inherited one.
+  /// Reads a page from the volume if the volume owns it, and otherwise from the backup.
   func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer, _ read: Inheritance.RawRead) throws(VolumeError)
     -> LSN
   {
@@ -57,7 +57,7 @@ package final class InheritedPageReader: Sendable {
     buffer.copyBytes(from: bytes)
     return since
   }
-  /// The same for a task: inherited pages are waited for on a thread of their own.
+  /// Reads a page for a task, using a separate thread because a read from the backup blocks.
   func image(
     _ page: PageID, _ read: @escaping @Sendable (PageID, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
   ) async throws(VolumeError) -> PageImage {
@@ -68,26 +68,26 @@ package final class InheritedPageReader: Sendable {
       return PageImage(lsn: lsn, bytes: bytes)
     })
   }
-  /// The first of the volume's own pages in use and the inherited ones.
+  /// Returns `own` or the first inherited page range from `index` on, whichever starts first.
   func pagesInUse(of object: ObjectID, from index: UInt64, own: Range<UInt64>?) throws(VolumeError) -> Range<UInt64>? {
     guard own?.lowerBound != index, let inherited = try pages.pagesInUse(of: object, from: index) else { return own }
     return own.map { $0.lowerBound <= inherited.lowerBound ? $0 : inherited } ?? inherited
   }
 }
 
-/// Where a host keeps its `InheritedPageReader`, so that a volume without one pays a load of a flag and no lock.
+/// Holds a driver's optional `InheritedPageReader`, so that a volume without one needs an atomic load and no lock.
 final class HeirSlot: Sendable {
   private let isSet = Atomic(false)
   private let heir = Guarded<InheritedPageReader?>(nil)
 
-  /// Sets the heir, before anybody reads or writes.
+  /// Sets the reader, which must happen before any concurrent read or write.
   func set(_ new: InheritedPageReader?) {
     heir.withLock { $0 = new }
     isSet.store(new != nil, ordering: .releasing)
   }
-  /// The heir, also where it has ended: older read points still show inherited pages.
+  /// The reader even if the inheritance has ended, because older read points still see inherited pages.
   var any: InheritedPageReader? { isSet.load(ordering: .acquiring) ? heir.withLock { $0 } : nil }
-  /// The heir where pages may be inherited at a read point, or at the head where that is nil.
+  /// Returns the reader if pages may be inherited at a read point, or in the latest state if `readPoint` is nil.
   func active(at readPoint: LSN? = nil) -> InheritedPageReader? {
     any.flatMap { $0.isActive(at: readPoint) ? $0 : nil }
   }

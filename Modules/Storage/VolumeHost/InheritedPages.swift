@@ -1,12 +1,10 @@
 import BorealisCore
 import BorealisVolume
 
-/// The pages that a volume shows where it has not written its own: a state in an archive.
-///
-/// They never change.
+/// The immutable pages of one commit in a backup, which a volume uses for the pages that it has not written itself.
 package protocol InheritedPages: Sendable {
-  /// A whole page; nil where it is absent. Blocks.
+  /// Returns a whole page, or nil if it does not exist; the call blocks.
   func page(_ page: PageID) throws(VolumeError) -> [UInt8]?
-  /// As `PageSpace.pagesInUse`. Blocks.
+  /// Returns the first page range that may hold data, like `PageSpace.pagesInUse`; the call blocks.
   func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>?
 }

@@ -3,7 +3,7 @@ import BorealisSystem
 import BorealisVolume
 import BorealisWire
 
-/// The machine of a volume's writer or of a reader, as far as their hosts do the same with it.
+/// The operations that the state machines of the writer and the reader share, so that their drivers can share code.
 protocol PageMachine: ~Copyable {
   mutating func receive(_ bytes: [UInt8], now: Instant, into effects: inout VolumeEffects)
   mutating func receive(_ header: MessageHeader, _ message: Message, now: Instant, into effects: inout VolumeEffects)
@@ -13,9 +13,9 @@ protocol PageMachine: ~Copyable {
 extension VolumeWriter: PageMachine {}
 extension VolumeReader: PageMachine {}
 
-// `step` is the host's: it takes the lock, calls its argument with the machine, and then does what the machine wants.
+// The driver supplies `step`, which calls its argument with the state machine locked and then performs the effects.
 extension PageMachine where Self: ~Copyable {
-  /// Gives the machine a message, which is decoded before the lock is taken: that goes over all bytes.
+  /// Delivers a message, which is decoded before the lock is taken because decoding reads every byte.
   static func deliver(_ bytes: [UInt8], by step: ((inout Self, inout VolumeEffects) -> Void) -> Void) {
     guard let (header, message) = try? Message.decode(bytes) else {
       return step { machine, effects in machine.receive(bytes, now: SystemClock.now, into: &effects) }
@@ -23,7 +23,7 @@ extension PageMachine where Self: ~Copyable {
     step { machine, effects in machine.receive(header, message, now: SystemClock.now, into: &effects) }
   }
 
-  /// Has the machine ask for pages ahead of a reader; whether there may be more.
+  /// Runs one step of read-ahead, and returns whether more may be due.
   static func askAhead(by step: ((inout Self, inout VolumeEffects) -> Void) -> Void) -> Bool {
     var mayGoOn = false
     step { machine, effects in mayGoOn = machine.readAhead(now: SystemClock.now, into: &effects) }

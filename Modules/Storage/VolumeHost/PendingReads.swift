@@ -3,7 +3,7 @@ import BorealisSystem
 import BorealisVolume
 import Synchronization
 
-/// The callers that wait for page reads, by read id: threads or tasks.
+/// The threads and tasks that wait for page reads, keyed by read ID.
 final class PendingReads: Sendable {
   final class Blocked: Sendable {
     let signal = ThreadSignal()
@@ -37,7 +37,7 @@ final class PendingReads: Sendable {
       return add(.thread(blocked)).map { (id: $0, blocked: blocked) }
     }
     begin(callers.map(\.id))
-    // The last answer usually comes last, so this thread wakes only once.
+    // The last read usually completes last, so waiting in reverse order wakes this thread only once.
     for caller in callers.reversed() { caller.blocked.signal.wait() }
     return callers.map { try? $0.blocked.result.withLock { $0 }?.get() }
   }
@@ -50,14 +50,14 @@ final class PendingReads: Sendable {
     return try result.get()
   }
 
-  /// Hands results to their callers; ids that nobody waits for are ignored.
+  /// Delivers results to their callers, and ignores unknown IDs.
   func complete(_ reads: [CompletedRead]) {
     for read in reads {
       if let caller = state.withLock({ $0.callers.removeValue(forKey: read.id) }) { finish(caller, read.result) }
     }
   }
 
-  /// Fails every caller, now and later.
+  /// Fails all current and future reads.
   func close(_ error: VolumeError) {
     let callers = state.withLock { state in
       state.closed = error

@@ -1,10 +1,10 @@
 import BorealisCore
 import BorealisVolume
 
-/// Keeps a bounded number of pages as they were at read points, of those that have changed since.
+/// A bounded cache of old page versions, keyed by page and read point.
 ///
-/// A page at a read point never changes, so nothing here is ever wrong. Nobody asks any more for the pages of a read
-/// point that was given back, and so they leave by themselves.
+/// A page at a read point is immutable, so entries need no invalidation. Those of a closed read point are no longer
+/// accessed and are eventually evicted.
 struct PointCache: Sendable {
   private struct Key: Hashable, Sendable {
     var page: PageID

@@ -2,20 +2,20 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-/// A thread that asks for pages ahead of those who read one after the other: made when the first of them comes.
+/// A thread that prefetches pages for sequential scans, and that is started on first use.
 ///
-/// Where nodes are in this process, they serve pages that are in memory on this thread too, beside the reader's.
+/// Storage nodes in the same process also serve their in-memory pages on this thread, in parallel with the scan.
 final class ReadAheadThread: Sendable {
-  /// Bytes of pages that are wanted ahead of a reader.
+  /// The prefetch distance, in bytes.
   static let bytes = 1 << 20
 
   private let signal = ThreadSignal()
   private let thread = Mutex<WorkerThread?>(nil)
   private let isEnded = Atomic<Bool>(false)
 
-  /// Has the work done until it says that there is no more for now.
+  /// Wakes the thread, which calls `work` until it returns false.
   ///
-  /// - Parameter work: what to call; the same each time, since only the first is kept.
+  /// - Parameter work: The prefetch step, which must be the same in every call because only the first one is kept.
   func wake(_ work: @escaping @Sendable () -> Bool) {
     signal.raise()
     thread.withLock { thread in
@@ -29,7 +29,7 @@ final class ReadAheadThread: Sendable {
       }
     }
   }
-  /// Lets the thread end; it does nothing more, once what it is doing is done.
+  /// Makes the thread exit after its current work, without waiting for it.
   func end() {
     isEnded.store(true, ordering: .releasing)
     signal.raise()

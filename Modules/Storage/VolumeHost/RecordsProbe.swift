@@ -5,9 +5,9 @@ import BorealisSystem
 import BorealisTransport
 import BorealisWire
 
-/// Asks the nodes whether they hold records, for an opener whose metadata says that there is no volume yet.
+/// Checks whether storage nodes hold records of a volume that, according to the metadata store, does not exist yet.
 final class RecordsProbe: MessageReceiver {
-  /// After so many milliseconds the answers of most nodes stand for all: a disk that hangs holds up no creation.
+  /// The time in milliseconds after which a majority of responses suffices, so that a hung disk cannot block creation.
   private static let patience: UInt64 = 2000
   private let answers = Guarded<[NodeID: Bool]>([:])
   private let answered = ThreadSignal()
@@ -22,11 +22,11 @@ final class RecordsProbe: MessageReceiver {
     answered.raise()
   }
 
-  /// A running node that holds records of the volume; nil where none does.
+  /// Returns a running node that holds records of the volume, or nil if none does.
   ///
-  /// Blocks.
+  /// The call blocks.
   ///
-  /// - Throws: `.unavailable` where half of the running nodes or more have not answered by the deadline.
+  /// - Throws: `.unavailable` if at least half of the running nodes have not responded by the deadline.
   static func firstHolder(_ access: VolumeAccess, until deadline: Instant) throws(MetadataStoreError) -> NodeID? {
     let (probe, peer) = (RecordsProbe(), access.peers.next())
     access.transport.register(peer, probe)

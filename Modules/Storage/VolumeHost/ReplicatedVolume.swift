@@ -7,15 +7,17 @@ import BorealisTransport
 import BorealisVolume
 import BorealisWire
 
-/// A volume as the Region that has opened it uses it for replication; for one thread.
+/// Adapts an open volume for replication between Regions.
+///
+/// It is not thread-safe.
 package final class ReplicatedVolume: RegionVolume {
-  /// A reader of its own keeps comparisons out of the writer's cache.
+  /// The cache size of the separate reader that keeps page comparisons between Regions out of the writer's cache.
   private static let cacheBytes = ByteCount.mebibytes(16)
 
   private var volume: Volume
-  /// Stops the readers of this process, and returns whether other processes may follow the opening with this epoch.
+  /// Stops the readers of this process, and returns whether other processes may have readers at this epoch.
   private let onStopReaders: (VolumeEpoch) -> Bool
-  /// Whether the next commit needs a new opening, which no reader follows.
+  /// Whether the volume must be reopened before the next commit, so that no reader in another process sees it.
   private var hasOtherReaders = false
   private let onOpenAnew: () throws(VolumeError) -> Volume
   /// The reader, and when it was used last.
@@ -33,14 +35,14 @@ package final class ReplicatedVolume: RegionVolume {
 
   package var pageSize: Int { volume.pageSize }
   package var vdl: LSN { volume.vdl }
-  /// Whether it shows pages of a backup, which are in no log; nothing can be sent until they are copied.
+  /// Whether the volume inherits pages from a backup, which are not in its log and must be copied before replication.
   package var inherits: Bool { volume.heir != nil }
   package func extent(of page: PageID) -> Range<UInt64> { volume.extent(of: page) }
   package func holdLog(after lsns: [LSN]) { volume.holdLogForRegions(after: lsns) }
   package func stopReaders() { hasOtherReaders = onStopReaders(volume.epoch) }
 
   package func span(from page: PageID) -> PageSpan? {
-    // An object that is made during a comparison has all its pages in the log that follows.
+    // The list can be cached, because all pages of an object created during a comparison are in the subsequent log.
     if objects == nil || page <= PageID(object: ObjectID(1), index: 0) { objects = volume.objects.filter(\.isShared) }
     let all = objects ?? []
     for object in all[firstPlace(all.count) { all[$0] >= page.object }...] {
@@ -133,7 +135,7 @@ package final class ReplicatedVolume: RegionVolume {
     tick()
     return log
   }
-  /// Gives the logs what has become durable, and lets go of a reader that nobody needs; called before each step.
+  /// Passes newly durable batches to the logs and closes an idle reader; call it before each replication step.
   package func tick() {
     logs.removeAll { $0() == nil }
     let batches = volume.takeBatchesForRegions(wantingMore: !logs.isEmpty)

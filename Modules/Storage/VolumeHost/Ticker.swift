@@ -2,17 +2,18 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-/// Schedules the ticks of a writer or a reader: every 5 ms while it has work, and at its next deadline while it rests.
+/// Schedules the ticks of a writer or a reader: every 5 ms while it has work, and at its next deadline while it is
+/// idle.
 final class Ticker: Sendable {
   private static let intervalMilliseconds: UInt64 = 5
 
   private let signal = ThreadSignal()
   /// Whether the thread sleeps beyond the next regular tick.
   private let resting = Atomic<Bool>(false)
-  /// The time in nanoseconds for which the machine has requested an early tick; `.max` if it has not.
+  /// The time in nanoseconds at which the state machine has requested an early tick, or `.max` if it has not.
   private let timer = Atomic<UInt64>(.max)
 
-  /// Whether a step that leaves work for the machine must call `resume`.
+  /// Whether a step that leaves work for the state machine must call `resume`.
   var isResting: Bool { resting.load(ordering: .relaxed) }
 
   /// Starts a thread that calls `tick` until it returns nil.
@@ -30,7 +31,7 @@ final class Ticker: Sendable {
             _ = timer.compareExchange(expected: early, desired: .max, ordering: .acquiringAndReleasing)
             break
           }
-          // The work that ends a rest has just begun, and a tick would only compete with it for the lock.
+          // New work has just ended an idle period, and an immediate tick would only compete with it for the lock.
           if signal.wait(until: due), due > regular {
             regular = SystemClock.now.advanced(byMilliseconds: Self.intervalMilliseconds)
           }
@@ -38,12 +39,12 @@ final class Ticker: Sendable {
       }
     }
   }
-  /// Takes the machine's `restsUntil`, and returns the time until which the thread may sleep.
+  /// Records the state machine's `restsUntil`, and returns the time until which the thread may sleep.
   ///
-  /// The caller holds the machine's lock, so every later step sees whether the thread rests.
+  /// The caller must hold the state machine's lock, so that every later step sees the new value of `isResting`.
   func rest(until deadline: Instant?) -> Instant {
     resting.store(deadline != nil, ordering: .relaxed)
-    // A fenced machine has no deadline, but the thread must still notice that its owner is gone.
+    // A fenced state machine has no deadline, but the thread must still notice when its owner is deallocated.
     return deadline.map { min($0, SystemClock.now.advanced(byMilliseconds: 1000)) } ?? .zero
   }
   /// Returns to regular ticks.

@@ -6,19 +6,19 @@ import BorealisVolume
 import BorealisSystem
 import Synchronization
 
-/// How writers and readers reach the storage nodes of a volume: by messages alone.
+/// The transport, topology and metadata store through which writers and readers reach a volume.
 ///
-/// It runs none of them.
+/// It communicates with storage nodes only by messages, and does not run any of them.
 public struct VolumeAccess: Sendable {
-  /// What all nodes of the volume are set to, as far as a writer has to keep to it.
+  /// The settings that all storage nodes of the volume share and that the writer must respect.
   public struct NodeLimits: Hashable, Sendable {
-    /// Bytes of a page.
+    /// The page size, in bytes.
     public var pageSize: Int
-    /// Bytes of log that a node keeps at most.
+    /// The maximum size of a node's log, in bytes.
     public var logBytes: UInt64
-    /// Bytes of records that a node holds in memory at most, until they are flushed.
+    /// The maximum size of the unflushed records that a node buffers in memory, in bytes.
     public var stagedBytes: Int
-    /// Makes limits.
+    /// Creates limits, which must match the configuration of the nodes.
     public init(pageSize: Int, logBytes: UInt64, stagedBytes: Int) {
       (self.pageSize, self.logBytes, self.stagedBytes) = (pageSize, logBytes, stagedBytes)
     }
@@ -28,49 +28,49 @@ public struct VolumeAccess: Sendable {
   /// All nodes and their zones, spares included.
   public var topology: [NodePlacement] { changingTopology?() ?? firstTopology }
   private let firstTopology: [NodePlacement]
-  /// Gives the nodes of now without waiting, where they can be replaced while the volume is open.
+  /// Returns the current nodes without blocking; it is set if nodes can be replaced while the volume is open.
   package var changingTopology: (@Sendable () -> [NodePlacement])?
   /// Whether all nodes of each zone run on one machine.
   package var zonesAreMachines: @Sendable () -> Bool = { false }
   /// Returns the machines between which the writer balances segments, without waiting.
   package var machines: @Sendable () -> [StorageMachine] = { [] }
-  /// How messages travel.
+  /// The transport for messages between the writer, the readers and the nodes.
   public let transport: any Transport
-  /// Where the volume's metadata lives.
+  /// The store that holds the volume's metadata.
   public let metadataStore: any MetadataStore
-  /// What the nodes are set to.
+  /// The settings of the storage nodes.
   public let limits: NodeLimits
-  /// Says why a node is down, for errors; nil where that is not known.
+  /// Returns the reason why a node is down for use in error messages, or nil if it is unknown.
   ///
-  /// Never waits.
+  /// It must not block.
   public var whyDown: @Sendable (NodeID) -> String? = { _ in nil }
-  /// Bytes that are free on the disks of most nodes, each; nil where that is not known.
+  /// Returns the free disk space in bytes that a majority of the nodes each have, or nil if it is unknown.
   package var freeBytes: @Sendable () -> UInt64? = { nil }
   /// The space that the compressed pages of one copy may still need on nodes of this process; never blocks.
   ///
   /// `freeBytes` and the reports of other machines already exclude it, but a direct measurement of a disk does not.
   package var reservedBytes: @Sendable () -> UInt64 = { 0 }
-  /// Nanoseconds after which a read fails, where the nodes' store may pause for longer than a disk does; else nil.
+  /// The read timeout in nanoseconds for a storage backend that can stall longer than a disk, or nil for the default.
   package var readTimeout: UInt64?
-  /// Opens the pages that a volume's header says it inherits, and blocks while it does.
+  /// Opens the backup that a volume's inheritance header refers to, and blocks until it is open.
   ///
-  /// It is nil where no backup can be reached.
+  /// It is nil if this process has no access to backups.
   package var openInherited: (@Sendable ([UInt8]) throws(VolumeError) -> any InheritedPages)?
   let peers = PeerNumbers()
   /// The nodes for which a recovery in this process was last seen waiting.
   let recoveryWait = Guarded((nodes: [NodeID](), at: Instant.zero))
-  /// The nodes for which a recovery waits; the answer bridges the pause between two attempts.
+  /// The nodes for which a recovery is waiting; a report stays valid for 10 s to cover the pause between attempts.
   package var awaitedNodes: [NodeID]? {
     let (nodes, at) = recoveryWait.withLock { $0 }
     return nodes.isEmpty || SystemClock.now > at.advanced(byMilliseconds: 10_000) ? nil : nodes
   }
 
-  /// A number that nobody else has on the transport, for somebody who asks the nodes.
+  /// Returns a peer ID that is unique on the transport, for a client of the storage nodes.
   package func newPeer() -> PeerID { peers.next() }
 
-  /// Describes the way to a volume's nodes.
+  /// Creates the access to a volume's storage nodes.
   ///
-  /// Everybody who uses one transport has to use copies of one value.
+  /// All users of one transport must use copies of the same value, because it allocates their peer IDs.
   public init(
     volume: VolumeID, topology: [NodePlacement], transport: any Transport, metadataStore: any MetadataStore,
     limits: NodeLimits
@@ -83,19 +83,20 @@ public struct VolumeAccess: Sendable {
   }
 }
 
-/// Gives out the numbers by which writers and readers are known on one transport.
+/// Allocates the peer IDs of the writers and readers on one transport.
 final class PeerNumbers: Sendable {
   private let readers = Atomic<UInt32>(1 << 30)
-  /// Tells the readers of this process from those of others, in the bits above their numbers.
+  /// Random high bits that distinguish the readers of this process from those of other processes.
   private let process = UInt64.random(in: 1..<1 << 30) << 32
   private let usedEpoch = Atomic<UInt32>(0)
 
-  /// An epoch above every one at which somebody here has begun to open the volume.
+  /// An epoch above every epoch at which this process has tried to open the volume.
   ///
-  /// A writer's number is its epoch: metadata that was put back meanwhile must not give a living writer's to another.
+  /// A writer's peer ID is its epoch. Without this bound, metadata restored from an old copy could assign the ID of a
+  /// running writer to a new one.
   var unusedEpoch: VolumeEpoch { VolumeEpoch(usedEpoch.load(ordering: .relaxed)).next }
   func used(_ epoch: VolumeEpoch) { usedEpoch.max(epoch.value, ordering: .relaxed) }
-  /// A number that nobody else has, for somebody who does not write.
+  /// Returns a unique peer ID for a client other than the writer.
   func next() -> PeerID {
     PeerID(rawValue: PeerID.instance(readers.wrappingAdd(1, ordering: .relaxed).newValue).value | process)
   }

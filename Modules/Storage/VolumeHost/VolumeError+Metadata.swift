@@ -2,8 +2,7 @@ import BorealisMetadataStore
 import BorealisVolume
 
 extension VolumeError {
-  /// What a failure of the metadata's store means for an operation of the volume, with the advice that belongs to its
-  /// cause.
+  /// Converts an error of the metadata store, and preserves its advice.
   package init(_ error: MetadataStoreError, operation: StaticString) {
     let code: Code =
       switch error.code {

@@ -6,9 +6,9 @@ import BorealisVolume
 import BorealisWire
 import Synchronization
 
-/// Drives a creation or recovery machine to its end on the calling thread.
+/// Runs the state machine of a creation or a recovery to completion, blocking the calling thread.
 ///
-/// Where nodes say that their disks take nothing it gives up early: waiting helps only where somebody makes room.
+/// It fails before the timeout if nodes keep reporting full or failed disks, because that requires an operator.
 final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageReceiver {
   private let machine: Mutex<Machine>
   private let transport: any Transport
@@ -29,9 +29,9 @@ final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageRecei
     if isDone { signal.raise() }
   }
 
-  /// Blocks until the volume is opened, the machine gives up (fenced), or the time is over.
+  /// Blocks until the volume is open, the attempt fails, or the timeout expires.
   ///
-  /// After three seconds, `onWait` is called regularly with the nodes for which it waits.
+  /// After three seconds, it periodically calls `onWait` with the nodes for which it is waiting.
   func run(as instance: PeerID, timeoutMilliseconds: UInt64, onWait: ([NodeID]) -> Void) throws(VolumeError)
     -> OpenedVolume
   {
@@ -73,9 +73,9 @@ final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageRecei
     }
   }
 
-  /// How long nodes may refuse in a row.
+  /// The time for which disk errors may persist before the attempt fails.
   private var refusalMilliseconds: UInt64 { 3000 }
-  /// The epoch for which storage nodes refused this opening, once they have.
+  /// The volume epoch that fenced this attempt, if any.
   var refusedFor: VolumeEpoch? { machine.withLock { $0.refusedFor } }
 
   private func send(_ out: [Outgoing]) {
@@ -83,7 +83,7 @@ final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageRecei
   }
 }
 
-/// What `VolumeCreation` and `VolumeRecovery` have in common.
+/// The common interface of `VolumeCreation` and `VolumeRecovery`.
 protocol OpeningMachine: ~Copyable, Sendable {
   mutating func start(now: Instant, into out: inout [Outgoing])
   mutating func receive(_ bytes: [UInt8], now: Instant, into out: inout [Outgoing])

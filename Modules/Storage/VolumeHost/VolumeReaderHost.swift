@@ -7,11 +7,12 @@ import BorealisVolume
 import BorealisWire
 import Synchronization
 
-/// Runs a `VolumeReader` for threads and tasks: it sees the volume at the writer's VDL a moment ago.
+/// A thread-safe read replica of a volume, which shows the volume at a recent VDL of the writer.
 ///
-/// It follows the writer's stream and reads pages that it does not have from storage. Mini-transactions appear whole.
+/// It drives a `VolumeReader`, which follows the writer's stream and fetches uncached pages from storage.
+/// Mini-transactions become visible atomically.
 public final class VolumeReaderHost: MessageReceiver {
-  /// Bytes of a page.
+  /// The page size, in bytes.
   public let pageSize: Int
   private let reader: Mutex<VolumeReader>
   private let access: VolumeAccess
@@ -27,24 +28,23 @@ public final class VolumeReaderHost: MessageReceiver {
   private let ticker = Ticker()
   private let onLoss = Callback<@Sendable () -> Void>()
 
-  /// How long a question to the catalog waits for a reader that attaches anew: as long as reads of the head do.
+  /// The time that a call waits for the reader to attach again, which equals the default read timeout.
   private static let attachMilliseconds: UInt64 = 5000
-  /// One part in so many of the cache's size, besides it, is for pages at read points that have changed since.
+  /// The ratio of the main cache's size to that of the additional cache of old page versions.
   private static let pointShare = 8
 
-  /// Attaches a new reader to `volume`'s writer; returns when the first pages can be read.
+  /// Attaches a new reader to the writer `volume`, and blocks until pages can be read.
   ///
-  /// - Throws: `.unavailable` where the writer does not answer in time, or has ended.
+  /// - Throws: `.unavailable` if the writer has stopped or does not respond before the timeout.
   public convenience init(
     of volume: Volume, cacheBytes: ByteCount = .mebibytes(64), timeoutMilliseconds: UInt64 = 10_000
   ) throws(VolumeError) {
     try self.init(
       on: volume.access, following: volume.epoch, cacheBytes: cacheBytes, timeoutMilliseconds: timeoutMilliseconds)
   }
-  /// Attaches a new reader to the writer that opened the volume at `epoch`, wherever it runs; returns when the first
-  /// pages can be read.
+  /// Attaches a new reader to the local or remote writer of `epoch`, and blocks until pages can be read.
   ///
-  /// - Throws: `.unavailable` where the writer does not answer in time, or has ended.
+  /// - Throws: `.unavailable` if the writer has stopped or does not respond before the timeout.
   public convenience init(
     on access: VolumeAccess, following epoch: VolumeEpoch, cacheBytes: ByteCount = .mebibytes(64),
     timeoutMilliseconds: UInt64 = 10_000
@@ -53,7 +53,7 @@ public final class VolumeReaderHost: MessageReceiver {
       true
     }
   }
-  /// The same, but it stops waiting for the writer as soon as `isWanted` returns false.
+  /// Attaches a new reader, but stops waiting for the writer as soon as `isWanted` returns false.
   package convenience init(
     on access: VolumeAccess, following epoch: VolumeEpoch, cacheBytes: ByteCount, timeoutMilliseconds: UInt64,
     isWanted: () -> Bool
@@ -67,7 +67,7 @@ public final class VolumeReaderHost: MessageReceiver {
         try readRaw(page, at: nil, into: buffer)
       })
   }
-  /// The same for a reader that shows the pages as the nodes have them, whatever the volume inherits.
+  /// Attaches a reader that returns pages as the storage nodes hold them, ignoring inherited pages.
   package init(
     rawOn access: VolumeAccess, following epoch: VolumeEpoch, cacheBytes: ByteCount, timeoutMilliseconds: UInt64,
     isWanted: () -> Bool = { true }
@@ -94,8 +94,7 @@ public final class VolumeReaderHost: MessageReceiver {
     step { reader, effects in reader.start(now: SystemClock.now, into: &effects) }
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     while !reader.withLock({ $0.isAttached }) {
-      // Who starts readers may be the one who has to replace the writer: that must not wait for an answer that cannot
-      // come.
+      // Fail immediately, because the calling thread may also be responsible for replacing the stopped writer.
       if hasWriterEnded {
         close()
         throw VolumeError(.unavailable, operation: "attach", detail: "the writer has stopped")
@@ -113,31 +112,30 @@ public final class VolumeReaderHost: MessageReceiver {
   /// The VDL up to which this reader shows the volume.
   public var appliedVDL: LSN { reader.withLock { $0.appliedVDL } }
 
-  /// Whether it follows its writer's stream at the moment.
+  /// Whether the reader is currently following the writer's stream.
   package var isAttached: Bool { reader.withLock { $0.isAttached } }
-  /// Whether another writer has the volume: then it shows nothing any more, but what is in memory.
+  /// Whether another writer has opened the volume, after which only pages in memory may still be readable.
   package var isFenced: Bool { reader.withLock { $0.isFenced } }
-  /// Whether its writer is known to run no more.
+  /// Whether the writer is known to have stopped.
   package var hasWriterEnded: Bool { !access.transport.isListening(writer) }
-  /// Whether it was closed.
+  /// Whether `close` was called.
   package var hasEnded: Bool { isClosed.load(ordering: .acquiring) }
 
-  /// Has `body` called before a read fails because another writer has the volume, or this was closed: again with each
-  /// such read.
+  /// Sets a handler that is called before each read that fails because the reader is fenced or closed.
   ///
-  /// Who shows the volume to programs can end them in time: what they would be told is that a disk is broken.
+  /// A file system can use it to stop its client processes before they see what looks like a disk failure.
   package func whenLost(_ body: @escaping @Sendable () -> Void) { onLoss.current = body }
   private func told(_ error: VolumeError) -> VolumeError {
     if hasEnded || isFenced { onLoss.current?() }
     return error
   }
 
-  /// Counters of the reader, and how far it is behind.
+  /// The reader's counters and replica lag.
   public var statistics: VolumeReaderStatistics { reader.withLock { $0.statistics } }
 
-  /// Gives the page cache another size, and returns at once; reads go on.
+  /// Resizes the page cache without interrupting reads.
   ///
-  /// What is beyond a smaller size goes back to the system in the background, in slabs of up to 32 MiB.
+  /// The call returns immediately. Excess memory is released in the background, in slabs of up to 32 MiB.
   public func resizeCache(to size: ByteCount) {
     guard !hasEnded else { return }
     let bytes = Int(clamping: size.value)
@@ -147,7 +145,7 @@ public final class VolumeReaderHost: MessageReceiver {
   }
   package var cacheUse: CacheUse { reader.withLock { $0.cacheUse(now: SystemClock.now) } }
 
-  /// Blocks until the reader shows everything up to `lsn`, or the time is over; whether it does.
+  /// Blocks until the applied VDL reaches `lsn`, and returns false if the timeout expires or the reader is closed.
   public func waitUntilApplied(_ lsn: LSN, timeoutMilliseconds: UInt64 = 10_000) -> Bool {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     while appliedVDL < lsn {
@@ -157,7 +155,7 @@ public final class VolumeReaderHost: MessageReceiver {
     return true
   }
 
-  /// Reads a page at the applied VDL, or at a read point that is held open, into `buffer` (whole page).
+  /// Reads a whole page into `buffer` at the applied VDL or at an open read point, and returns the page's LSN.
   @discardableResult
   public func read(
     _ page: PageID, at readPoint: LSN? = nil, into buffer: UnsafeMutableRawBufferPointer
@@ -170,7 +168,7 @@ public final class VolumeReaderHost: MessageReceiver {
   private func readRaw(_ page: PageID, at readPoint: LSN?, into buffer: UnsafeMutableRawBufferPointer)
     throws(VolumeError) -> LSN
   {
-    // This comes first, so that a scan of old versions does not make the head read ahead.
+    // Check this cache first, so that a scan of old versions does not trigger read-ahead of the latest versions.
     if let readPoint, let known = points.withLock({ $0.find(page, at: readPoint) }) {
       buffer.copyBytes(from: known.bytes)
       return known.lsn
@@ -192,11 +190,14 @@ public final class VolumeReaderHost: MessageReceiver {
     buffer.copyBytes(from: image.bytes)
     return image.lsn
   }
-  /// Whether a page of the head is what it was at a read point: LSN 0 is one that is absent, since when is not known.
-  private func isSame(_ lsn: LSN, at readPoint: LSN?) -> Bool { readPoint.map { lsn > .zero && lsn <= $0 } ?? true }
-  /// A page at a read point that the head's cache has not, or (`isNewer`) has as it is since.
+  /// Whether the latest version of a page, which has this LSN, is also its version at `readPoint`.
   ///
-  /// Most pages have not changed since: those come by way of the head, which has a cache and is read ahead.
+  /// LSN 0 marks an absent page, which may still have existed at the read point.
+  private func isSame(_ lsn: LSN, at readPoint: LSN?) -> Bool { readPoint.map { lsn > .zero && lsn <= $0 } ?? true }
+  /// Reads a page at a read point when the main cache lacks it or, if `isNewer` is set, has a later version.
+  ///
+  /// Most pages have not changed since the read point, so the latest version is tried first unless it is known to be
+  /// newer. That path benefits from the main cache and from read-ahead.
   private func read(_ page: PageID, at readPoint: LSN, isNewer: Bool) throws(VolumeError) -> PageImage {
     if let image = readRun(from: page, at: readPoint) { return image }
     if !isNewer, reader.withLock({ $0.isAttached && readPoint <= $0.appliedVDL }) {
@@ -231,7 +232,7 @@ public final class VolumeReaderHost: MessageReceiver {
     return images.first ?? nil
   }
 
-  /// Reads a page: suspends instead of blocking.
+  /// Reads a page like the blocking `read`, but suspends on a cache miss.
   public func read(_ page: PageID, at readPoint: LSN? = nil) async throws(VolumeError) -> PageImage {
     if let heir = heirs.active(at: readPoint) {
       return try await heir.image(page) { [self] page, buffer throws(VolumeError) in
@@ -241,28 +242,31 @@ public final class VolumeReaderHost: MessageReceiver {
     return try await reads.value { id in self.begin(page, readPoint, id) }
   }
 
-  /// Calls `body` with a read point (the applied VDL now) that stays readable until `body` has returned, or half of the
-  /// nodes' `logLimit` was written since: then reads there fail with `.readPointTooOld`.
+  /// Calls `body` with a read point at the current applied VDL.
+  ///
+  /// The read point is valid until `body` returns or until half of the nodes' `logLimit` has been written. After that,
+  /// reads fail with `.readPointTooOld`.
   public func withReadPoint<T, E: Error>(_ body: (LSN) throws(E) -> T) throws(E) -> T {
     let point = openReadPoint()
     defer { closeReadPoint(point) }
     return try body(point)
   }
-  /// Holds the applied VDL open as a read point, until `closeReadPoint` is called once with it.
+  /// Opens a read point at the applied VDL, which must be passed to `closeReadPoint` exactly once.
   ///
-  /// A reader that attaches anew is waited for: what it has applied before may be held for it no longer.
+  /// If the reader is attaching again, the call waits for that, because storage may no longer retain the page versions
+  /// at its previous applied VDL.
   public func openReadPoint() -> LSN {
     waitUntilAttached()
     return reader.withLock { $0.openReadPoint() }
   }
-  /// Blocks while the reader attaches anew, for as long as reads of the head would.
+  /// Blocks while the reader is attaching, for at most `attachMilliseconds`.
   private func waitUntilAttached() {
     let deadline = SystemClock.now.advanced(byMilliseconds: VolumeReaderHost.attachMilliseconds)
     while reader.withLock({ !$0.isAttached && !$0.isFenced }), SystemClock.now < deadline, !hasEnded {
       changed.wait(milliseconds: 5)
     }
   }
-  /// Gives back a read point of `openReadPoint`.
+  /// Closes a read point that `openReadPoint` returned.
   public func closeReadPoint(_ point: LSN) { step { reader, _ in reader.closeReadPoint(point) } }
 
   /// Returns the requests of a scan at an open read point, or nil if the nodes cannot filter its pages.
@@ -273,7 +277,7 @@ public final class VolumeReaderHost: MessageReceiver {
     }
   }
 
-  /// The size of the records after which the writer gives up a read point.
+  /// The amount of log, in bytes, after which the writer expires a read point.
   package var readPointBytes: UInt64 { access.limits.logBytes / 2 }
   /// Records from now on which pages the stream changes; call it before you open the first read point.
   package func trackChanges() { reader.withLock { $0.trackChanges() } }
@@ -302,13 +306,13 @@ public final class VolumeReaderHost: MessageReceiver {
     } catch { return nil }
   }
 
-  /// The lowest read point in use, which holds back storage's garbage collection; the applied VDL where none is.
+  /// The lowest open read point, which holds back garbage collection, or the applied VDL if none is open.
   public var lowestReadPoint: LSN { reader.withLock { $0.lowestReadPoint } }
 
-  /// The first pages of `object` from `index` on that may hold data, by whole extents; nil where there are none.
+  /// Returns the first range of whole extents of `object`, from page `index`, that may hold data, or nil if there is
+  /// none.
   ///
-  /// - Throws: `.unavailable` while the reader has lost its stream and attaches anew: where there is data is not known
-  ///   then.
+  /// - Throws: `.unavailable` if the reader has lost its stream and has not reloaded the catalog in time, or `.fenced`.
   public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     waitUntilAttached()
     let (isKnown, isFenced, found) = reader.withLock {
@@ -324,10 +328,10 @@ public final class VolumeReaderHost: MessageReceiver {
       ))
   }
 
-  /// Violated invariants; empty when all hold.
+  /// Returns a description of each violated invariant, or an empty array if all hold.
   public func checkInvariants() -> [String] { reader.withLock { $0.checkInvariants() } }
 
-  /// Detaches, and tells the writer so: its read points hold nothing back any more.
+  /// Closes the reader and notifies the writer, which releases the reader's read points.
   public func close() {
     guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
     access.transport.unregister(instance)
@@ -341,7 +345,7 @@ public final class VolumeReaderHost: MessageReceiver {
     points.withLock { $0 = PointCache(capacity: 0) }
   }
 
-  /// Takes one message from the writer or from storage.
+  /// Handles one message from the writer or a storage node.
   public func receive(_ bytes: [UInt8]) {
     if !hasEnded { VolumeReader.deliver(bytes, by: step) }
   }
@@ -365,7 +369,7 @@ public final class VolumeReaderHost: MessageReceiver {
     if needsTicks { ticker.resume() }
   }
 
-  /// Ticks the reader, and returns the time until which it may rest, or nil once it is closed.
+  /// Ticks the reader, and returns the time until which it needs no tick, or nil once it is closed.
   private func tick() -> Instant? {
     guard !hasEnded else { return nil }
     step { reader, effects in reader.tick(now: SystemClock.now, into: &effects) }

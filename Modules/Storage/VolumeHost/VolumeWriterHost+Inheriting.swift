@@ -4,25 +4,25 @@ import BorealisGlobal
 import BorealisSystem
 import BorealisVolume
 
-// The writer of a volume that inherits pages. All of these block.
+// The write path of a cloned, restored or backtracked volume, which inherits pages from a backup. All methods block.
 extension VolumeWriterHost {
-  /// What the volume inherits now; nil where all pages are its own.
+  /// The reader of the inherited pages, or nil if the volume no longer depends on a backup.
   package var heir: InheritedPageReader? { heirs.active() }
   /// Identifies the restore, clone or backtrack from which the volume has inherited pages since it was opened.
   package var inheritanceGeneration: UInt64? { heirs.any?.inheritance.generation }
   private func readHead(_ page: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     try readRaw(page, at: nil, into: buffer)
   }
-  /// Looks what the volume inherits; called once, when it is opened.
+  /// Loads the inheritance header, if there is one; called once when the volume is opened.
   func findHeir() throws(VolumeError) {
     guard rawPagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
     heirs.set(try InheritedPageReader.find(on: access, readHead))
   }
 
-  /// Makes the volume show `origin` from now on, whatever it has; durable on return.
+  /// Replaces the volume's contents with the backup state `origin`, and waits until the change is durable.
   ///
-  /// It is one mini-transaction: after a crash the volume shows all of the origin, or is as it was. Nobody else may use
-  /// the volume before this returns.
+  /// The change is one mini-transaction, so it is atomic across a crash. No other caller may use the volume until this
+  /// call returns.
   package func inherit(_ origin: [UInt8]) throws(VolumeError) {
     let inheritance = Inheritance(generation: .random(in: 1...UInt64.max), origin: origin, pageSize: pageSize)
     guard let open = access.openInherited, inheritance.header.count <= pageSize else {
@@ -37,9 +37,9 @@ extension VolumeWriterHost {
     heirs.set(InheritedPageReader(inheritance, pages: pages, since: lsn))
   }
 
-  /// `tryCommit` that makes the pages the volume's own.
+  /// Commits like `tryCommit`, and also marks the changed pages as owned by the volume.
   ///
-  /// It waits for inherited pages that are changed in part.
+  /// It blocks to fetch each inherited page that is only partly overwritten.
   func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool, as heir: InheritedPageReader)
     throws(VolumeError) -> LSN
   {
@@ -51,14 +51,14 @@ extension VolumeWriterHost {
       return try tryCommitRaw(owning, isAwaited: isAwaited)
     }
   }
-  /// `discard` that leaves no inherited page to be seen.
+  /// Discards all pages of an object, including the inherited ones.
   func discard(_ object: ObjectID, as heir: InheritedPageReader) throws(VolumeError) -> LSN? {
-    // The nodes' pages go first, or a crash would leave those of before a backtrack to be seen.
+    // Discard the stored pages first. Otherwise a crash could expose pages from before a backtrack.
     _ = try discardRaw(object)
     let lsn = try commitInTurn(of: heir) { transaction throws(VolumeError) in
       try heir.inheritance.ownAll(of: object, into: &transaction, readHead)
     }
-    // Pages may have been copied in between.
+    // The background copy may have written pages in the meantime.
     return try discardRaw(object) ?? lsn
   }
   private func commitInTurn(of heir: InheritedPageReader, _ fill: (inout MiniTransaction) throws(VolumeError) -> Void)
@@ -80,7 +80,7 @@ extension VolumeWriterHost {
 
   // MARK: Copying
 
-  /// The page with which copying goes on.
+  /// Returns the page at which copying resumes.
   package func copyCursor(of heir: InheritedPageReader) throws(VolumeError) -> PageID {
     try heir.inheritance.cursor(readHead)
   }
@@ -95,9 +95,10 @@ extension VolumeWriterHost {
     }
     try waitUntilStored(lsn)
   }
-  /// Gives the nodes inherited pages (nil: an absent one), but none that the volume has changed meanwhile.
+  /// Writes inherited pages to the storage nodes, except those that the volume has changed in the meantime.
   ///
-  /// No bit is set: nobody sees a difference before `endInheriting`.
+  /// A page whose `bytes` is nil is absent from the backup. No ownership bit is set, so reads do not use the copies
+  /// until `endInheriting`.
   package func copy(_ pages: [(page: PageID, bytes: [UInt8]?)], goingOnAt next: PageID, as heir: InheritedPageReader)
     throws(VolumeError) -> LSN
   {
@@ -105,7 +106,7 @@ extension VolumeWriterHost {
       try heir.inheritance.copy(pages, goingOnAt: next, into: &transaction, readHead)
     }
   }
-  /// Ends the inheritance, after every page that differs was copied; durable on return.
+  /// Durably ends the inheritance, which requires that every page that differs from the backup has been copied.
   package func endInheriting(_ heir: InheritedPageReader) throws(VolumeError) {
     let lsn = try commitInTurn(of: heir) { heir.inheritance.end(into: &$0) }
     heir.end(at: lsn)

@@ -7,8 +7,6 @@ import BorealisTransport
 import BorealisVolume
 import BorealisWire
 
-// Creating and opening.
-
 extension VolumeWriterHost {
   /// Creates a volume on the nodes of `access` and opens it.
   ///
@@ -56,7 +54,7 @@ extension VolumeWriterHost {
         volume: access.volume, epoch: epoch, instance: .instance(epoch.value), groups: [first], opening: opening,
         now: SystemClock.now)
     }
-    // Before the first record: from here on the volume is opened, never created again.
+    // This must precede the first record, so that a volume with data is always recovered and never created again.
     do { try access.metadataStore.finishCreation(at: opened.epoch) } catch { throw notCreated(error) }
     metadata.isBeingCreated = false
     metadata.epoch = opened.epoch
@@ -65,8 +63,9 @@ extension VolumeWriterHost {
       instance: .instance(opened.epoch.value), access: access, deadline: deadline, options: options)
   }
 
-  /// Where only the metadata is gone, or older than the volume, the data is not: nodes would take the first records of
-  /// a new volume for those that they have.
+  /// Throws if a node already holds records, which happens if the metadata was lost or restored from an old copy.
+  ///
+  /// The nodes would mistake the first records of a new volume for duplicates of the ones that they hold.
   private static func checkIsNew(_ access: VolumeAccess, until deadline: Instant) throws(MetadataStoreError) {
     guard let node = try RecordsProbe.firstHolder(access, until: deadline) else { return }
     guard try access.metadataStore.load() == nil else {
@@ -84,12 +83,12 @@ extension VolumeWriterHost {
     VolumeError(error, operation: "create")
   }
 
-  /// Runs opening after opening until one is not refused by storage nodes for its epoch.
+  /// Runs a creation or recovery, and retries with a higher epoch whenever the storage nodes reject its epoch.
   ///
-  /// They refuse one that they have promised before: then the metadata store was put back to an older state, or has
-  /// forgotten.
+  /// Nodes reject an epoch that they have already promised, which happens if the metadata store was rolled back or has
+  /// lost an update.
   ///
-  /// - Throws: `.fenced` where the store says that somebody else has opened the volume meanwhile.
+  /// - Throws: `.fenced` if the metadata store shows that another writer has opened the volume in the meantime.
   private static func run<Machine: OpeningMachine & ~Copyable>(
     on access: VolumeAccess, from first: VolumeEpoch, until deadline: Instant,
     _ machine: (VolumeEpoch, OpeningID) -> sending Machine
@@ -114,7 +113,7 @@ extension VolumeWriterHost {
     }
   }
 
-  /// Says, where too few nodes answered, why some could not be started.
+  /// Adds the reason why a node is down, if one is known, to an `.unavailable` error.
   private static func explained(_ error: VolumeError, _ access: VolumeAccess) -> VolumeError {
     guard error.code == .unavailable,
       let failure = access.topology.lazy.compactMap({ access.whyDown($0.node) }).first
@@ -124,7 +123,7 @@ extension VolumeWriterHost {
       advice: error.advice)
   }
 
-  /// An epoch above all that are known of; nil where somebody else was given one after `mine`.
+  /// Obtains an epoch above all known ones, or returns nil if another writer has obtained one after `mine`.
   private static func advanceEpoch(
     on access: VolumeAccess, past named: VolumeEpoch, since mine: VolumeEpoch
   ) throws(VolumeError) -> VolumeEpoch? {
@@ -175,7 +174,8 @@ extension VolumeWriterHost {
         .invalidArgument, operation: "open",
         detail: "\(node) was declared permanently lost but is still running; stop it first")
     }
-    // Only its pages say whether a Region's volume mirrors a log, so the first opening voids nothing.
+    // Whether a Region's volume mirrors a log is recorded only in its pages. The first recovery therefore voids
+    // nothing, and is repeated if the pages show that LSNs must be voided.
     var (voided, former): (UInt64?, Volume?) = (options.gate?.voidsAll == false ? 0 : nil, former)
     while true {
       guard let volume = try open(voiding: voided, on: access, options, succeeding: former, lost: lost, until: deadline)
@@ -193,7 +193,9 @@ extension VolumeWriterHost {
       former = volume
     }
   }
-  /// One opening, which voids so many LSNs, or LAL; nil where that is not LAL and the volume has no record.
+  /// Runs one recovery that voids `count` LSNs, or the LAL if `count` is nil.
+  ///
+  /// It returns nil if `count` is given and the volume has no records.
   private static func open(
     voiding count: UInt64?, on access: VolumeAccess, _ options: VolumeOptions, succeeding former: Volume?,
     lost: [NodeID], until deadline: Instant
@@ -209,7 +211,7 @@ extension VolumeWriterHost {
           guard try RecordsProbe.firstHolder(access, until: deadline) != nil else {
             throw MetadataStoreError(.notFound, "the creation of the volume was interrupted; create it again")
           }
-          // Records are written after the end of the creation alone: this is a copy of the metadata from before.
+          // Records are written only after creation has finished, so this metadata is an outdated copy.
           try access.metadataStore.finishCreation(at: found.epoch)
         }
         metadata = found

@@ -5,9 +5,9 @@ import BorealisMetadataStore
 import BorealisSystem
 import BorealisVolume
 
-// The volume of a secondary Region. All of these block.
+// Operations on the volume of a secondary Region. All methods block.
 extension VolumeWriterHost {
-  /// How long a write waits for a gap, in milliseconds.
+  /// The time for which a local write waits for an LSN gap, in milliseconds.
   private static let gapPatience: UInt64 = 2000
 
   private func ownPage(_ page: PageID) throws(VolumeError) -> [UInt8] {
@@ -15,7 +15,7 @@ extension VolumeWriterHost {
       try readRaw(page, at: nil, into: buffer)
     }.bytes
   }
-  /// Keeps everybody but its Region from writing to a secondary's volume, which would no longer be the primary's.
+  /// Throws if a secondary Region's volume is opened outside that Region, because writes would make it diverge.
   func refuseSecondary() throws(VolumeError) {
     guard gate == nil, rawPagesInUse(of: RegionState.object, from: 0) != nil else { return }
     guard let state = try RegionState.load(ownPage), !state.isPrimary else { return }
@@ -25,12 +25,12 @@ extension VolumeWriterHost {
       advice: "start it as that Region, or run `borealis global detach` to make it a standalone database")
   }
 
-  /// How many LSNs an opening has to void, by what this one has found; nil: LAL.
+  /// Returns the number of LSNs that recovery must void according to the `MirrorMark`, or nil for the full LAL.
   func lsnsToVoid() throws(VolumeError) -> UInt64? {
     let next = writer.withLock { $0.nextLSN }
     return try MirrorMark.load(ownPage)?.lsnsToVoid(vdl: vdl, next: next, allocationLimit: metadata.allocationLimit)
   }
-  /// Makes a Region's volume an ordinary one, after an opening that has voided LAL and before anybody else writes.
+  /// Ends mirroring, which must happen after a recovery that voided the full LAL and before any other write.
   func endMirroring() throws(VolumeError) {
     guard let gate else { return }
     if let ending = try MirrorMark.ending(at: vdl, pageSize: pageSize, ownPage) {
@@ -42,14 +42,15 @@ extension VolumeWriterHost {
   /// Whether the volume takes its records from the log of a primary Region.
   package var isMirroring: Bool { writer.withLock { $0.isMirroring } }
 
-  /// Writes the beginning of a page that is each volume's own matter; it is durable on return.
+  /// Durably writes `bytes` at the start of a page that is not replicated between Regions.
   ///
-  /// - Throws: as `commit`; `.unavailable` where the volume mirrors a log, and no gap of that has come in time.
+  /// - Throws: The same errors as `commit`, or `.unavailable` if the volume mirrors a log and no LSN gap arrives before
+  ///   the timeout.
   package func writeOwn(_ bytes: [UInt8], to page: PageID) throws(VolumeError) {
     do throws(VolumeError) { return try waitUntilStored(try write { $0.write(page, at: 0, bytes) }) } catch {
       guard isMirroring else { throw error }
     }
-    // A call that has given up has left its write for the next gap.
+    // An earlier call that timed out left its write queued, and it may have been applied in a gap since.
     guard !(try ownPage(page).starts(with: bytes)) else {
       return try waitUntilStored(writer.withLock { $0.lastRecord })
     }

@@ -18,8 +18,8 @@ public typealias Volume = VolumeWriterHost
 /// acknowledged, and it fails with `.fenced`. All methods are thread-safe. The blocking methods are for an engine's own
 /// threads; tasks use the `async` methods.
 ///
-///     let lsn = try volume.write { $0.write(page, at: 0, bytes) }   // applied and on its way
-///     try volume.waitUntilDurable(lsn)                              // survives the loss of a zone and one copy more
+///     let lsn = try volume.write { $0.write(page, at: 0, bytes) }   // applied, but not yet durable
+///     try volume.waitUntilDurable(lsn)                              // survives the loss of a zone and one more copy
 public final class VolumeWriterHost: MessageReceiver {
   /// The properties of the volume that were fixed at its creation.
   public let metadata: VolumeMetadata
@@ -28,7 +28,7 @@ public final class VolumeWriterHost: MessageReceiver {
   /// The volume epoch at which this writer opened it.
   public let epoch: VolumeEpoch
   package let access: VolumeAccess
-  /// The void ranges of the volume at this opening.
+  /// The volume's truncation ranges as of this writer's recovery.
   package let truncation: TruncationList
   let heirs = HeirSlot()
   let instance: PeerID
@@ -48,10 +48,10 @@ public final class VolumeWriterHost: MessageReceiver {
   private let onLoss = Callback<@Sendable () -> Void>()
   private let cacheSurvives: Bool
   let gate: CommitGate?
-  /// What waits for a gap while the volume mirrors a log.
+  /// The local write that is waiting for an LSN gap while the volume mirrors a log.
   let waitingWrite = Guarded<PageWrite?>(nil)
 
-  /// - Parameter former: a writer whose cache this one goes on with.
+  /// - Parameter former: A previous writer, which is fenced and whose cache is reused.
   init(
     metadata: VolumeMetadata, opened: OpenedVolume, configuration: VolumeWriterConfiguration, instance: PeerID,
     access: VolumeAccess, deadline: Instant, options: VolumeOptions, former: Volume? = nil
@@ -142,7 +142,7 @@ public final class VolumeWriterHost: MessageReceiver {
       try waitForRoom()
     }
   }
-  /// Blocks until there may be room again: a tick at the latest.
+  /// Blocks until back-pressure may have ended, or until the next tick at the latest.
   func waitForRoom() throws(VolumeError) {
     try room.wait { id throws(VolumeError) in
       queueForRoom(id)
@@ -218,12 +218,12 @@ public final class VolumeWriterHost: MessageReceiver {
         try writer.discardExtent(of: object, within: pages, timestamp: timestamp, now: now, into: &effects)
       }
       guard let lsn else { return last }
-      // Commits of others wait for all that is before them in the log: that must not be a whole object's discards.
+      // A commit waits for all earlier records, so limit the discards in flight that other commits queue behind.
       if let last { try waitUntilStored(last) }
       last = lsn
     }
   }
-  /// Has the writer issue records, as soon as there is room for them.
+  /// Calls `body` with the writer locked and performs the effects, retrying for as long as it throws `.wouldBlock`.
   func issue<T: Sendable>(_ body: (inout VolumeWriter, Instant, inout VolumeEffects) throws(VolumeError) -> T)
     throws(VolumeError) -> T
   {
@@ -249,22 +249,22 @@ public final class VolumeWriterHost: MessageReceiver {
     try waitUntilStored(lsn)
     if gate != nil { try waiters.wait { passGate(lsn, $0) } }
   }
-  /// The same, however far other Regions are behind.
+  /// Blocks until `lsn` is durable in this Region, regardless of the lag of secondary Regions.
   package func waitUntilStored(_ lsn: LSN) throws(VolumeError) {
     try waiters.wait { id throws(VolumeError) in
-      // This sends the batch. A client that is alone then writes and flushes the nodes' logs itself.
+      // This sends the batch. If it is the only client, the calling thread then writes and flushes the nodes' logs.
       try access.transport.flushingOnThisThread { () throws(VolumeError) in try beginWait(lsn, id) }
     }
   }
 
-  /// Enters a waiter whose commit is durable; true where no other Region has to be waited for.
+  /// Returns true if a durable commit need not wait for another Region, and otherwise registers the waiter.
   private func passGate(_ lsn: LSN, _ id: WaiterID) -> Bool {
     gate?.admit(lsn) { [waiters] in waiters.finish(id, .durable) } ?? true
   }
   /// The time of a commit that is made now, in nanoseconds since 1970.
   var timestamp: UInt64 { gate?.hidesCommits == true ? 0 : SystemClock.wallClock }
 
-  /// Enters a waiter; true where there is nothing to wait for.
+  /// Returns true if `lsn` is already durable, and otherwise registers the waiter.
   private func beginWait(_ lsn: LSN, _ id: WaiterID) throws(VolumeError) -> Bool {
     var effects = VolumeEffects()
     let now = SystemClock.now
@@ -325,7 +325,7 @@ public final class VolumeWriterHost: MessageReceiver {
       try readRaw(page, at: readPoint, into: buffer)
     }
   }
-  /// Reads a page as the nodes have it, whatever the volume inherits.
+  /// Reads a page as the storage nodes hold it, ignoring inherited pages.
   func readRaw(_ page: PageID, at readPoint: LSN?, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError)
     -> LSN
   {
@@ -339,10 +339,9 @@ public final class VolumeWriterHost: MessageReceiver {
     return image.lsn
   }
 
-  /// Reads a page at the head, or at `readPoint`, which is held open, where the head would have to wait until a commit
-  /// is durable.
+  /// Reads the latest version of a page, or its version at the open `readPoint` if that avoids waiting for a commit.
   ///
-  /// - Returns: the LSN of its last change; above `readPoint` it is the head's.
+  /// - Returns: The page's LSN; a value above `readPoint` means that the latest version was read.
   package func read(
     _ page: PageID, atOrAfter readPoint: LSN, into buffer: UnsafeMutableRawBufferPointer
   ) throws(VolumeError) -> LSN {
@@ -389,7 +388,7 @@ public final class VolumeWriterHost: MessageReceiver {
   ///
   /// Pass it to `closeReadPoint` exactly once.
   public func openReadPoint() -> LSN { writer.withLock { $0.openReadPoint() } }
-  /// The oldest read point that somebody uses on any instance, also where it has expired; the VDL where there is none.
+  /// The oldest open read point on any instance, including expired ones, or the VDL if there is none.
   package var oldestReadPoint: LSN { writer.withLock { $0.oldestReadPoint } }
   /// Closes a read point that `openReadPoint` returned.
   public func closeReadPoint(_ point: LSN) { writer.withLock { $0.closeReadPoint(point) } }
@@ -401,7 +400,7 @@ public final class VolumeWriterHost: MessageReceiver {
     guard let heir = heirs.active(at: heirs.any.map { _ in writer.withLock { $0.minReadPoint } }) else { return own }
     return try heir.pagesInUse(of: object, from: index, own: own)
   }
-  /// The same for the pages that the nodes have, whatever the volume inherits.
+  /// Returns the first page range that may hold data on the storage nodes, ignoring inherited pages.
   package func rawPagesInUse(of object: ObjectID, from index: UInt64) -> Range<UInt64>? {
     writer.withLock { $0.pagesInUse(of: object, from: index) }
   }
@@ -410,12 +409,12 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// The objects of which the nodes have pages, in ascending order.
   package var objects: [ObjectID] { writer.withLock { $0.objects } }
-  /// The durable batches since the last call; the first call begins to keep them.
+  /// Returns the batches that have become durable since the last call; the first call enables their retention.
   package func takeDurableBatches() -> [RecordBatch] { writer.withLock { $0.takeDurableBatches() } }
-  /// Has the nodes keep the records above `lsn` for as long as commits do not suffer; nil lets them go.
+  /// Makes the nodes retain the records above `lsn` unless that would block commits, or releases them if it is nil.
   package func holdLog(after lsn: LSN?) { writer.withLock { $0.holdLog(after: lsn) } }
 
-  /// The durable batches since the last call that wanted more, for other Regions.
+  /// Returns the durable batches for other Regions, and retains further ones only if `wantingMore` is set.
   func takeBatchesForRegions(wantingMore: Bool) -> [RecordBatch] {
     writer.withLock { $0.takeBatchesForRegions(wantingMore: wantingMore) }
   }
@@ -492,10 +491,9 @@ public final class VolumeWriterHost: MessageReceiver {
   /// Sets the event handler, which runs on one of the volume's threads and must not block.
   public func onEvent(_ handler: (@Sendable (VolumeEvent) -> Void)?) { eventHandler.current = handler }
 
-  /// Has `body` called when another writer has opened the volume, before those who wait for this one are told; it must
-  /// not block.
+  /// Sets a non-blocking handler that is called when this writer is fenced, before its waiting commits fail.
   ///
-  /// Who shows the volume to programs can end them in time: what they would be told is that a disk is broken.
+  /// A file system can use it to stop its client processes before they see what looks like a disk failure.
   package func whenLost(_ body: @escaping @Sendable () -> Void) { onLoss.current = body }
 
   /// Closes the volume.
@@ -514,16 +512,16 @@ public final class VolumeWriterHost: MessageReceiver {
     writer.withLock { $0.close(keepsCache: cacheSurvives) }
   }
 
-  /// Gives the cache to the writer that has taken the volume, and can do nothing any more.
+  /// Fences this writer and returns its cache for the successor.
   private func surrenderCache(to successor: VolumeEpoch) -> SurvivingCache {
     var effects = VolumeEffects()
     let cache = writer.withLock { $0.surrenderCache(to: successor, into: &effects) }
-    // Who has closed it knows.
+    // `close` has already failed all waiters, and the owner needs no notification.
     if !isClosed.load(ordering: .acquiring) { perform(effects) }
     return cache
   }
 
-  // MARK: The shell
+  // MARK: Driving the state machine
 
   /// Handles one message from a storage node or a reader.
   public func receive(_ bytes: [UInt8]) {
@@ -569,7 +567,7 @@ public final class VolumeWriterHost: MessageReceiver {
     for id in ids { room.finish(id, .durable) }
   }
 
-  /// Ticks the writer, and returns the time until which it may rest, or nil once the volume is closed.
+  /// Ticks the writer, and returns the time until which it needs no tick, or nil once the volume is closed.
   private func tick() -> Instant? {
     guard !hasEnded else { return nil }
     let (topology, zonesAreMachines) = (access.changingTopology?(), access.zonesAreMachines())
@@ -581,7 +579,7 @@ public final class VolumeWriterHost: MessageReceiver {
       writer.tick(now: SystemClock.now, into: &effects)
     }
     let (rest, vdl) = writer.withLock { (ticker.rest(until: $0.restsUntil), $0.isFenced ? LSN.max : $0.vdl) }
-    // A caller may have queued up for room just after the wake-up that was meant for it: each tick lets all try again.
+    // A blocked commit may have been queued just after its wake-up, so every tick lets all of them retry.
     wakeRoom()
     let due = observers.withLock { observers in
       observers.filter { $0.value.lsn < vdl }.keys.compactMap { observers.removeValue(forKey: $0)?.body }

@@ -1,8 +1,8 @@
 import BorealisTransport
 
-/// Hands messages on to an instance without keeping it alive: who drops a volume without closing it has closed it.
+/// Forwards messages to a receiver without retaining it, so that releasing the last reference to a volume closes it.
 ///
-/// For receivers that do all their work in `receive`.
+/// It suits only receivers that do all their work in `receive`.
 final class WeakReceiver: MessageReceiver {
   private let receiver: @Sendable () -> (any MessageReceiver)?
 
