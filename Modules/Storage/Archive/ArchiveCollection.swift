@@ -1,58 +1,60 @@
 import BorealisCore
 
-/// One round of deleting what no state of the window, no snapshot and no hold needs (invariant I20).
+/// One round of garbage collection in a backup.
 ///
-/// A pure machine, which gives its host one step after the other.
+/// It deletes the objects that are not needed by the restorable window, a snapshot or a hold (invariant I20). This is a
+/// pure state machine, whose driver performs the steps one at a time.
 ///
-/// It announces the names, looks at snapshots and holds again, deletes what is still not needed, and ends the
-/// announcement. Whoever reads writes a hold first and then looks for announcements. So either the second look has seen
-/// the hold, or its owner has seen the announcement. The next collection ends the work of one that was killed.
+/// The collection stores an announcement with the names that it will delete, reads the snapshots and holds again,
+/// deletes the objects that are still not needed, and then deletes the announcement. A process that reads the backup
+/// first writes a hold and then reads the announcements. Therefore either the collection sees the hold, or the reading
+/// process sees the announcement. If a collection is interrupted, the next one completes its work.
 package struct ArchiveCollection: Sendable {
-  /// What stays besides that which snapshots and holds need.
+  /// The data that is kept in addition to the objects that snapshots and holds need.
   package enum Kept: Sendable {
-    /// Every state from a time on; the window begins later where it would take more bytes than `budget`.
+    /// Every commit from the time `since` on; the window starts later if it would exceed `budget` bytes.
     case window(since: UInt64, budget: UInt64)
-    /// The state at the end of the newest base.
+    /// The state at the end of the newest base backup.
     case newestBase
     case nothing
   }
   package enum Step: Sendable {
-    /// The host reads all snapshots and holds, and gives them to `spare`.
+    /// The driver reads all snapshots and holds and passes them to `spare`.
     case readPins
     case announce(String, TrashList)
     case delete(String)
   }
   private enum Stage { case firstLook, announcing, deleting }
-  /// Names in one announcement: a full sink takes a small object only.
+  /// The maximum number of names in one announcement, because a full sink accepts only small objects.
   private static let namesMax = 400
 
   private let all: ArchiveMap
-  /// The same including the unusable objects, or nil if there are none.
+  /// The objects of `all` together with the unusable ones, or nil if none is unusable.
   private let withUnusable: ArchiveMap?
   private let announcement: String
   private var announcements: [String]
-  /// The objects that it deletes, as far as it has seen snapshots and holds.
+  /// The objects to delete, given the snapshots and holds that have been read so far.
   package private(set) var doomed: Set<String>
   private var stage = Stage.firstLook
   private var steps: ArraySlice<Step> = [.readPins]
-  /// Whether the last step was `readPins` and the host has not called `spare` yet.
+  /// Whether the last step was `readPins` and the driver has not called `spare` yet.
   private var awaitsPins = false
 
   /// Plans a collection.
   ///
   /// - Parameters:
-  ///   - listed: every object of the history, also those that are announced.
-  ///   - runs: those of this volume; what another copy of it has written is left alone.
-  ///   - underWay: what the names of the parts begin with, of bases that were being written while they were listed.
-  ///   - number: tells this collection's announcements from all others.
-  ///   - unusable: listed objects that a restore cannot use. They replace no usable object, but they are kept until
+  ///   - listed: All objects of the history, including those that are announced for deletion.
+  ///   - runs: The archiver runs of this volume. Objects that another copy of the volume wrote are not deleted.
+  ///   - underWay: The name prefixes of the parts of base backups that were being written during the listing.
+  ///   - number: A number that makes the names of this collection's announcements unique.
+  ///   - unusable: Listed objects that a restore cannot use. They replace no usable object, but they are kept until
   ///     they expire, because an operator may still repair them, for example by restoring them from an archive class.
   package init(
     of listed: ArchiveMap, upTo head: ArchivePosition, keeping kept: Kept, runs: [UInt32], underWay: [String],
     number: UInt64, unusable: Set<String> = []
   ) {
-    // An archiver that was replaced may have had the list of a base on its way, which came when its parts had been
-    // collected. It must not count in the place of a base that is whole.
+    // A delayed write of a replaced archiver can store the list of a base backup after its parts were deleted. Such a
+    // base backup must not be kept in place of a complete one.
     let bases = listed.allBases
     let hollow = bases.filter { base in
       guard base.run != head.run else { return false }
@@ -74,17 +76,17 @@ package struct ArchiveCollection: Sendable {
       if let plan = base.flatMap({ all.plan(to: .init($0.end, run: $0.run)) }) { doomed.subtract(all.names(of: plan)) }
     case .nothing: break
     }
-    // The archiver goes on meanwhile.
+    // The archiver keeps writing during the collection, so its new objects are excluded.
     doomed = doomed.filter { name in !underWay.contains { name.hasPrefix($0) } && !all.isBeyond(head, name) }
     for base in bases where !doomed.contains(base.name) { doomed.subtract(all.names(of: base)) }
   }
 
-  /// What is left when it has ended.
+  /// The usable objects that remain after the collection.
   package var left: ArchiveMap { all.without(doomed) }
-  /// The bytes that it deletes, as far as it has seen snapshots and holds.
+  /// The number of bytes to delete, given the snapshots and holds that have been read so far.
   package var freedBytes: UInt64 { all.bytes(of: doomed) }
 
-  /// What the host does next, once the step before is complete; nil at the end.
+  /// Returns the next step, or nil at the end; the driver must have completed the previous step.
   package mutating func next() -> Step? {
     ensure(!awaitsPins, "backup objects would be deleted without regard to snapshots and holds")
     while steps.isEmpty {
@@ -93,7 +95,7 @@ package struct ArchiveCollection: Sendable {
         announce()
         stage = .announcing
       case .announcing:
-        // In the order of names the list of a base goes before its parts, so that no base is ever there in part.
+        // The list of a base backup sorts before its parts and is deleted first, so no list outlives its parts.
         steps += (doomed.sorted() + announcements).map(Step.delete)
         stage = .deleting
       case .deleting: return nil
@@ -111,13 +113,15 @@ package struct ArchiveCollection: Sendable {
     if !names.isEmpty, all.plantedBug != .collectWithoutSecondLook { steps.append(.readPins) }
   }
 
-  /// Takes the snapshots and holds by their whole names: what they need stays, and holds that have expired go.
+  /// Keeps the objects that the given snapshots and holds need, and schedules the deletion of expired holds.
+  ///
+  /// The names must include their folder.
   package mutating func spare(_ pins: [(name: String, pin: ArchivePin)], now: UInt64) {
     ensure(stage != .deleting, "snapshots and holds were read after the deletion had begun")
     awaitsPins = false
     steps += pins.filter { $0.pin.expires < now }.map { .delete($0.name) }
     let pinned = pins.filter { $0.pin.expires >= now }.map(\.pin.position)
-    // A position may be in a layer that was stored after the listing, even by an archiver that has been replaced.
+    // A position may be in a log file that was stored after the listing, even by an archiver that has been replaced.
     for position in Set(pinned + pinned.compactMap(all.endOfRun(before:))) {
       if let withUnusable, let plan = withUnusable.plan(to: position) { doomed.subtract(withUnusable.names(of: plan)) }
       guard let plan = all.plan(to: position) else {
@@ -127,7 +131,7 @@ package struct ArchiveCollection: Sendable {
       doomed.subtract(all.plantedBug == .collectLogOfSnapshot ? all.names(of: plan.base) : all.names(of: plan))
     }
   }
-  /// Keeps all that a position could need whose base has got its list since the objects were listed.
+  /// Keeps every object that a position could need if its base backup was completed after the listing.
   private mutating func spareLateBase(of position: ArchivePosition) {
     let layers = all.steps(backFrom: position).map(\.layer)
     doomed.subtract(layers.map(\.name))

@@ -1,12 +1,14 @@
 import BorealisCore
 import BorealisWire
 
-/// A small object of an archive: magic, kind, version, fields, and a checksum over all of that.
+/// A small metadata object of a backup.
+///
+/// Its encoding consists of a magic number, the kind, the version, the fields, and a CRC32C of all preceding bytes.
 package protocol ArchiveDocument: Sendable {
   static var kind: UInt16 { get }
   /// The version with which the document is written; the default is 1.
   var version: UInt16 { get }
-  /// Takes the version that was read and any fields that it adds, and returns whether it is known.
+  /// Decodes any fields that `version` adds, and returns whether that version is supported.
   mutating func adopt(version: UInt16, from r: inout ByteReader) throws(DecodeError) -> Bool
   init(from r: inout ByteReader) throws(DecodeError)
   func encode(into b: inout [UInt8])
@@ -41,13 +43,15 @@ extension ArchiveDocument {
   }
 }
 
-/// Whose history a folder of a sink holds.
+/// Identifies the cluster to which a history (the backup of one volume) belongs.
 package struct HistoryCard: ArchiveDocument, Hashable {
   package static let kind: UInt16 = 1
   package var cluster: String
   package var engine: String
   package var pageSize: Int
-  /// Whether the history's objects are encrypted, which only version 2 says, so that earlier releases refuse them.
+  /// Whether the history's objects are encrypted.
+  ///
+  /// This is encoded as version 2, so that earlier releases refuse an encrypted history.
   package var isEncrypted = false
   package var version: UInt16 { isEncrypted ? 2 : 1 }
 
@@ -68,15 +72,15 @@ package struct HistoryCard: ArchiveDocument, Hashable {
   }
 }
 
-/// A snapshot or a hold: what it takes to restore its position is not deleted.
+/// A snapshot or a hold, which protects the objects that restore its position from deletion.
 package struct ArchivePin: ArchiveDocument, Hashable {
   package static let kind: UInt16 = 3
   package var position: ArchivePosition
-  /// When the commit at the position was made, in nanoseconds since 1970.
+  /// The time of the commit at the position, in nanoseconds since 1970.
   package var time: UInt64
-  /// When it ends by itself, likewise; `.max` for never.
+  /// The expiry time in nanoseconds since 1970, or `.max` if the pin does not expire.
   package var expires: UInt64
-  /// Who needs it, for people.
+  /// A human-readable description of what depends on the pin.
   package var owner: String
 
   package init(_ position: ArchivePosition, time: UInt64, expires: UInt64 = .max, owner: String) {
@@ -95,7 +99,7 @@ package struct ArchivePin: ArchiveDocument, Hashable {
   }
 }
 
-/// Objects that a collector is about to delete: whoever finds them here does without them.
+/// An announcement of the objects that garbage collection is about to delete, which restores must not use.
 package struct TrashList: ArchiveDocument {
   package static let kind: UInt16 = 4
   package var names: [String]
@@ -110,15 +114,14 @@ package struct TrashList: ArchiveDocument {
   }
 }
 
-/// Kept in the volume itself: which history it is archived in, and by which runs it has been.
+/// Records, in a page of the volume, the volume's backup history and the archiver runs that have written to it.
 package struct VolumeLineage: ArchiveDocument {
   package static let kind: UInt16 = 5
-  /// The page that holds it.
   package static let page = PageID(object: ObjectID(.max), index: 0)
-  /// Runs that are remembered: they fit into the smallest page.
+  /// The maximum number of recorded runs, chosen so that the document fits in the smallest page.
   package static let runsMax = 120
   package var history: UInt64
-  /// The oldest first.
+  /// The run numbers, oldest first.
   package var runs: [UInt32] = []
 
   package init(history: UInt64) { self.history = history }
@@ -133,19 +136,19 @@ package struct VolumeLineage: ArchiveDocument {
   }
 }
 
-/// Kept in a volume that inherits pages: from which state of which archive.
+/// Records, in a volume that inherits pages, the backup and the commit from which it inherits them.
 package struct VolumeOrigin: ArchiveDocument, Hashable {
   package static let kind: UInt16 = 6
-  /// The sink; empty for the volume's own, which may move with its directory.
+  /// The backup destination, or an empty string for the volume's own, which may move with the cluster directory.
   package var address: String
   package var history: UInt64
   package var commit: ArchivedCommit
   package var run: UInt32
-  /// The name of the hold that keeps that state.
+  /// The name of the hold that keeps the commit restorable.
   package var hold: String
-  /// Whether the pages are copied in the background, so that the volume comes to stand on its own.
+  /// Whether the inherited pages are copied in the background, which makes the volume independent of the backup.
   package var isCopied: Bool
-  /// Where the volume itself was before a backtrack; nil for other volumes.
+  /// The position of the volume before a backtrack, or nil if the origin is not a backtrack.
   package var left: ArchivePosition?
 
   package var position: ArchivePosition { ArchivePosition(commit.lsn, run: run) }

@@ -1,41 +1,43 @@
 import BorealisCore
 
-/// What the names of one history's objects say: which states can be restored, and from what.
+/// An index of the objects in one volume's backup, which determines the restorable states and the objects they need.
+///
+/// It is computed from the names and sizes in a listing and performs no I/O.
 package struct ArchiveMap: Sendable {
-  /// A layer on the way to some position.
+  /// A log file in the chain that leads to a position.
   ///
-  /// Its records above `upTo` are not on that way.
+  /// Its records above `upTo` are not part of that chain.
   package struct Step: Hashable, Sendable {
     package let layer: LogLayer
     package let upTo: LSN
   }
-  /// Log without a hole, and the bases from which its states can be restored; both with the oldest first.
+  /// A range of the log without gaps, and the base backups from which it can be restored, both oldest first.
   package struct Stretch: Sendable {
     package var steps: [Step]
     package var bases: [ArchiveBase]
   }
-  /// What it takes to restore one position.
+  /// The base backup and the log files that restore one position.
   package struct Plan: Sendable {
     package let base: ArchiveBase
-    /// The newest first.
+    /// The log files, newest first.
     package let steps: [Step]
   }
-  /// The bytes of each object, by name.
+  /// The size of each object in bytes, by name.
   package let sizes: [String: Int]
   /// The names, in ascending order.
   package let names: [String]
-  /// The layers of each run, in order, without those that a joined one holds, too.
+  /// The log files of each archiver run in LSN order, excluding those that a joined log file also contains.
   private var runs: [UInt32: [LogLayer]] = [:]
   private var bases: [UInt32: [ArchiveBase]] = [:]
   private var layers: [LogLayer] = []
   package var plantedBug: PlantedBug?
-  /// The lists of incremental bases that have been read, by name.
+  /// The lists of incremental base backups that have been read, by name.
   package var lists: [String: BaseList] = [:]
 
   package init(_ sizes: [String: Int]) {
     self.sizes = sizes
     names = sizes.keys.sorted()
-    // By name they are in the order of their ends, and of two with one end the wider comes first.
+    // The names sort by end LSN. Of two log files with the same end, the one that starts earlier comes first.
     for name in names {
       if let base = ArchiveBase(name: name) { bases[base.run, default: []].append(base) }
       guard let layer = LogLayer(name: name, size: sizes[name] ?? 0) else { continue }
@@ -77,7 +79,7 @@ package struct ArchiveMap: Sendable {
   func endOfRun(before position: ArchivePosition) -> ArchivePosition? {
     runs[position.run]?.last.flatMap { $0.through.lsn < position.lsn ? $0.through : nil }
   }
-  /// The way back from a position, as far as it goes.
+  /// Returns the chain of log files that leads to a position, newest first, until it reaches a gap.
   package func steps(backFrom position: ArchivePosition) -> some Sequence<Step> {
     sequence(state: position) { position in
       guard let layer = layer(holding: position) else { return nil }
@@ -86,12 +88,12 @@ package struct ArchiveMap: Sendable {
     }
   }
 
-  /// How a position is restored; nil where it cannot be.
+  /// Returns the plan that restores a position, or nil if the position cannot be restored.
   package func plan(to position: ArchivePosition) -> Plan? {
     var (steps, base): ([Step], ArchiveBase?) = ([], nil)
     for step in self.steps(backFrom: position) {
       steps.append(step)
-      // A base counts for the run that made it, and only where the way stays with that run until the base's end.
+      // A base backup is usable only if the chain follows the run that wrote it up to the base backup's end.
       base =
         base
         ?? bases[step.layer.through.run]?.last {
@@ -101,23 +103,23 @@ package struct ArchiveMap: Sendable {
     }
     return nil
   }
-  /// The log with all that a backtrack to `lsn` undoes; nil where some of it is not there.
+  /// Returns the log files with all changes that a backtrack from `left` to `lsn` undoes, or nil if any is missing.
   package func steps(backFrom left: ArchivePosition, to lsn: LSN) -> [Step]? {
     let steps = Array(self.steps(backFrom: left).prefix { $0.upTo > lsn })
     return steps.last?.layer.after.lsn ?? left.lsn <= lsn ? steps : nil
   }
   /// The objects of a plan.
   package func names(of plan: Plan) -> [String] { names(of: plan.base) + plan.steps.map(\.layer.name) }
-  /// The objects of a base.
+  /// Returns the objects of a base backup.
   ///
-  /// An incremental one whose list has not been read may need any part.
+  /// An incremental base backup whose list has not been read may need any part, so all parts are included.
   package func names(of base: ArchiveBase) -> [String] {
     guard base.isIncremental else { return [base.name] + names(in: base.partPrefix) }
     guard let list = lists[base.name] else { return [base.name] + names(in: "pages/") }
     return [base.name] + list.parts.indices.map { list.name(ofPart: $0, of: base) }
   }
 
-  /// All that is archived up to a position, the newest stretch first.
+  /// Returns the archived log up to `head`, split at its gaps, with the newest stretch first.
   package func stretches(upTo head: ArchivePosition?) -> [Stretch] {
     var (found, next): ([Stretch], ArchivePosition?) = ([], head)
     while let position = next {
@@ -140,19 +142,20 @@ package struct ArchiveMap: Sendable {
 // MARK: - Retention
 
 extension ArchiveMap {
-  /// The objects that states of the window need.
+  /// Returns the objects that are needed to restore every commit from the time `start` on.
   ///
-  /// Any state from `start` on lies at or after the end of the newest base that is not younger than `start`. That base
-  /// and all that follows are kept. Where they take more than `budget`, the window begins at a later base.
+  /// These are the newest base backup that was completed at or before `start`, and everything after it. If they exceed
+  /// `budget` bytes, the window begins at a later base backup.
   package func needed(upTo head: ArchivePosition, since start: UInt64, budget: UInt64) -> Set<String> {
     var (needed, bytes, isRestorable): (Set<String>, UInt64, Bool) = ([], 0, false)
     for (number, stretch) in stretches(upTo: head).enumerated() {
-      // The first base of the newest stretch may be under way.
+      // The first base backup of the newest stretch may still be in progress.
       if stretch.bases.isEmpty, number == 0 { needed.formUnion(stretch.steps.map(\.layer.name)) }
       if isRestorable, stretch.steps.allSatisfy({ $0.layer.lastTime < start }) { continue }
       var steps = stretch.steps[...]
       for base in stretch.bases.reversed() {
-        // The layer with the base's end tells its time, and so is needed also where the base has no record to wait for.
+        // The log file that contains the end of a base backup provides its commit time, so it is needed even if no
+        // record has to be applied.
         let begin = plantedBug == .collectLogOfBase ? base.end : base.begin
         let first = firstPlace(steps.count) { steps[$0].upTo > begin || steps[$0].upTo >= base.end }
         let more = names(of: base) + steps[first...].map(\.layer.name)
@@ -165,13 +168,13 @@ extension ArchiveMap {
     }
     return needed
   }
-  /// Whether an object is a layer or a base that ends after `head`.
+  /// Whether an object is a log file or a base backup that ends after `head`.
   package func isBeyond(_ head: ArchivePosition, _ name: String) -> Bool {
     LogLayer(name: name, size: 0)?.through.lsn ?? ArchiveBase(name: name)?.end ?? .zero > head.lsn
   }
-  /// The layers and bases that `runs` wrote, and the parts of their bases.
+  /// Returns the log files and base backups that `runs` wrote, including the parts of those base backups.
   package func objects(of runs: Set<UInt32>) -> [String] {
-    // A reused part can be older than all runs that the volume remembers.
+    // A reused part can be older than all runs that are recorded in the volume.
     let reused = Set(allBases.filter { runs.contains($0.run) && lists[$0.name] != nil }.flatMap { names(of: $0) })
     return names.filter { name in
       let run =
@@ -181,12 +184,12 @@ extension ArchiveMap {
     }
   }
 
-  /// Small layers of a run that follow each other and are worth joining; none where there are no such.
+  /// Returns consecutive small log files of a run that should be joined into one, or an empty array.
   ///
-  /// A join at least doubles the largest of them, so that a byte is written again a few times at most. The
-  /// commits of the result lie at most `span` nanoseconds apart, because its oldest data expires only with its newest.
+  /// The joined file is at least twice as large as its largest input, so each byte is rewritten only a few times. Its
+  /// commits lie at most `span` nanoseconds apart, because its oldest data expires only with its newest.
   ///
-  /// `sizes` has the uncompressed sizes of layers, by which they count.
+  /// `sizes` has the uncompressed sizes of log files, which take precedence over their stored sizes.
   package func joinable(in run: UInt32, span: UInt64 = .max, sizes: [String: Int] = [:]) -> [LogLayer] {
     let (all, count) = (runs[run] ?? [], 12)
     let weights = all.map { sizes.isEmpty ? $0.size : sizes[$0.name] ?? $0.size }

@@ -1,32 +1,34 @@
 import BorealisCore
 
-/// A place in a volume's history: an LSN, and the run of the archiver that saw it.
+/// A position in a volume's backup history: an LSN, and the archiver run that archived it.
 ///
-/// A copy of a cluster's directory issues the same LSNs as the original. It never has the same run, so a restore cannot
-/// mix the two.
+/// A run is one uninterrupted period of archiving, comparable to a PostgreSQL timeline. A copy of a cluster directory
+/// assigns the same LSNs as the original but has different runs, so a restore cannot mix the two.
 package struct ArchivePosition: Hashable, Sendable {
   package var lsn: LSN
-  /// Drawn at random by each archiver; 0 stands for "what came before is not archived".
+  /// A random number that identifies the run; 0 means that the log up to this position is not archived.
   package var run: UInt32
   package init(_ lsn: LSN, run: UInt32) { (self.lsn, self.run) = (lsn, run) }
 }
 
-/// An object with all records after one position up to another.
+/// Describes a log file, which contains all records above `after` up to and including `through`.
 ///
-/// Its name says that, so a list of names is a map.
+/// The object's name encodes the positions and times, so a listing is enough to plan a restore.
 package struct LogLayer: Hashable, Sendable {
   package var after: ArchivePosition
   package var through: ArchivePosition
-  /// When its first and its last commit were made, in nanoseconds since 1970; the last one before it where it has none.
+  /// The times of the first and last commit, in nanoseconds since 1970.
+  ///
+  /// If the file contains no commit, both are the time of the preceding commit.
   package var firstTime: UInt64
   package var lastTime: UInt64
-  /// Its bytes; 0 before it is written.
+  /// The size in bytes, or 0 before the file is written.
   package var size = 0
 
   package init(after: ArchivePosition, through: ArchivePosition, firstTime: UInt64, lastTime: UInt64) {
     (self.after, self.through, self.firstTime, self.lastTime) = (after, through, firstTime, lastTime)
   }
-  /// Reads a name; nil where it is none of a layer.
+  /// Parses an object name, and returns nil if it is not the name of a log file.
   init?(name: String, size: Int) {
     guard let n = ArchiveName.numbers(name, in: "log/"), n.count == 6, n[1] < n[0] else { return nil }
     self.init(
@@ -40,17 +42,17 @@ package struct LogLayer: Hashable, Sendable {
   }
 }
 
-/// An image of every page.
+/// Describes a base backup, which contains an image of every page.
 ///
-/// Each was read at some moment from `begin` to `end`, so it takes the log from `begin` on, and gives any state from
-/// `end` on.
+/// Each page was read at some LSN from `begin` to `end`. A restore therefore applies the log from `begin` on, and can
+/// reach any commit at or after `end`.
 package struct ArchiveBase: Hashable, Sendable {
   package var begin: LSN
   package var end: LSN
   package var run: UInt32
   /// When its last page was read, in nanoseconds since 1970.
   package var time: UInt64
-  /// Whether its list also names parts of earlier bases.
+  /// Whether its list also names parts of earlier base backups.
   ///
   /// The name of such a list has a fifth number, which is 2.
   package var isIncremental = false
@@ -63,11 +65,11 @@ package struct ArchiveBase: Hashable, Sendable {
     self.init(begin: LSN(n[1]), end: LSN(n[0]), run: UInt32(truncatingIfNeeded: n[2]), time: n[3])
     isIncremental = n.count == 5
   }
-  /// The name of the list of its parts, which is written last and makes it a base.
+  /// The name of the list of parts, which is written last and marks the base backup as complete.
   package var name: String {
     ArchiveName.make("base/", [end.value, begin.value, UInt64(run), time] + (isIncremental ? [2] : []))
   }
-  /// What the names of the parts that were written for it begin with.
+  /// The name prefix of the parts that were written for this base backup.
   package var partPrefix: String { ArchiveName.make("pages/", [UInt64(run), begin.value]) + "-" }
   package func partName(_ number: Int) -> String { partPrefix + hexadecimal(UInt64(number), digits: 16) }
 }
@@ -96,7 +98,9 @@ package struct ArchiveCheckpoint: Hashable, Sendable {
   }
 }
 
-/// Names within the folder of one history: numbers in 16 hexadecimal digits, so that they sort as numbers do.
+/// Builds and parses the object names within the folder of one history.
+///
+/// Numbers have 16 hexadecimal digits, so that names sort in numeric order.
 package enum ArchiveName {
   package static let snapshots = "snapshots/"
   package static let holds = "holds/"

@@ -66,7 +66,7 @@ package struct ArchiveVerifier: Sendable {
   package func unknownBases(in listing: ArchiveMap) -> [String] {
     listing.names(in: "base/").filter { parts[$0] == nil && !removed.contains($0) }
   }
-  /// Takes the list of a base backup; a base backup whose list cannot be read is left unknown.
+  /// Records the list of a base backup; a base backup whose list cannot be read is left unknown.
   package mutating func learn(base name: String, _ list: BaseList) { parts[name] = list }
 
   /// Completes a verification.

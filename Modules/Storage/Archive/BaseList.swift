@@ -2,7 +2,7 @@ import BorealisCore
 
 /// The parts of a base backup, in the order of their pages.
 ///
-/// A part stands for the pages after the last one of the previous part, up to its own last one. An incremental base
+/// A part covers the pages after the last page of the previous part, up to its own last page. An incremental base
 /// backup reuses each part of its predecessor in whose range no page has changed.
 package struct BaseList: ArchiveDocument {
   package struct Part: Sendable {
@@ -10,7 +10,7 @@ package struct BaseList: ArchiveDocument {
     package typealias Origin = (run: UInt32, begin: LSN, number: Int)
     package let last: PageID
     package let size: Int
-    /// Nil for a part that was written for this base backup under its position in the list.
+    /// The origin of a reused part, or nil if the part belongs to this base backup and is numbered by its position.
     package var origin: Origin?
 
     package init(last: PageID, size: Int) { (self.last, self.size) = (last, size) }
@@ -50,18 +50,18 @@ package struct BaseList: ArchiveDocument {
     }
   }
 
-  /// The name of the object with a part, if this is the list of `base`.
+  /// Returns the object name of a part; this must be the list of `base`.
   package func name(ofPart number: Int, of base: ArchiveBase) -> String {
     guard let origin = parts[number].origin else { return base.partName(number) }
     return ArchiveBase(begin: origin.begin, end: .zero, run: origin.run, time: 0).partName(origin.number)
   }
-  /// A part of `base`, whose list this is, as a later base backup lists it.
+  /// Returns the entry with which a later base backup reuses a part; this must be the list of `base`.
   package func reusing(_ number: Int, of base: ArchiveBase) -> Part {
     var part = parts[number]
     part.origin = part.origin ?? (base.run, base.begin, number)
     return part
   }
-  /// The position of the part whose range contains a page; the last part also stands for all later pages.
+  /// The position of the part whose range contains a page; the last part also covers all later pages.
   package func position(of page: PageID) -> Int { firstPlace(max(0, parts.count - 1)) { parts[$0].last >= page } }
   /// The first page of the range of a part.
   package func first(ofPart number: Int) -> PageID {

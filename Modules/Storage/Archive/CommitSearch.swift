@@ -1,16 +1,17 @@
 import BorealisCore
 
-/// Finds the last commit at or before a moment.
+/// Finds the last archived commit at or before a recovery target.
 ///
-/// A pure machine: its host reads the commits of the layers that it wants.
+/// This is a pure state machine. Its driver reads the commits of the log file `wanted` and passes them to `take`, until
+/// `wanted` is nil.
 package struct CommitSearch: Sendable {
   package enum Moment: Sendable {
     case latest
     case lsn(LSN)
-    /// - Parameter complete: the time up to which nothing more was committed than is archived, where that is known.
+    /// - Parameter complete: The time up to which all commits are known to be archived, or nil if that is unknown.
     case time(UInt64, complete: UInt64?)
   }
-  /// Steps in which one commit is looked for, from the last one backwards, and the first LSN that can be restored.
+  /// The log files that are searched backward for one commit, and the earliest LSN that they can restore.
   private struct Trail: Sendable {
     var steps: ArraySlice<ArchiveMap.Step>
     let earliest: LSN
@@ -18,9 +19,11 @@ package struct CommitSearch: Sendable {
   private let moment: Moment
   private let plantedBug: PlantedBug?
   private var trails: [Trail] = []
-  /// The stretches that have a base, the newest first.
+  /// The gap-free ranges of the log that have a base backup, newest first.
   package let stretches: [ArchiveMap.Stretch]
-  /// The commits, each with its run: none where the moment cannot be restored, several where the clock was set back.
+  /// The matching commits, each with its archiver run.
+  ///
+  /// There is none if the target cannot be restored, and there can be several if the clock was set back.
   package private(set) var found: [(commit: ArchivedCommit, run: UInt32)] = []
 
   package init(for moment: Moment, in map: ArchiveMap, upTo head: ArchivePosition?) {
@@ -45,7 +48,7 @@ package struct CommitSearch: Sendable {
     trails.removeAll(where: \.steps.isEmpty)
   }
 
-  /// The layer whose commits `take` is to get; nil when the search has ended.
+  /// The log file whose commits must be passed to `take` next, or nil when the search has ended.
   package var wanted: LogLayer? { trails.first?.steps.last?.layer }
 
   package mutating func take(_ commits: [ArchivedCommit]) {
@@ -72,13 +75,14 @@ extension ArchiveMap.Stretch {
     guard let checkpoint, let last = steps.last else { return 0 }
     return checkpoint.position == ArchivePosition(last.upTo, run: last.layer.through.run) ? checkpoint.time : 0
   }
-  /// The steps in which the clock has shown `time`: several where it was set back.
+  /// Returns the indexes of the steps that cover `time`; there can be several if the clock was set back.
   fileprivate func steps(at time: UInt64, until complete: UInt64) -> [Int] {
     steps.indices.filter { i in
       guard steps[i].layer.firstTime <= time else { return false }
       guard i + 1 < steps.count else { return time <= max(steps[i].layer.lastTime, complete) }
       let (last, next) = (steps[i].layer.lastTime, steps[i + 1].layer.firstTime)
-      // A layer that the next writer has archived again from within ends later than the next one begins.
+      // If the next writer resumed archiving from the middle of a log file, the times of the two files overlap although
+      // the clock was not set back.
       let isSetBack = next < last && steps[i].upTo == steps[i].layer.through.lsn
       return time < next || isSetBack && time <= last
     }

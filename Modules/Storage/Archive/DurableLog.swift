@@ -2,29 +2,29 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// Puts a volume's durable records into their order, for an archiver or for another Region.
+/// Delivers a volume's durable records in LSN order, to an archiver or to another Region.
 ///
-/// A pure machine. The writer hands it each batch that it forgets. What it misses, after a crash or beside a slow
-/// receiver, it pulls from the storage nodes. It follows the volume's chain, so it leaves no record out and notices a
-/// hole.
+/// This is a pure state machine. The writer passes it each durable batch that the writer no longer needs. Records that
+/// are missing, after a crash or because the consumer is slow, are pulled from the storage nodes. It follows the volume
+/// back-link of each record, so it detects every gap and never skips a record.
 package struct DurableLog: Sendable {
-  /// Bytes that wait behind a hole, at most; what comes beyond them is pulled later.
+  /// The buffer size in bytes at which the writer's batches are dropped; their records are pulled later.
   private static let waitingMax = 64 << 20
-  /// Nanoseconds without progress after which nodes are asked, and the length of a round.
+  /// The time without progress before the first pull, and the length of a retry round, in nanoseconds.
   private static let pullAfter: UInt64 = 50_000_000
-  /// Rounds without progress after which the records count as lost: if nodes refuse, and in any case.
+  /// The rounds without progress after which records count as lost, with and without a rejection from a node.
   private static let (refusedRounds, silentRounds) = (40, 1200)
-  /// The requests that must precede that verdict, so that each of six members has been asked.
+  /// The minimum number of requests before records count as lost, so that each of six members has been asked.
   private static let requestsMin = 7
-  /// The most rounds for which a reply is awaited before another node is asked.
+  /// The maximum number of rounds to wait for a reply before another node is asked.
   private static let patienceMax = 40
 
   private let envelope: MessageHeader
   private let truncation: TruncationList
   private var stream = StreamBuffer()
-  /// The last record that a pull has brought, by group.
+  /// The LSN of the last record that was pulled from each group.
   private var pulled: [ProtectionGroupID: LSN] = [:]
-  /// The last record of the chain when nodes were asked last, and when they are asked next.
+  /// The value of `reached` when `pull` last found records missing, or nil if none was missing.
   private var stalledAt: LSN?
   private var nextPull = Instant.zero
   private var isPulling = false
@@ -32,41 +32,41 @@ package struct DurableLog: Sendable {
   private var refusals = 0
   /// The requests since the last progress, and the round of the latest one.
   private var (requests, requestRound) = (0, 0)
-  /// The rounds for which a reply is awaited, so that one that is still arriving over a slow link is not repeated.
+  /// The reply timeout in rounds, which adapts so that a reply still arriving over a slow link is not requested again.
   private var patience = 1
-  /// Selects the member that is asked; it changes only when a member does not help.
+  /// Selects the member to ask; it advances only when a request brings no progress.
   private var turn = 0
   var plantedBug: PlantedBug?
 
-  /// Goes on after `lsn`, under the name `envelope.sender`.
+  /// Creates a log that continues after `lsn` and sends its requests as `envelope.sender`.
   package init(after lsn: LSN, truncation: TruncationList, envelope: MessageHeader) {
     (self.envelope, self.truncation) = (envelope, truncation)
     // An empty buffer has nothing that could fail to decode.
     try? stream.start(after: lsn, epoch: .zero)
   }
 
-  /// The last record that it has in order, taken or not.
+  /// The LSN up to which all records have been received, whether or not they have been consumed.
   package var reached: LSN { stream.chainEnd }
-  /// Bytes that it holds.
+  /// The number of buffered bytes.
   package var bytes: Int { stream.bytes }
-  /// Whether the records after `reached` cannot be had any more.
+  /// Whether the records after `reached` can no longer be obtained.
   package var isLost: Bool {
     requests >= Self.requestsMin && rounds >= (refusals > 0 ? Self.refusedRounds : Self.silentRounds)
   }
 
-  /// Takes a batch of the writer, all of whose records are durable.
+  /// Adds a batch from the writer, all of whose records must be durable.
   package mutating func add(_ batch: RecordBatch) {
     guard stream.bytes < Self.waitingMax else { return }
-    // A batch that cannot be read leaves a hole, which is pulled.
+    // A batch that cannot be decoded leaves a gap, whose records are then pulled.
     try? stream.add(batch, epoch: .zero)
   }
 
-  /// Takes a node's answer to a pull.
+  /// Processes a node's reply to a pull.
   package mutating func receive(_ bytes: [UInt8], vdl: LSN) {
     guard let (header, message) = try? Message.decode(bytes), header.volume == envelope.volume else { return }
     if case .reject(_, .belowGCPoint, _) = message { (refusals, patience) = (refusals + 1, 1) }
     guard case .records(_, let batch) = message else { return }
-    // A node that was away may still have void records below VDL.
+    // A node that missed a recovery may still have void records below the VDL.
     var (kept, last): ([UInt8], LSN) = ([], .zero)
     try? batch.forEach { record, bytes in
       guard record.lsn <= vdl || plantedBug == .archiveAboveVDL else { return }
@@ -78,7 +78,9 @@ package struct DurableLog: Sendable {
     pulled[header.group] = max(last, pulled[header.group] ?? .zero)
   }
 
-  /// Asks nodes for what is durable and has not come; to be called some times a second, and after each answer.
+  /// Requests missing durable records from the nodes.
+  ///
+  /// Call it several times a second and after each reply.
   package mutating func pull(upTo vdl: LSN, from groups: [GroupConfiguration], now: Instant, into out: inout [Outgoing])
   {
     guard reached < vdl else {
@@ -88,7 +90,8 @@ package struct DurableLog: Sendable {
     if stalledAt != reached {
       // Only the reply to a single request shows how long a reply takes.
       if requests == 1 { patience = min(Self.patienceMax, max(patience - 1, 2 * (rounds - requestRound) + 1)) }
-      // The writer's batches come by themselves. After a pull has helped, the next one follows at once.
+      // The first pull is delayed, because the writer's batches normally arrive without one. After a pull has made
+      // progress, the next one follows immediately.
       (stalledAt, rounds, refusals, requests) = (reached, 0, 0, 0)
       nextPull = isPulling ? now : now.advanced(byNanoseconds: Self.pullAfter)
     }
@@ -109,8 +112,8 @@ package struct DurableLog: Sendable {
     }
   }
 
-  /// The message that holds the next record, and where in it the record begins; nil where none is at hand.
+  /// Returns the buffer that contains the next record and the record's offset, or nil if it has not arrived.
   package func first() -> (bytes: [UInt8], offset: Int)? { stream.first() }
-  /// Lets go of the next record.
+  /// Consumes the record that `first` returned.
   package mutating func removeFirst() { stream.removeFirst() }
 }

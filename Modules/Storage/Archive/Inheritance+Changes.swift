@@ -1,14 +1,15 @@
 import BorealisCore
 import BorealisVolume
 
-// The mini-transactions of a volume that inherits pages. Whoever asks for one commits it before any other.
+// Builds the mini-transactions of a volume that inherits pages from a backup. The caller must commit each result before
+// any other mini-transaction.
 //
-// Invariant I21: a page is the volume's own or the inherited one. A discard is never undone, and copying never covers a
-// later write.
+// Invariant I21: a read returns either the volume's own version of a page or the inherited one. A discard is never
+// undone, and the background copy never overwrites a later write.
 extension Inheritance {
-  /// The mini-transaction that also makes its pages the volume's own; nil where they all are.
+  /// Returns `transaction` extended to mark its pages as owned by the volume, or nil if all are already owned.
   ///
-  /// - Parameter inherited: gives an inherited page; nil where it is absent.
+  /// - Parameter inherited: Returns an inherited page, or nil if the page is absent.
   package func owning(
     _ transaction: borrowing MiniTransaction, _ read: RawRead, inherited: (PageID) throws(VolumeError) -> [UInt8]?
   ) throws(VolumeError) -> MiniTransaction? {
@@ -17,7 +18,7 @@ extension Inheritance {
     try transaction.forEach { page, _, bytes throws(VolumeError) in
       if plantedBug == .discardFallsThrough, bytes == nil { return }
       guard try maps.own(page, read), let bytes, plantedBug != .deltaOnInheritedPage else { return }
-      // Whatever the nodes have of the page goes first. So its LSN rises also where the bytes happen to be the same.
+      // Any version on the nodes is discarded first, so the page's LSN advances even if its bytes stay the same.
       whole.discard(page)
       if bytes.count < pageSize, let image = try inherited(page) { whole.write(page, at: 0, image) }
     }
@@ -27,7 +28,7 @@ extension Inheritance {
     }
     return whole
   }
-  /// Makes all pages of an object the volume's own, so that no inherited one is seen where the nodes have none.
+  /// Marks all pages of an object as owned, so that pages that are absent on the nodes are no longer inherited.
   package func ownAll(of object: ObjectID, into transaction: inout MiniTransaction, _ read: RawRead) throws(VolumeError)
   {
     var maps = ChangedMaps(self)
@@ -35,7 +36,7 @@ extension Inheritance {
     _ = maps.write(into: &transaction)
   }
 
-  /// The page with which copying goes on.
+  /// Returns the page at which the background copy resumes.
   package func cursor(_ read: RawRead) throws(VolumeError) -> PageID {
     try Self.whole(Self.cursorPage, size: pageSize, read).bytes.withUnsafeBytes { raw in
       let n = (0..<3).map { UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self)) }
@@ -48,9 +49,9 @@ extension Inheritance {
       UInt64(littleEndian: $0.loadUnaligned(as: UInt64.self)) == generation
     }
   }
-  /// Gives the nodes inherited pages (nil: an absent one), but none that the volume has changed meanwhile.
+  /// Writes inherited pages to the nodes, except those that the volume has changed, and advances the cursor to `next`.
   ///
-  /// No bit is set: nobody sees a difference before the inheritance ends.
+  /// Nil bytes denote an absent page. No ownership bit is set, so the copies are not read until the inheritance ends.
   package func copy(
     _ pages: [(page: PageID, bytes: [UInt8]?)], goingOnAt next: PageID, into transaction: inout MiniTransaction,
     _ read: RawRead
@@ -74,7 +75,7 @@ extension Inheritance {
   }
 }
 
-/// The pages of maps that one mini-transaction looks at and changes.
+/// The pages of ownership bitmaps that one mini-transaction reads and changes.
 private struct ChangedMaps {
   private let inheritance: Inheritance
   private var maps: [PageID: [UInt8]] = [:]
@@ -98,7 +99,7 @@ private struct ChangedMaps {
     try load(map, read)
     return maps[first]?[8] != 0 || (maps[map]?[byte] ?? 0) & mask != 0
   }
-  /// Sets a page's bit; whether the page was inherited until now.
+  /// Sets a page's bit, and returns whether the page was inherited until now.
   mutating func own(_ page: PageID, _ read: Inheritance.RawRead) throws(VolumeError) -> Bool {
     guard try !isOwn(page, read) else { return false }
     let (map, byte, mask) = inheritance.bit(of: page)
@@ -106,14 +107,13 @@ private struct ChangedMaps {
     changed.insert(map)
     return true
   }
-  /// Makes all pages of an object the volume's own.
   mutating func ownAll(of object: ObjectID, _ read: Inheritance.RawRead) throws(VolumeError) {
     let first = Inheritance.map(of: object, 0)
     try load(first, read)
     maps[first]?[8] = 1
     changed.insert(first)
   }
-  /// Adds the pages that have changed to a mini-transaction; whether there are any.
+  /// Adds the changed bitmap pages to a mini-transaction, and returns whether there were any.
   func write(into transaction: inout MiniTransaction) -> Bool {
     for map in changed.sorted() { transaction.write(map, at: 0, maps[map] ?? []) }
     return !changed.isEmpty

@@ -1,27 +1,27 @@
 import BorealisCore
 import BorealisVolume
 
-/// How a clone, a restored volume and one that was backtracked tell their own pages from inherited ones.
+/// Tracks which pages a cloned, restored or backtracked volume owns, and which it still inherits from a backup.
 ///
-/// All of it stands in ordinary pages, so that the writer, the nodes and the readers need no rule for it. A header says
-/// what is inherited. Each object has a map with a bit for each page, which the mini-transaction that first changes the
-/// page sets. A map counts only with the header's generation, so one commit makes a volume inherit everything.
-/// Documentation/Internals/Formats-Archive.md has the bytes.
+/// The state is stored in ordinary pages, so the volume protocol needs no special case for it. A header page identifies
+/// the source. Each object has an ownership bitmap (`map`) with one bit per page, which is set by the mini-transaction
+/// that first changes the page. A bitmap page is valid only if it has the header's generation, so a single commit can
+/// make a volume inherit every page. Documentation/Internals/Formats-Archive.md specifies the format.
 package struct Inheritance: Sendable {
-  /// Reads a page as the nodes have it, and gives the LSN of its last change.
+  /// Reads a page from the nodes without regard to inheritance, and returns the LSN of its last change.
   package typealias RawRead = (PageID, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
 
-  /// Objects from this number on are never inherited: the header, the maps, and the archiver's own.
+  /// Objects from this number on are never inherited; they hold the header, the bitmaps and the archiver's state.
   package static let firstReserved = ObjectID(1 << 63)
   package static let headerPage = PageID(object: firstReserved, index: 0)
-  /// Says how far the pages have been copied.
+  /// The page that records the progress of the background copy.
   package static let cursorPage = PageID(object: firstReserved, index: 1)
   private static let magic: UInt64 = 0x5449_5245_484E_4942
-  /// Bytes of a map's page before its bits: the generation, and whether the whole object was discarded.
+  /// The size in bytes of a bitmap page's header: the generation, and whether the whole object was discarded.
   static let mapHead = 16
 
   package let generation: UInt64
-  /// What is inherited, in the words of whoever opens that.
+  /// The encoded source of the inherited pages, which is opaque to this type.
   package let origin: [UInt8]
   package let pageSize: Int
   package var plantedBug: PlantedBug?
@@ -29,7 +29,7 @@ package struct Inheritance: Sendable {
   package init(generation: UInt64, origin: [UInt8], pageSize: Int) {
     (self.generation, self.origin, self.pageSize) = (generation, origin, pageSize)
   }
-  /// Reads the header; nil where nothing is inherited.
+  /// Decodes the header page, and returns nil if the volume inherits nothing.
   package init?(header page: [UInt8]) throws(VolumeError) {
     let fields: (version: UInt32, generation: UInt64, origin: [UInt8])? = page.withUnsafeBytes { raw in
       var r = ByteReader(raw, structure: "inheritance")
@@ -53,7 +53,7 @@ package struct Inheritance: Sendable {
     return b + origin
   }
 
-  /// Where a page's bit stands.
+  /// Returns the location of a page's ownership bit.
   package func bit(of page: PageID) -> (map: PageID, byte: Int, mask: UInt8) {
     let (number, bit) = page.index.quotientAndRemainder(dividingBy: UInt64(pageSize - Self.mapHead) * 8)
     return (Self.map(of: page.object, number), Self.mapHead + Int(bit / 8), 1 << UInt8(bit % 8))
@@ -67,7 +67,7 @@ package struct Inheritance: Sendable {
 
   /// Whether the volume has its own version of a page.
   ///
-  /// `scratch` is a page's room.
+  /// `scratch` must have the size of a page.
   package func isOwn(_ page: PageID, scratch: UnsafeMutableRawBufferPointer, _ read: RawRead) throws(VolumeError)
     -> Bool
   {
@@ -79,7 +79,7 @@ package struct Inheritance: Sendable {
     return isCurrent(UnsafeRawBufferPointer(scratch)) && scratch[8] != 0
   }
 
-  /// Returns the pages whose bits are set in the `new` version of a map's page and not in the `old` one.
+  /// Returns the pages whose bits are set in the `new` version of a bitmap page and not in the `old` one.
   package func pagesOwned(in map: PageID, old: [UInt8], new: [UInt8]) -> [PageID] {
     guard map.object > Self.firstReserved, new.withUnsafeBytes(isCurrent) else { return [] }
     let (object, wasCurrent) = (ObjectID(map.object.value - Self.firstReserved.value), old.withUnsafeBytes(isCurrent))
@@ -100,26 +100,26 @@ package struct Inheritance: Sendable {
   package enum Source: Sendable {
     case own
     case inherited
-    /// From the nodes, too: the inheritance has ended at this LSN.
+    /// The inheritance ended at this LSN, so the page is read from the nodes.
     case ended(LSN)
   }
-  /// Where a page is to be read from, for whoever has found this header at the LSN `since`.
+  /// Returns the source of a page; `since` is the LSN that the header page had when the caller decoded it.
   package func source(of page: PageID, since: LSN, scratch: UnsafeMutableRawBufferPointer, _ read: RawRead)
     throws(VolumeError) -> Source
   {
     if try isOwn(page, scratch: scratch, read) { return .own }
-    // The header is read after the map: maps are no longer kept once everything is copied.
+    // The header is read after the bitmap, because bitmaps are no longer maintained once all pages are copied.
     let lsn = try read(Self.headerPage, scratch)
     return lsn == since ? .inherited : .ended(lsn)
   }
-  /// Whether pages may be inherited at a read point, or at the head where that is nil.
+  /// Whether pages may be inherited at a read point, or in the latest state if `readPoint` is nil.
   ///
-  /// - Parameter end: the LSN from which nothing is inherited any more; nil while there is none.
+  /// - Parameter end: The LSN at which the inheritance ended, or nil if it has not ended.
   package func isActive(at readPoint: LSN?, end: LSN?) -> Bool {
     guard let end else { return true }
     return plantedBug != .hydratedForOldReadPoint && readPoint.map { $0 < end } ?? false
   }
-  /// Reads a whole page into memory of its own.
+  /// Reads a page into a new array.
   package static func whole(_ page: PageID, size: Int, _ read: RawRead) throws(VolumeError) -> (
     bytes: [UInt8], lsn: LSN
   ) {

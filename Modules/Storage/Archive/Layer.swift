@@ -1,20 +1,18 @@
 import BorealisCore
 import BorealisWire
 
-// A layer holds changes sorted by page, so that one read gives all that it has of a page. Both the log and the parts of
-// a base are layers. Documentation/Internals/Formats-Archive.md has the bytes.
+// A layer is the file format of both log files and the parts of base backups. Its changes are sorted by page, so that
+// one range read returns all changes of a page. Documentation/Internals/Formats-Archive.md specifies the format.
 
 /// The end of a mini-transaction: a state that can be restored.
 package struct ArchivedCommit: Hashable, Sendable {
   package var lsn: LSN
-  /// Nanoseconds since 1970.
-  ///
-  /// Within a layer they never decrease.
+  /// The commit time in nanoseconds since 1970, which never decreases within a layer.
   package var time: UInt64
   package init(lsn: LSN, time: UInt64) { (self.lsn, self.time) = (lsn, time) }
 }
 
-/// Writes a layer; the pages are added in ascending order.
+/// Encodes a layer; pages must be added in ascending order.
 package struct LayerWriter: Sendable {
   /// The changes; with a compressor, only those of the frame that is being filled.
   private var data: [UInt8] = []
@@ -31,10 +29,10 @@ package struct LayerWriter: Sendable {
     compressor = compresses ? Zstandard.installed : nil
     if compressor == nil { data.reserveCapacity(capacity) } else { frames.stored.reserveCapacity(capacity) }
   }
-  /// Bytes so far, before compression.
+  /// The number of bytes added so far, before compression.
   package var size: Int { frames.size + data.count + index.count }
 
-  /// Adds a change of the last page, or of a later one.
+  /// Adds a change of the most recently added page or of a later one.
   package mutating func add(_ page: PageID, lsn: LSN, kind: RecordKind, payload: UnsafeRawBufferPointer) {
     ensure(payload.count < 1 << 24, "a change is too large for its length field in a log file")
     begin(page)
@@ -42,7 +40,7 @@ package struct LayerWriter: Sendable {
     data.appendInteger(UInt32(payload.count) << 8 | UInt32(kind.rawValue))
     data.append(contentsOf: payload)
   }
-  /// Adds changes as another layer has them.
+  /// Adds already encoded changes from another layer.
   package mutating func add(_ page: PageID, changes: ArraySlice<UInt8>) {
     begin(page)
     data.append(contentsOf: changes)
@@ -101,7 +99,7 @@ package struct LayerWriter: Sendable {
   }
 }
 
-/// The last bytes of a layer, which say where its other parts are.
+/// The footer of a layer, with the locations and checksums of its commit table and index.
 package struct LayerFoot: Sendable {
   package static let size = 36
   static let magic: UInt32 = 0x594C_5242
@@ -112,7 +110,7 @@ package struct LayerFoot: Sendable {
   private let commitChecksum: UInt32
   private let indexChecksum: UInt32
 
-  /// Reads the foot at the end of `tail`, which is the end of an object of `objectSize` bytes.
+  /// Decodes the footer from `tail`, the last bytes of an object of `objectSize` bytes.
   package init(tail: [UInt8], objectSize: Int) throws(DecodeError) {
     guard tail.count >= Self.size else { throw DecodeError(.truncated, "layer.foot") }
     let bytes = Array(tail.suffix(Self.size))
@@ -130,14 +128,14 @@ package struct LayerFoot: Sendable {
       throw DecodeError(.invalidField, "layer.foot", offset: 12)
     }
   }
-  /// Reads the bytes of `commitRange`.
+  /// Verifies and decodes the bytes of `commitRange`.
   package func commits(_ bytes: [UInt8]) throws(DecodeError) -> [ArchivedCommit] {
     guard CRC32C.checksum(bytes) == commitChecksum else { throw DecodeError(.checksumMismatch, "layer.commits") }
     return try bytes.reading("layer.commits") { r throws(DecodeError) in
       try (0..<bytes.count / 16).map { _ throws(DecodeError) in ArchivedCommit(lsn: try r.lsn(), time: try r.u64()) }
     }
   }
-  /// Reads the bytes of `indexRange`.
+  /// Verifies and decodes the bytes of `indexRange`.
   package func index(_ bytes: [UInt8]) throws(DecodeError) -> LayerIndex {
     guard CRC32C.checksum(bytes) == indexChecksum else { throw DecodeError(.checksumMismatch, "layer.index") }
     var entries = bytes
@@ -154,14 +152,14 @@ package struct LayerFoot: Sendable {
   }
 }
 
-/// Where in a layer the changes of each page are.
+/// Maps each page of a layer to the byte range of its changes.
 package struct LayerIndex: Sendable {
   package struct Entry: Sendable {
     package let page: PageID
     package let range: Range<Int>
     let checksum: UInt32
 
-    /// The changes in the bytes of `range`, the oldest first.
+    /// Verifies and decodes the bytes of `range`, and returns the changes oldest first.
     package func changes(in bytes: ArraySlice<UInt8>) throws(DecodeError) -> [PageChange] {
       guard bytes.withUnsafeBytes({ CRC32C.checksum($0) }) == checksum else {
         throw DecodeError(.checksumMismatch, "layer.changes", offset: range.lowerBound)
@@ -182,10 +180,10 @@ package struct LayerIndex: Sendable {
   }
   static let entrySize = 28
   let bytes: [UInt8]
-  /// The frames of a compressed layer; there are none in any other.
+  /// The compression frames, or an empty array if the layer is not compressed.
   package let frames: [LayerFrame]
 
-  /// Returns the frame with a position of the changes, or nil if the layer is not compressed.
+  /// Returns the frame that contains an offset of the uncompressed changes, or nil if the layer is not compressed.
   package func frame(at position: Int) -> LayerFrame? {
     let at = firstPlace(frames.count) { frames[$0].contents.upperBound > position }
     return at < frames.count ? frames[at] : nil
@@ -200,13 +198,13 @@ package struct LayerIndex: Sendable {
         range: Int(start)..<(Int(start) + Int(length)), checksum: raw.integer(at: at + 24))
     }
   }
-  /// The place of the first entry whose page is `page` or a later one.
+  /// Returns the position of the first entry at or after `page`.
   package func place(of page: PageID) -> Int { firstPlace(count) { self[$0].page >= page } }
   package func entry(of page: PageID) -> Entry? {
     let at = place(of: page)
     return at < count && self[at].page == page ? self[at] : nil
   }
-  /// The page that follows the first `count` distinct ones of some indexes from `first` on; nil if there is none.
+  /// Skips `count` distinct pages from `first` on in the union of `indexes`, and returns the next page, if any.
   package static func page(after count: Int, from first: PageID, in indexes: [LayerIndex]) -> PageID? {
     let places = indexes.map { $0.place(of: first) }
     // No index can contribute more than `count` pages, which keeps the set small.
@@ -217,7 +215,7 @@ package struct LayerIndex: Sendable {
     }
     return pages.sorted().dropFirst(count).first
   }
-  /// The first pages from `page` on that it has, one after the other and 256 at most.
+  /// Returns the layer's first span of up to 256 consecutive pages at or after `page`.
   package func span(from page: PageID) -> PageSpan? {
     let at = place(of: page)
     guard at < count else { return nil }
@@ -227,7 +225,7 @@ package struct LayerIndex: Sendable {
   }
 }
 
-/// Pages of one object that follow each other.
+/// Consecutive pages of one object.
 package struct PageSpan: Hashable, Sendable {
   package var first: PageID
   package var count: Int
@@ -237,16 +235,16 @@ package struct PageSpan: Hashable, Sendable {
   package var pages: [PageID] { (first.index..<end.index).map { PageID(object: first.object, index: $0) } }
 }
 
-/// One record, as a layer keeps it.
+/// A log record in the form in which a layer stores it.
 package struct PageChange: Sendable {
   package let lsn: LSN
   package let kind: RecordKind
   package let payload: ArraySlice<UInt8>
 
-  /// The bytes of a change without its payload.
+  /// The size in bytes of a change without its payload.
   package static let headerSize = 12
 
-  /// The page that `changes`, the newest first, make of an absent page or of `old`; nil where it is absent.
+  /// Applies `changes`, given newest first, to `old` or to an absent page; returns nil if the result is absent.
   package static func page(from changes: [PageChange], size: Int, onto old: consuming [UInt8]? = nil)
     throws(DecodeError) -> [UInt8]?
   {
@@ -268,7 +266,7 @@ package struct PageChange: Sendable {
   }
 }
 
-/// A layer that was read as a whole, with all its checksums checked.
+/// A layer that is entirely in memory and whose checksums have all been verified.
 package struct WholeLayer: Sendable {
   package let commits: [ArchivedCommit]
   package let index: LayerIndex
@@ -288,10 +286,10 @@ package struct WholeLayer: Sendable {
   }
   /// The changes of a page, the oldest first.
   package func changes(of page: PageID) -> [PageChange] {
-    // All of them have been read once.
+    // Decoding cannot fail, because the initializer has decoded every entry.
     index.entry(of: page).flatMap { try? $0.changes(in: bytes[$0.range]) } ?? []
   }
-  /// One layer with all that `layers` have, which follow each other in the log.
+  /// Merges `layers`, which must be consecutive in the log, into one encoded layer.
   package static func join(_ layers: [WholeLayer], compresses: Bool = false) -> [UInt8] {
     let entries = layers.indices.flatMap { n in (0..<layers[n].index.count).map { (n, layers[n].index[$0]) } }
     let capacity = layers.reduce(0) { $0 + $1.bytes.count }
@@ -303,7 +301,9 @@ package struct WholeLayer: Sendable {
   }
 }
 
-/// The first of `0..<count` for which `holds`, which then holds for all later ones; `count` where there is none.
+/// Returns the first index in `0..<count` that satisfies `holds`, or `count` if none does.
+///
+/// This is a binary search, so `holds` must also be true for all later indexes.
 package func firstPlace(_ count: Int, where holds: (Int) -> Bool) -> Int {
   var (low, high) = (0, count)
   while low < high {

@@ -1,16 +1,16 @@
 import BorealisCore
 import BorealisWire
 
-/// A part of a layer's changes that is compressed by itself, and ends where a page's changes end.
+/// An independently compressed range of a layer's changes, which never splits the changes of one page.
 package struct LayerFrame: Sendable {
-  /// The size after which a frame ends.
+  /// The uncompressed size in bytes after which a frame ends.
   static let targetSize = 64 << 10
-  /// The size of all changes of a layer, beyond which its frame table counts as damaged.
+  /// The maximum uncompressed size of a layer's changes; a frame table that exceeds it counts as corrupt.
   private static let contentsMax = 1 << 28
 
-  /// The position among the uncompressed changes, to which the index refers.
+  /// The byte range in the uncompressed changes, to which the index refers.
   package let contents: Range<Int>
-  /// The position in the object; a frame that compression did not shorten is stored as it is.
+  /// The byte range in the object; a frame that compression did not shorten is stored uncompressed.
   package let stored: Range<Int>
 
   /// Returns the changes in the bytes of `stored`.

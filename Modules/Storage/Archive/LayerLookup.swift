@@ -1,6 +1,6 @@
 import BorealisCore
 
-/// Finds the layers that may have a page, so that the cost of a read does not grow with the length of the log.
+/// Finds the log files (layers) that may contain a page, so that the cost of a read does not grow with the log.
 package struct LayerLookup: Sendable {
   private static let groupPages: UInt64 = 256
   /// The groups of adjacent pages that any layer has, in ascending order, each with the numbers of those layers.
@@ -18,12 +18,12 @@ package struct LayerLookup: Sendable {
     }
     groups = found.map { ($0, $1) }.sorted { $0.first < $1.first }
   }
-  /// Returns the ascending numbers of some layers, which include all that have `page`.
+  /// Returns, in ascending order, a superset of the numbers of the layers that contain `page`.
   package func layers(near page: PageID) -> [Int32] {
     let at = place(of: page)
     return at < groups.count && groups[at].first == Self.group(of: page) ? groups[at].layers : []
   }
-  /// Returns the numbers of some layers, which include all that have the first page from `page` on.
+  /// Returns a superset of the numbers of the layers that contain the first stored page at or after `page`.
   package func layers(from page: PageID) -> [Int32] { groups[place(of: page)...].prefix(2).flatMap(\.layers) }
 
   private func place(of page: PageID) -> Int {

@@ -2,13 +2,14 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// Puts a volume's durable records into their order and cuts them into layers.
+/// Orders a volume's durable records and divides them into log files.
 ///
-/// A pure machine.
+/// This is a pure state machine.
 ///
-/// Invariant I23: a layer holds no void record and none above VDL, and a hole between layers is one that `isLost` told.
+/// Invariant I23: a log file contains no void record and no record above the VDL, and every gap between log files was
+/// reported by `isLost`.
 package struct LogArchiver: Sendable {
-  /// Records for one layer, in the volume's order.
+  /// The records of one log file before it is encoded, in LSN order.
   package struct Cut: Sendable {
     fileprivate struct Record: Sendable {
       let page: PageID
@@ -23,7 +24,7 @@ package struct LogArchiver: Sendable {
 
     package var size: Int { payloads.count + 40 * records.count + 16 * commits.count }
     package var isEmpty: Bool { layer.through.lsn == layer.after.lsn }
-    /// The layer's bytes; sorting takes milliseconds.
+    /// Sorts the records by page, which takes milliseconds, and returns the encoded log file.
     package func encoded(pageSize: Int, compresses: Bool = false) -> [UInt8] {
       var writer = LayerWriter(pageSize: pageSize, capacity: size + LayerFoot.size, compresses: compresses)
       payloads.withUnsafeBytes { raw in
@@ -34,9 +35,9 @@ package struct LogArchiver: Sendable {
       return writer.finish(commits: commits)
     }
   }
-  /// Bytes of a layer, about.
+  /// The target size of a log file in bytes.
   package static let layerBytes = 16 << 20
-  /// A clock that falls back by more nanoseconds than this was set back, and ends a layer.
+  /// A decrease in commit time of more nanoseconds than this means that the clock was set back, which ends a log file.
   private static let clockJitter: UInt64 = 1_000_000_000
 
   private var log: DurableLog
@@ -49,9 +50,9 @@ package struct LogArchiver: Sendable {
     set { log.plantedBug = newValue }
   }
 
-  /// Goes on after `position`, under the name `envelope.sender`.
+  /// Creates an archiver that continues after `position` and sends its requests as `envelope.sender`.
   ///
-  /// - Parameter time: when the last commit at or before `position` was made; 0 where that is not known.
+  /// - Parameter time: The time of the last commit at or before `position`, or 0 if it is unknown.
   package init(
     after position: ArchivePosition, time: UInt64, run: UInt32, truncation: TruncationList, envelope: MessageHeader
   ) {
@@ -59,28 +60,30 @@ package struct LogArchiver: Sendable {
     cut = Cut(layer: LogLayer(after: position, through: .init(position.lsn, run: run), firstTime: time, lastTime: time))
   }
 
-  /// The last record that it has in order, cut or not.
+  /// The LSN up to which all records have been received, whether or not `take` has returned them.
   package var reached: LSN { log.reached }
-  /// Bytes that it holds.
+  /// The number of buffered bytes.
   package var backlog: Int { log.bytes + cut.size }
-  /// Whether the records after `reached` cannot be had any more: the archive has a gap, and needs a new base.
+  /// Whether the records after `reached` can no longer be obtained, so the backup has a gap and needs a base backup.
   package var isLost: Bool { log.isLost }
 
-  /// Takes a batch of the writer, all of whose records are durable.
+  /// Adds a batch from the writer, all of whose records must be durable.
   package mutating func add(_ batch: RecordBatch) { log.add(batch) }
-  /// Takes a node's answer to a pull.
+  /// Processes a node's reply to a pull.
   package mutating func receive(_ bytes: [UInt8], vdl: LSN) { log.receive(bytes, vdl: vdl) }
-  /// Asks nodes for what is durable and has not come; to be called some times a second, and after each answer.
+  /// Requests missing durable records from the nodes.
+  ///
+  /// Call it several times a second and after each reply.
   package mutating func pull(upTo vdl: LSN, from groups: [GroupConfiguration], now: Instant, into out: inout [Outgoing])
   {
     log.pull(upTo: vdl, from: groups, now: now, into: &out)
   }
 
-  /// The next layer: one that is full, or, where `isDue`, whatever there is.
+  /// Returns the records of the next log file if it is full, if the clock was set back, or if `isDue` is true.
   package mutating func take(isDue: Bool) -> Cut? {
     while cut.size < Self.layerBytes, !isClockSetBack, let (bytes, offset) = log.first() {
       bytes.withUnsafeBytes { raw in
-        // The buffer has decoded it before.
+        // Decoding cannot fail, because the record was decoded when it was buffered.
         guard let record = try? RecordHeader.decode(raw, at: offset, verifying: false) else { return }
         add(record, .init(rebasing: raw[(offset + RecordHeader.encodedSize)..<(offset + record.encodedSize)]))
       }
@@ -95,13 +98,13 @@ package struct LogArchiver: Sendable {
     }
     return cut
   }
-  /// Takes back the memory of a large cut for a later one, because new memory costs a page fault for every 4 KiB.
+  /// Keeps the buffer of a large cut for reuse, because new memory costs a page fault for every 4 KiB.
   package mutating func recycle(_ used: consuming Cut) {
     spare = used.payloads.count >= Self.layerBytes / 8 ? used.payloads : []
     _ = consume used
     spare.removeAll(keepingCapacity: true)
   }
-  /// Frees that memory while the volume is idle.
+  /// Frees the recycled buffer; call it while the volume is idle.
   package mutating func releaseMemory() {
     spare = []
     if cut.payloads.isEmpty { cut.payloads = [] }
@@ -112,13 +115,13 @@ package struct LogArchiver: Sendable {
     if record.isConsistencyPoint && record.timestamp > 0 || plantedBug == .cutTakenForCommit {
       let isSetBack = record.timestamp + Self.clockJitter < cut.layer.lastTime
       if isSetBack, !cut.commits.isEmpty { return isClockSetBack = true }
-      // Threads read the clock before they take their turn.
+      // Threads read the clock before their commits are ordered, so timestamps can be slightly out of order.
       cut.layer.lastTime = isSetBack ? record.timestamp : max(record.timestamp, cut.layer.lastTime)
       if cut.commits.isEmpty { cut.layer.firstTime = cut.layer.lastTime }
       cut.commits.append(ArchivedCommit(lsn: record.lsn, time: cut.layer.lastTime))
     }
     cut.layer.through.lsn = record.lsn
-    // Where a page lies is each volume's own matter.
+    // The catalog is not archived, because each volume assigns its own extents to protection groups.
     guard record.page.object != .catalog else { return }
     if plantedBug == .archiveLosesRecord, record.kind == .discard { return }
     let start = cut.payloads.count
