@@ -2,7 +2,7 @@ import BorealisArchive
 import BorealisBackupSink
 import BorealisCore
 
-// Reads the documents that the names in a listing do not reveal.
+// Reads and checks the backup metadata that cannot be derived from the names in a listing.
 extension BackupHistory {
   /// Returns `map()` without the base backups that lack parts, at the cost of one request for each base backup.
   package func wholeMap() async throws(BackupError) -> ArchiveMap {
@@ -35,7 +35,7 @@ extension BackupHistory {
     }
     return zip(names, lists).compactMap { name, list in list.map { (name, $0) } }
   }
-  /// Reads the names that the announcements in `listing` are about to delete.
+  /// Returns the names of the objects that garbage collection has announced for deletion in `listing`.
   func announcedNames(in listing: ArchiveMap) async throws(BackupError) -> [String] {
     var names: [String] = []
     for name in listing.names(in: ArchiveName.trash) { names += try await (document(name) as TrashList?)?.names ?? [] }
@@ -54,7 +54,7 @@ extension BackupHistory {
     }
     return found
   }
-  /// Rewrites the history's card if it is missing or damaged, and returns whether it was.
+  /// Rewrites the `HistoryCard` if it is missing or damaged, and returns whether it was rewritten.
   func repair(_ replacement: HistoryCard) async throws(BackupError) -> Bool {
     let isMissing: Bool
     do throws(BackupError) {

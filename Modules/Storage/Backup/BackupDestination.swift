@@ -43,7 +43,7 @@ public struct BackupDestination: Sendable {
 
 extension BackupDestination {
   var spool: SpoolingBackupSink? { storedSink as? SpoolingBackupSink }
-  /// The destination as other processes see it.
+  /// The destination without its local spool, as other processes see it.
   var unspooled: BackupDestination { spool.map { replacingSink(with: $0.far) } ?? self }
   private func replacingSink(with sink: any BackupSink) -> BackupDestination {
     var destination = self
@@ -59,7 +59,7 @@ extension BackupDestination {
     destination.encryption = HistoryEncryption(keys)
     return destination
   }
-  /// Where the sink is a spool, forwards all that was written; throws the first failure.
+  /// Forwards all spooled objects to the destination, if there is a spool, and throws the first failure.
   func forward() async throws(BackupError) {
     do { try await spool?.forward() } catch { throw BackupError(error, in: address) }
   }
@@ -71,12 +71,12 @@ extension BackupDestination {
   }
 }
 
-/// The places that a cluster knows, in which the backups that its volume was made from are looked for.
+/// The backup destinations in which a cluster searches for the backups that its volume was created from.
 package struct KnownPlaces: Sendable {
   package var places: [BackupDestination]
   package init(_ places: [BackupDestination]) { self.places = places }
 
-  /// The place of an origin; `own` is that of the volume that names it.
+  /// Resolves the address in a `VolumeOrigin`; `own` is the destination of the volume that records the origin.
   package func place(at address: String, own: BackupDestination?) throws(BackupError) -> BackupDestination {
     if address.isEmpty, let own { return own }
     if let found = places.first(where: { $0.location == address || $0.address == address }) { return found }
@@ -115,7 +115,7 @@ public struct RestorePoint: Hashable, Sendable, Codable, CustomStringConvertible
   public var description: String { "\(utc(time)), LSN \(lsn)" }
 }
 
-/// A time in nanoseconds since 1970 as `2026-12-21 14:03:09.871 UTC`, rounded down.
+/// Formats a time in nanoseconds since 1970 as `2026-12-21 14:03:09.871 UTC`, rounded down.
 package func utc(_ time: UInt64) -> String {
   var (seconds, t) = (time_t(time / 1_000_000_000), tm())
   gmtime_r(&seconds, &t)
@@ -125,7 +125,7 @@ package func utc(_ time: UInt64) -> String {
 }
 
 extension Duration {
-  /// Its nanoseconds; 0 where it is negative, and it saturates.
+  /// The duration in nanoseconds, clamped to the range of `UInt64`.
   package var nanoseconds: UInt64 { UInt64(clamping: attoseconds / 1_000_000_000) }
 }
 

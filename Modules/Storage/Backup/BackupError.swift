@@ -47,7 +47,7 @@ public struct BackupError: Error, Sendable, CustomStringConvertible {
 }
 
 extension VolumeError {
-  /// A page that the volume inherits could not be read.
+  /// Creates the error for an inherited page that could not be read from its backup.
   init(_ error: BackupError) {
     self.init(
       error.code == .sink ? .unavailable : .damaged, operation: "read",

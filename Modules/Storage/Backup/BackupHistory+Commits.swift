@@ -49,7 +49,7 @@ extension BackupHistory {
       return Array(found[first...].prefix(count))
     }
   }
-  /// The steps that contain the wanted commits, and at least one commit before those.
+  /// Returns the log files that contain the requested commits and at least one earlier commit.
   private func steps(_ all: [ArchiveMap.Step], around middle: Int, count: Int, times: ClosedRange<UInt64>?)
     async throws(BackupError) -> ArraySlice<ArchiveMap.Step>
   {
@@ -79,7 +79,9 @@ private struct CommitSizer {
   /// The changes after the last commit, which belong to a commit in a later file.
   private var open = Sum()
 
-  /// Returns the commits of a file that change pages, except for the first one of all, whose beginning is unknown.
+  /// Returns the commits of a file that change pages.
+  ///
+  /// The first commit that the sizer sees is omitted, because it may have begun in an earlier file.
   mutating func add(_ layer: WholeLayer, upTo end: LSN) -> [CommitSize] {
     let commits = layer.commits.filter { $0.lsn <= end }
     var sums = [open] + commits.map { _ in Sum() }
@@ -88,7 +90,7 @@ private struct CommitSizer {
       let owners = changes.map { change in firstPlace(commits.count) { commits[$0].lsn >= change.lsn } }
       for (i, change) in changes.enumerated() {
         sums[owners[i]].bytes += UInt64(change.payload.count)
-        // A commit's last change of a page tells whether it has written or freed the page.
+        // A commit's last change of a page determines whether the page counts as written or freed.
         guard i + 1 == changes.count || owners[i + 1] != owners[i] else { continue }
         if change.kind == .discard { sums[owners[i]].freed += 1 } else { sums[owners[i]].written += 1 }
       }

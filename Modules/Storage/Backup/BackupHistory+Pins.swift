@@ -4,12 +4,15 @@ import BorealisClusterModel
 import BorealisCore
 import BorealisSystem
 
-// Snapshots and holds. Each is written first and planned afterwards: then either the collector has seen it, or it has
-// seen the collector's announcement (`ArchiveCollection`).
+// Snapshots and holds, together called pins. A pin is written first, and only then is its commit checked to be
+// restorable. Therefore either garbage collection sees the pin, or the check sees the collection's announcement of what
+// it will delete (see `ArchiveCollection`).
 extension BackupHistory {
-  /// Keeps a point until it is released or `expires`, together with all that the volume inherited there.
+  /// Keeps a commit restorable until the hold is released or expires.
   ///
-  /// - Throws: `.damaged` where the point has just left the window; nothing is held then.
+  /// If the volume inherited pages at that commit, their source is held too.
+  ///
+  /// - Throws: `.damaged` if the commit has just left the restorable window, in which case nothing is held.
   package func hold(
     _ point: ArchivedPoint, as name: String, for owner: String, expires: UInt64 = .max, _ places: KnownPlaces
   ) async throws(BackupError) {
@@ -31,9 +34,7 @@ extension BackupHistory {
       throw error
     }
   }
-  /// Ends a hold.
-  ///
-  /// Those in other histories end as far as these can be reached.
+  /// Releases a hold, and the corresponding holds in those source backups that are reachable.
   package func release(_ name: String, at position: ArchivePosition, _ places: KnownPlaces) async throws(BackupError) {
     await releaseInherited(name, at: position, places)
     try await delete(ArchiveName.hold(name, at: position))
@@ -43,7 +44,7 @@ extension BackupHistory {
     try? await places.history(of: origin, own: place).release(name, at: origin.position, places)
   }
 
-  /// Holds a point for a volume that is to inherit it, and says that in the words of the volume's header.
+  /// Holds a commit for a volume that will inherit its pages, and returns the origin to store in that volume.
   package func origin(
     at point: ArchivedPoint, for owner: String, isCopied: Bool, expires: UInt64 = .max, _ places: KnownPlaces
   ) async throws(BackupError) -> VolumeOrigin {
@@ -80,7 +81,9 @@ extension BackupHistory {
   }
   /// Returns a random name for a hold.
   package static func newHoldName() -> String { hexadecimal(UInt64(UInt32.random(in: 0...UInt32.max)), digits: 8) }
-  /// Lets the hold of an origin end after `window`: the volume no longer inherits it, but states in its own archive do.
+  /// Replaces the hold of an origin with one that expires after `window`.
+  ///
+  /// The volume no longer inherits from the origin, but earlier commits in its own backup still do.
   package func retire(_ origin: VolumeOrigin, after window: Duration, for owner: String, _ places: KnownPlaces)
     async throws(BackupError)
   {
@@ -109,7 +112,7 @@ extension BackupHistory {
     let names = all.isEmpty ? "none" : all.map(\.name).joined(separator: ", ")
     throw BackupError(.notFound, "snapshot '\(name)' does not exist; available snapshots: \(names)")
   }
-  /// Gives a point a name, and keeps it until the snapshot is deleted.
+  /// Names a commit and keeps it restorable until the snapshot is deleted.
   ///
   /// Nothing is copied. As in Aurora, the name is stored in lower case.
   package func makeSnapshot(_ given: String, at point: ArchivedPoint, _ places: KnownPlaces) async throws(BackupError) {

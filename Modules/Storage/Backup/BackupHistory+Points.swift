@@ -87,13 +87,13 @@ struct Timeline {
     (self.history, self.map, self.head, stretches) = (history, map, head ?? map.head, restorable)
     reachesEnd = last?.upTo == known
     self.complete = last?.upTo == known ? until : nil
-    // A backup whose cluster is gone does not age, and neither does a stopped cluster's.
+    // The period is counted back from the last activity, so the backup of a stopped or deleted cluster does not expire.
     let newest = max(head == nil ? record?.time ?? 0 : complete ?? 0, all.first?.steps.last?.layer.lastTime ?? 0)
     let reference = min(newest, SystemClock.wallClock)
     start = (retention?.nanoseconds ?? map.checkpoint?.retention).map { reference - min(reference, $0) } ?? 0
   }
 
-  /// The commits that a moment selects: none if it is not restorable, and several if the clock was set back.
+  /// Returns the commits that match a target: none if it is not restorable, and several if the clock was set back.
   private func search(_ moment: CommitSearch.Moment) async throws(BackupError) -> [ArchivedPoint] {
     var search = CommitSearch(for: moment, in: map, upTo: head)
     while let layer = search.wanted { search.take(try await history.commits(of: layer)) }

@@ -104,7 +104,7 @@ extension BackupHistory {
     }
     let stretches = map.stretches(upTo: head)
     for (newer, older) in zip(stretches, stretches.dropFirst()) {
-      // Log that has left the window around a snapshot or a hold is no gap.
+      // The expired log that follows an old snapshot or hold does not count as a gap.
       guard let end = older.steps.last, let begin = newer.steps.first,
         !positions.contains(where: { end.layer.after.lsn < $0.1.lsn && $0.1.lsn <= end.upTo })
       else { continue }
@@ -136,7 +136,7 @@ extension BackupHistory {
     }
     return problems
   }
-  /// Whether an object that was listed has been deleted by a running cluster since, and is not missed.
+  /// Whether a read failed only because a running cluster deleted the object after it was listed in `before`.
   private func hasExpired(_ name: String, after error: BackupError, _ before: ArchiveMap) async throws(BackupError)
     -> Bool
   {

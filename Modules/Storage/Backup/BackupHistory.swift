@@ -77,7 +77,7 @@ public struct BackupHistory: Sendable {
     return found
   }
 
-  /// Returns the card, and refuses an encrypted history if the destination has no keys.
+  /// Returns the history's description, and throws if the history is encrypted and the destination has no keys.
   package func card() async throws(BackupError) -> HistoryCard {
     let card = try await storedCard()
     try checkKeys(for: card)
@@ -89,7 +89,7 @@ public struct BackupHistory: Sendable {
     }
     return try decoding(Self.cards + identifier) { () throws(DecodeError) in try HistoryCard(decoding: bytes) }
   }
-  /// Makes the history known, unless it is.
+  /// Writes the `HistoryCard` that lists the history in its destination, unless the card exists.
   func introduce(_ described: HistoryCard) async throws(BackupError) {
     var card = described
     card.isEncrypted = place.keys?.keyName != nil
@@ -123,11 +123,11 @@ public struct BackupHistory: Sendable {
     let sizes = Dictionary(objects.map { (String($0.name.dropFirst(17)), $0.size) }) { first, _ in first }
     return (sizes, objects.filter(\.isArchived).map { String($0.name.dropFirst(17)) })
   }
-  /// The bytes of all objects in the place, also those of other histories.
+  /// Returns the total size in bytes of all objects in the destination, including those of other histories.
   func bytesOfPlace() async throws(BackupError) -> UInt64 {
     try await Self.list("", in: place).reduce(0) { $0 + UInt64($1.size) }
   }
-  /// A document; nil where it was deleted since it was listed.
+  /// Reads a document, and returns nil if it was deleted after it was listed.
   func document<Document: ArchiveDocument>(_ name: String) async throws(BackupError) -> Document? {
     let bytes: [UInt8]
     do throws(BackupError) { bytes = try await read(name) } catch {
@@ -136,7 +136,7 @@ public struct BackupHistory: Sendable {
     }
     return try decoding(name) { () throws(DecodeError) in try Document(decoding: bytes) }
   }
-  /// The foot of a layer, and as much of the layer's end as one request brings.
+  /// Reads up to 64 KiB from the end of a layer in one request, and returns the footer and those bytes.
   func foot(of name: String, size: Int) async throws(BackupError) -> (foot: LayerFoot, tail: [UInt8]) {
     let tail = try await read(name, max(0, size - (64 << 10))..<size)
     return (try decoding(name) { () throws(DecodeError) in try LayerFoot(tail: tail, objectSize: size) }, tail)
@@ -153,16 +153,16 @@ public struct BackupHistory: Sendable {
     let bytes = try await read(layer.name, foot.commitRange)
     return try decoding(layer.name) { () throws(DecodeError) in try foot.commits(bytes) }
   }
-  /// A whole layer, with all checksums checked.
+  /// Reads a log file or a part of a base backup, and verifies all its checksums.
   func wholeLayer(_ name: String) async throws(BackupError) -> WholeLayer {
     let bytes = try await read(name)
     let layer = await onThread { Result { () throws(DecodeError) in try WholeLayer(bytes) } }
     return try decoding(name) { () throws(DecodeError) in try layer.get() }
   }
 
-  /// What there is to restore from: all objects that are neither archived nor announced for deletion.
+  /// Lists the objects that a restore can use: those neither in an archive storage class nor announced for deletion.
   package func map() async throws(BackupError) -> ArchiveMap {
-    // The announcements are read first. One that has ended by then has deleted its objects before they are listed.
+    // The announcements are read first. If one is already gone, its objects were deleted before the listing below.
     var doomed: [String] = []
     for name in try await sizes(ArchiveName.trash).keys {
       doomed += try await (document(name) as TrashList?)?.names ?? []

@@ -5,25 +5,25 @@ import BorealisVolume
 import BorealisVolumeHost
 import BorealisWire
 
-/// Pages that can be gone through in order.
+/// A set of pages that can be scanned in ascending order.
 ///
-/// Its calls block.
+/// Its methods block.
 protocol PageSource: Sendable {
   var pageSize: Int { get }
-  /// The first pages from `page` on that may hold something.
+  /// Returns the first span of pages at or after `page` that may contain data.
   func span(from page: PageID) throws(BackupError) -> PageSpan?
-  /// A whole page; nil where it is absent.
+  /// Returns a page, or nil if it is absent.
   func read(_ page: PageID) throws(BackupError) -> [UInt8]?
 }
 
 extension PastVolume: PageSource {}
 
-/// The pages that the nodes have of a running volume, each as it is when it is read.
+/// The pages of a running volume on its storage nodes, each in the version that is current when it is read.
 struct LivePages: PageSource {
   let volume: Volume
-  /// Objects that are made later have all their pages in the log.
+  /// The objects at the start of the scan; all pages of objects that are created later are in the log.
   let objects: [ObjectID]
-  /// A reader with a small cache of its own, so that the writer's stays as it is; nil where only spans are wanted.
+  /// A reader with its own small cache, so that the scan does not evict the writer's; nil if only spans are needed.
   var reader: VolumeReaderHost?
 
   var pageSize: Int { volume.pageSize }
@@ -53,7 +53,7 @@ final class MergedPages: PageSource {
   init(_ past: PastPages, through last: PageID) { (self.past, self.last) = (past, last) }
 
   var pageSize: Int { past.pageSize }
-  /// The pages must be asked for in ascending order.
+  /// Returns the next present page; pages must be requested in ascending order.
   func span(from page: PageID) throws(BackupError) -> PageSpan? {
     var current = batch.withLock { $0.take() } ?? ([], [:], page)
     while current.pages.last.map({ $0 < page }) ?? true {
@@ -77,7 +77,7 @@ extension PageID {
 }
 
 extension BackupHistory {
-  /// Writes an image of every page of a range as further parts of a base; the caller writes the result last.
+  /// Writes the pages in `range` as further parts of a base backup, and returns the list that the caller writes last.
   func writeParts(
     of base: ArchiveBase, from source: some PageSource, in range: ClosedRange<PageID> = PageID.backedUp,
     after earlier: consuming BaseList = BaseList(), compresses: Bool, progress: (UInt64) -> Void = { _ in }
@@ -91,7 +91,7 @@ extension BackupHistory {
       next = part.next
       guard let last = part.last else { continue }
       try await write(base.partName(list.parts.count), part.bytes)
-      // A spool has room for log, and not for the whole volume.
+      // Each part is forwarded immediately, because a spool is sized for the log and not for the whole volume.
       try await place.forward()
       list.parts.append(BaseList.Part(last: last, size: part.bytes.count))
       bytes += UInt64(part.bytes.count)
@@ -102,7 +102,7 @@ extension BackupHistory {
 }
 
 extension PageSource {
-  /// The bytes that a base of these pages would take; it reads them all.
+  /// Reads all pages, and returns the size in bytes that a base backup of them would have.
   func bytesOfBase(compresses: Bool) async throws(BackupError) -> UInt64 {
     var (bytes, next): (UInt64, PageID?) = (0, PageID(object: ObjectID(1), index: 0))
     while let first = next {
@@ -114,13 +114,13 @@ extension PageSource {
     }
     return bytes
   }
-  /// The pages from `first` on, until a part is full; its last page, and where the next one begins.
+  /// Encodes one part from `first` on, and returns it with its last page and the page at which to continue.
   fileprivate func part(from first: PageID, through end: PageID, _ compresses: Bool) throws(BackupError) -> (
     bytes: [UInt8], last: PageID?, next: PageID?
   ) {
     var writer = LayerWriter(pageSize: pageSize, compresses: compresses)
     var (last, next, looked): (PageID?, PageID?, Int) = (nil, first, 0)
-    // Whoever waits for this thread can be cancelled between two parts, also where all pages are absent.
+    // Cancellation is checked only between parts, so the work for one part is bounded even if all pages are absent.
     while let from = next, writer.size < LogArchiver.layerBytes / 2, looked < 1 << 16 {
       let span = try span(from: from)
       next = span.flatMap { $0.end <= end ? $0.end : nil }

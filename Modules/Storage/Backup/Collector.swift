@@ -3,12 +3,12 @@ import BorealisBackupSink
 import BorealisCore
 import BorealisSystem
 
-/// Performs the steps of an `ArchiveCollection` in a sink.
+/// Deletes expired backup objects by performing the steps of an `ArchiveCollection` on a sink.
 struct Collector {
   let history: BackupHistory
-  /// The runs of this volume.
+  /// The archiver runs of this volume.
   let runs: [UInt32]
-  /// What the names of the parts begin with, where a base is being written.
+  /// Returns the name prefix of the parts of the base backup in progress, or nil if there is none.
   let underWay: @Sendable () async -> String?
   /// Receives the objects that the collection deletes, before it deletes the first of them.
   let willDelete: @Sendable (Set<String>) async -> Void
@@ -22,21 +22,22 @@ struct Collector {
     upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept, from inventory: LogArchiverHost.Inventory? = nil
   ) async throws(BackupError) -> ArchiveMap {
     var collection = try await plan(upTo: head, keeping: kept, from: inventory)
-    // The first look at snapshots and holds may be as old as the listing, but the second one must be current.
+    // The first read of the snapshots and holds may be as old as the listing, but the second one must be current.
     var (knownPins, isDeleting) = (inventory?.pins, false)
-    // What takes the place of the deleted objects leaves a spool first, unless it waits for their room.
+    // Spooled objects may replace those that will be deleted, so they are forwarded first. The exception is a full
+    // destination, where they need the space that the deletion frees.
     do throws(BackupError) { try await history.place.forward() } catch {
       guard error.sinkError?.code == .full else { throw error }
     }
     while let step = collection.next() {
-      // The next writer's collector ends the announcements of this one.
+      // The next writer's collector removes any announcements that this one leaves behind.
       guard !Task.isCancelled else { throw BackupError(.cluster, "the removal of expired backups was cancelled") }
       switch step {
       case .readPins:
         let found = if let known = knownPins.take() { known } else { try await pins() }
         collection.spare(found, now: SystemClock.wallClock)
       case .announce(let name, let list):
-        // Other processes do not look into a spool.
+        // The announcement bypasses the spool, because other processes must see it.
         try await BackupHistory(history.number, in: history.place.unspooled).write(name, list.encoded)
       case .delete(let name):
         if !isDeleting, collection.doomed.contains(name) {
@@ -52,7 +53,7 @@ struct Collector {
     if !isDeleting { await willDelete([]) }
     return collection.left
   }
-  /// The bytes that such a collection would delete.
+  /// Returns the number of bytes that `collect` would delete with the same arguments.
   func freedBytes(upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept) async throws(BackupError) -> UInt64
   {
     var collection = try await plan(upTo: head, keeping: kept, from: nil)
@@ -89,7 +90,7 @@ struct Collector {
 }
 
 extension BackupHistory {
-  /// Waits up to ten seconds until no collector has announced anything; whether that came to be so.
+  /// Waits up to ten seconds until no deletion is announced, and returns false on timeout.
   func isSettled() async throws(BackupError) -> Bool {
     for _ in 0..<200 {
       if try await sizes(ArchiveName.trash).isEmpty { return true }

@@ -10,7 +10,9 @@ import BorealisSystem
 /// key for writing. Cards and all other objects outside the histories pass unchanged.
 final class HistoryEncryption: Sendable {
   let keys: any DataEncryption
-  /// The encrypting sink of each known history, without and with the spool; nil for a history in plaintext.
+  /// The encrypting sink of each known history, or nil for a history in plaintext.
+  ///
+  /// Access through the spool has an entry of its own.
   private let sinks = Guarded<[String: (any KeyedBackupSink)?]>([:])
 
   init(_ keys: any DataEncryption) { self.keys = keys }

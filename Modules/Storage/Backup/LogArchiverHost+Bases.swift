@@ -8,7 +8,7 @@ import BorealisWire
 
 // Base backups. The first one is read from the volume, and each later one is built from its predecessor and the log.
 extension LogArchiverHost {
-  /// Each incremental base backup verifies the contents of one in so many of the parts that it reuses, in rotation.
+  /// An incremental base backup verifies every nth part that it reuses, in rotation, where n is this number.
   private static let verifiedShare = 16
 
   /// Writes a base backup whenever one is due.
@@ -36,7 +36,7 @@ extension LogArchiverHost {
     // has been lost nor contains expired data.
     if isDamaged || isBaseExpired { try await write(run.lineage) }
     var base = ArchiveBase(begin: volume.vdl, end: .zero, run: run.number, time: SystemClock.wallClock)
-    // The parts of a second base that begins at the same LSN would have the names of the first one's.
+    // A second base backup that began at the same LSN would reuse the part names of the first.
     guard base.partPrefix != newestBase else {
       logBytes = 0
       if !isRestorable { try await confirmBase(in: run) }
@@ -49,9 +49,9 @@ extension LogArchiverHost {
     }
     let list = try await writeParts(of: &base, in: run.history)
     try await waitForLog(upTo: base.end)
-    // After a gap the log from the base's begin is not all there.
+    // A new run means that the log has a gap after the start of this base backup, which makes it unusable.
     guard self.run?.number == run.number else { return }
-    // A write that fails may have been stored, so from here on the parts stay as they are.
+    // A write that reports failure may still have stored the list, so the parts must not change from here on.
     try await retrying("base") { [base] () async throws(BackupError) in
       try await run.history.write(base.name, list.encoded)
     }
@@ -70,7 +70,7 @@ extension LogArchiverHost {
       "objects of a new base backup disappeared from \(settings.place.address) while it was written; check the "
         + "destination's lifecycle rules and what else deletes from it")
   }
-  /// The pages of the volume, from now on; the caller closes their reader.
+  /// Opens a reader of the volume's pages at the current VDL or later; the caller must close it.
   func livePages() async throws(BackupError) -> LivePages {
     let (volume, begin) = (volume, volume.vdl)
     let reader = try await onThread(throwing: { () throws(BackupError) -> VolumeReaderHost in
@@ -83,7 +83,7 @@ extension LogArchiverHost {
     })
     return LivePages(volume: volume, objects: volume.objects, reader: reader)
   }
-  /// Writes the parts of a base backup, and completes its description.
+  /// Writes the parts of a base backup, and sets the end LSN and time of `base`.
   private func writeParts(of base: inout ArchiveBase, in history: BackupHistory) async throws(BackupError) -> BaseList {
     let prefix = base.partPrefix
     func deleteParts() async throws(BackupError) {
@@ -98,7 +98,7 @@ extension LogArchiverHost {
       let list = try await history.writeParts(of: base, from: pages, compresses: compresses) { bytes in
         shown.withLock { $0.fullCopyBytes = bytes }
       }
-      // The writer's VDL: pages that it has given back meanwhile were left out.
+      // The end is the writer's VDL and not the reader's, because the scan skipped pages that the writer had freed.
       (base.end, base.time) = (volume.vdl, SystemClock.wallClock)
       return list
     } catch {
@@ -106,7 +106,8 @@ extension LogArchiverHost {
         needsFullBase = true
         notify(.damaged("\(error); the next base backup is read from the volume"))
       }
-      // Nobody reads parts without their list, and they may have taken the room for a collector's announcement.
+      // Parts are useless without their list, and they may occupy the space that garbage collection needs to announce
+      // its deletions.
       if error.sinkError?.code == .full { try await deleteParts() }
       throw error
     }
@@ -114,7 +115,9 @@ extension LogArchiverHost {
 
   // MARK: Incremental base backups
 
-  /// Writes only the ranges of pages that have changed since the previous base backup; nil if that cannot be used.
+  /// Writes only the page ranges that have changed since the previous base backup.
+  ///
+  /// Returns nil if a full base backup is required instead.
   private func writeChangedParts(of base: inout ArchiveBase, in history: BackupHistory) async throws(BackupError)
     -> BaseList?
   {
@@ -152,7 +155,7 @@ extension LogArchiverHost {
     (base.end, base.time) = isMerged ? (base.begin, base.time) : (volume.vdl, SystemClock.wallClock)
     return list
   }
-  /// Reads a part that is about to be reused, because nothing else would notice that its contents have decayed.
+  /// Reads a part that is about to be reused, because nothing else would detect that it has become corrupt.
   private func verify(part name: String, size: Int, in history: BackupHistory) async throws(BackupError) {
     do throws(BackupError) { _ = try await history.wholeLayer(name) } catch {
       if error.code == .damaged, error.sinkError == nil {

@@ -16,10 +16,10 @@ extension LogArchiverHost {
     else { return nil }
     return (origin, source)
   }
-  /// Makes a clone copy its inherited pages, also after a restart, and returns whether it inherits any.
+  /// Makes a clone copy its inherited pages, even after a restart, and returns whether it inherits any.
   ///
-  /// The request is stored as the position of the copy. It cannot be stored in the header, because readers take any
-  /// change of the header for the end of the inheritance.
+  /// The request is recorded by storing the copy's cursor. It cannot be stored in the inheritance header, because
+  /// readers interpret any change of the header as the end of the inheritance.
   package func detach() async throws(BackupError) -> Bool {
     guard let heir = volume.heir else { return false }
     try await onVolume { [volume] () throws(VolumeError) in try volume.beginCopy(as: heir) }
@@ -27,7 +27,7 @@ extension LogArchiverHost {
     wake("copy")
     return true
   }
-  /// Copies what the volume inherits, from where an earlier writer has stopped, and ends the inheritance.
+  /// Copies the inherited pages, resuming where an earlier writer stopped, and ends the inheritance.
   func copyInheritedPages() async throws(BackupError) {
     guard let heir = volume.heir, let (origin, source) = inherited else { return }
     let (history, point) = (source.history, ArchivedPoint(commit: origin.commit, run: origin.run))
@@ -45,7 +45,7 @@ extension LogArchiverHost {
     })
     let first = try await onVolume { () throws(VolumeError) in try volume.copyCursor(of: heir) }
     var left = try await onThread(throwing: { () throws(BackupError) in try spans.count(from: first) })
-    // One portion is read while the one before is committed and the one before that becomes durable.
+    // The copy is pipelined: portion n + 2 is read while n + 1 is committed and n becomes durable.
     var (reading, committed): (Task<Result<Portion, BackupError>, Never>?, LSN?) = (
       Self.read(from: first, spans, source), nil
     )
@@ -80,14 +80,14 @@ extension LogArchiverHost {
     wake("source")
     await retire(origin)
   }
-  /// The volume no longer inherits `origin`.
+  /// Makes the hold on an origin that the volume no longer inherits expire after the retention period.
   ///
-  /// Where the hold cannot be ended, it stays, and `backups` shows it.
+  /// If this fails, the hold remains, and `borealis backups` lists it.
   package func retire(_ origin: VolumeOrigin) async {
     try? await settings.places.history(of: origin, own: settings.place).retire(
       origin, after: settings.window, for: settings.cluster, settings.places)
   }
-  /// Begins to read some megabytes of inherited pages.
+  /// Starts reading the next portion of inherited pages.
   private static func read(from first: PageID, _ spans: Spans, _ source: PastVolume)
     -> Task<Result<Portion, BackupError>, Never>
   {
@@ -106,13 +106,13 @@ extension LogArchiverHost {
     }
   }
 
-  /// The pages in which the nodes may differ from what the volume inherits.
+  /// Returns the pages whose contents on the nodes may differ from the inherited ones.
   private func differing(from source: PastVolume, _ origin: VolumeOrigin, _ history: BackupHistory)
     async throws(BackupError) -> Spans
   {
     guard let left = origin.left else { return Spans { page throws(BackupError) in try source.span(from: page) } }
-    // After a backtrack those are the pages that the log has changed since, where the nodes had all pages at its
-    // target.
+    // After a backtrack, only the pages that the log has changed since the target differ, provided that the volume
+    // inherited no pages at the target.
     if !source.inherits, let steps = try await history.map().steps(backFrom: left, to: origin.commit.lsn) {
       let indexes = try await sideBySide(steps) { step async throws(BackupError) in
         try await history.index(of: step.layer.name, size: step.layer.size)
@@ -131,15 +131,17 @@ extension LogArchiverHost {
   }
 }
 
-/// The pages of one mini-transaction of the copy (nil: an absent one), and where the next one begins.
+/// The pages of one mini-transaction of the copy, and the page at which the next one begins.
+///
+/// Nil bytes denote an absent page.
 private struct Portion: Sendable {
   var pages: [(page: PageID, bytes: [UInt8]?)] = []
   var next: PageID?
 }
 
-/// Pages in ascending order, without those that are never inherited.
+/// Enumerates pages in ascending order, excluding the reserved objects, which are never inherited.
 ///
-/// Its calls block.
+/// Its methods block.
 private struct Spans: Sendable {
   let find: @Sendable (PageID) throws(BackupError) -> PageSpan?
 

@@ -4,23 +4,24 @@ import BorealisCore
 import BorealisSystem
 import BorealisVolumeHost
 
-// A sink that is full. The window shrinks first; where no new base fits even then, the backup starts over.
+// Handles a full backup destination. The restorable window shrinks first. If a new base backup still does not fit, the
+// window is discarded and the backup starts over.
 extension LogArchiverHost {
-  /// What the log may fill of a sink with a limit: the rest is for holds, and for a collector's announcements.
+  /// The part of a sink's capacity that backup data may use; the rest is reserved for holds and deletion announcements.
   private var usableBytes: UInt64? { settings.place.sink.capacity.map { $0 - min($0 / 16, 1 << 20) } }
 
-  /// Whether a sink with a limit needs a base, since only that lets older log go.
+  /// Whether space is so low that a new base backup is needed, because only then can older log files be deleted.
   var isCrowded: Bool {
     guard let capacity = settings.place.sink.capacity else {
       // A new base backup is at most as large as the previous one and its log, and the log keeps growing meanwhile.
       guard let freeBytes, freeBytes > baseBytes, logBytes > max(baseBytes / 2, 1 << 20) else { return false }
       return freeBytes < 3 * (baseBytes + logBytes)
     }
-    // A large base is written again while it still fits beside the last one, unless that would be all the time.
+    // A large base backup is replaced early, while a second one still fits, unless that would happen almost constantly.
     let early = (capacity - min(capacity, 2 * baseBytes)) / 2
     return logBytes > min(max(capacity / 4, baseBytes), early > capacity / 16 ? early : .max)
   }
-  /// Throws as a full sink does, where this history alone would leave no room to delete anything.
+  /// Throws the sink error `.full` if `bytes` more would make this history use the space reserved for deletions.
   func checkRoom(for bytes: Int, _ name: String) throws(BackupError) {
     guard let usableBytes, shown.withLock({ $0.bytes }) + UInt64(bytes) > usableBytes else { return }
     let detail =
@@ -28,20 +29,22 @@ extension LogArchiverHost {
       + "larger destination"
     throw BackupError(BackupSinkError(.full, name, detail), in: settings.place.address)
   }
-  /// The sink has refused an object.
+  /// Requests garbage collection after the sink has rejected an object for lack of space.
   func makeRoom() {
-    // On a full disk the nodes need their room more.
+    // The nodes may share the full disk and have priority, so they stop retaining log for the backup.
     volume.holdLog(after: nil)
-    // Nothing that is deleted far away makes room in a spool that waits for another reason.
+    // Deleting from the destination frees no space in a spool whose forwarding fails for another reason.
     if let failure = settings.place.spool?.forwardingFailure, failure.code != .full { return }
     (isSinkFull, isUpkeepWanted) = (true, true)
     wake("verify")
   }
 
-  /// Gives up as little of the window as makes room for a new base, where the backup cannot go on without that.
+  /// Discards as little of the restorable window as a new base backup requires, if the backup cannot otherwise
+  /// continue.
   ///
-  /// The log since the newest base goes first, and then that base. Nothing goes where a new base would not fit even
-  /// then. On a disk that other files can fill, the newest base backup always stays: an old backup is better than none.
+  /// Older base backups are deleted first, then the log since the newest base backup, and then that base backup.
+  /// Nothing is deleted if a new one would still not fit. On a disk that other files can fill, the newest base backup
+  /// is always kept, because the freed space might be taken before a new one is complete.
   func startOverIfStuck(_ stuck: Run) async throws(BackupError) {
     guard baseUnderWay == nil, ContinuousClock.now >= nextSizing else { return }
     var room = await settings.place.freeBytes()
@@ -50,7 +53,7 @@ extension LogArchiverHost {
     guard free < storingBytes || !isRestorable else { return }
     let (begin, pages) = (ContinuousClock.now, try await livePages())
     defer { pages.reader?.close() }
-    // The log that is written meanwhile needs room, too.
+    // The margin is for the log that is written during the base backup.
     let needed = try await pages.bytesOfBase(compresses: compresses) * 5 / 4
     nextSizing = .now + (ContinuousClock.now - begin) * 20
     guard let head = run?.head, run?.number == stuck.number, free < storingBytes || !isRestorable && free < needed
@@ -59,7 +62,8 @@ extension LogArchiverHost {
     let choices: [ArchiveCollection.Kept] = [.window(since: 0, budget: 0), .newestBase, .nothing]
     for kept in choices.dropLast(usableBytes == nil ? 1 : 0) {
       guard free + Int64(try await collector.freedBytes(upTo: head, keeping: kept)) >= needed else { continue }
-      // The next run begins while the history still has its end, by which the volume knows it for its own.
+      // The next run must begin before the deletion, because it uses the end of the archived log to verify that the
+      // history belongs to this volume.
       try await abandon(stuck)
       shown.withLock { ($0.earliest, $0.latest) = (nil, nil) }
       try await collector.collect(upTo: head, keeping: kept)
@@ -67,7 +71,7 @@ extension LogArchiverHost {
       return wake("base")
     }
   }
-  /// Ends a run without the layer that it has in hand, and waits until the next one has begun.
+  /// Ends an archiver run without storing its pending log file, and waits until the next run has begun.
   private func abandon(_ stuck: Run) async throws(BackupError) {
     abandoned = stuck.number
     while run?.number ?? stuck.number == stuck.number {

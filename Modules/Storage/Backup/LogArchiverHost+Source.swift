@@ -26,13 +26,13 @@ extension LogArchiverHost {
         note(nil, of: "source")
         pause = settings.collectionInterval
       } catch {
-        // A copy that fails may have read the whole source.
+        // The retry backs off, because a failed copy may have read the whole source.
         pause = min(pause * 2, .seconds(1800))
       }
       await nap("source", for: pause)
     }
   }
-  /// Tells the owner of the cluster which history the volume has, and its last LSN once the writer has stopped.
+  /// Passes the history's identifier to `onPosition`, with the volume's last LSN if the writer has stopped.
   package func reportPosition(end: LSN?) async {
     guard let report = settings.onPosition else { return }
     let history = shown.withLock { $0.history }

@@ -47,7 +47,7 @@ extension LogArchiverHost {
       map = map.without(small.map(\.name))
     }
   }
-  /// Writes one log file with the contents of `small`; returns false if there is no room or one of them is damaged.
+  /// Joins `small` into one log file; returns false if space is insufficient or one of the files is damaged.
   private func join(_ small: [LogLayer], in history: BackupHistory) async throws(BackupError) -> Bool {
     let size = small.reduce(0) { $0 + $1.size }
     guard let first = small.first, let last = small.last, (try? checkRoom(for: size, first.name)) != nil else {
@@ -99,7 +99,7 @@ extension LogArchiverHost {
   private func writeCheckpoint(isForced: Bool) async throws(BackupError) {
     guard let run, run.archived.run == run.number, run.completeAt > 0, !volume.isFenced else { return }
     let new = ArchiveCheckpoint(run.archived, time: run.completeAt, retention: settings.window.nanoseconds)
-    // Those beyond the head belong to a later writer.
+    // Checkpoints beyond the end of this run's log belong to a later writer.
     let old = checkpoints.filter { $0.position.lsn <= new.position.lsn && $0 != new }
     if !isForced, let last = old.last, last.position.run == run.number {
       let age = max(new.time, last.time) - min(new.time, last.time)

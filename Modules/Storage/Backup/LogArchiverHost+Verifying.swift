@@ -64,7 +64,7 @@ extension LogArchiverHost {
   private func verify(isPeriodic: Bool) async throws(BackupError) -> Bool {
     guard let current = run else { return false }
     let (history, number, begin, time) = (current.history, verifications.wanted, SystemClock.now, SystemClock.wallClock)
-    // A listing that overlaps with deletions is no basis for the next collection.
+    // A listing that overlaps with deletions must not be used for the next collection.
     let (baseBefore, wasUpkeepIdle) = (baseUnderWay, inventory == nil)
     guard try await history.maintainKey() else {
       throw BackupError(
@@ -91,7 +91,7 @@ extension LogArchiverHost {
     if wasCardLost {
       notify(.damaged("the entry of backup \(history.identifier) in \(history.place.address) was lost and rewritten"))
     }
-    // A collection spares snapshots even after it has announced their objects.
+    // Objects that are announced for deletion count as present, because a collection still keeps them for a pin.
     if let pins { reportDamage(of: pins, in: readable.without(unusable), upTo: current.head) }
     for warning in settings.place.sink.warnings where warnings.insert(warning).inserted {
       notify(BackupNotice(name: "backupWarning", message: warning))
@@ -102,7 +102,7 @@ extension LogArchiverHost {
     let bytes = objects.bytes(of: unusable.union(report.usable.names))
     shown.withLock { ($0.verifiedAt, $0.bytes) = (time, bytes) }
     verifications.done = number
-    // Nothing is deleted on the evidence of a listing that has just surprised the verifier.
+    // A listing that has just revealed lost objects is not trusted as the basis for deletions.
     if let pins, wasUpkeepIdle, report.lost.isEmpty {
       let intact = pins.compactMap { name, pin in pin.map { (name: name, pin: $0) } }
       let all = intact.count == pins.count ? intact : nil
@@ -121,7 +121,7 @@ extension LogArchiverHost {
     sourceProblem = problem
   }
 
-  /// Shows the verified window, reports losses and repairs, and starts a base backup if one is needed.
+  /// Publishes the verified window, reports losses and repairs, and starts a base backup if one is needed.
   private func adopt(_ report: ArchiveVerifier.Report, of current: Run) {
     let (wasRestorable, isFirst, address) = (isRestorable, verifiedRun != current.number, settings.place.address)
     // After a gap, the head belongs to the log before the gap until the run has a log file of its own.
@@ -158,7 +158,7 @@ extension LogArchiverHost {
       status.gaps = max(0, report.windows.count - (plan == nil ? 0 : 1))
       status.problems = problems.isEmpty ? nil : problems
     }
-    // A base backup that has failed before may be waiting for a long time, which an outage that has ended cuts short.
+    // The base backup job may be in a long backoff, which should end as soon as an outage is over.
     if isFirst || wasRestorable != isRestorable || hasTrouble("verify") { wake("base") }
   }
   private func reportDamage(

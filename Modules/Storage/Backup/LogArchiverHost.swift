@@ -8,7 +8,7 @@ import BorealisVolume
 import BorealisVolumeHost
 import BorealisWire
 
-/// What an archiver is told.
+/// The configuration of a `LogArchiverHost`.
 package struct ArchiverSettings: Sendable {
   package var place: BackupDestination
   package var places: KnownPlaces
@@ -23,21 +23,23 @@ package struct ArchiverSettings: Sendable {
   private let changedWindow = Guarded<Duration?>(nil)
   /// A format level that the volume has reached since it was opened, which all copies of these settings share.
   package let raisedFormatLevel = Guarded(FormatLevel.first)
-  /// Whether layers are compressed if the format level allows it.
+  /// Whether log files and base backups are compressed if the format level allows it.
   package var compresses = true
   /// Whether the log is archived; inherited pages are copied either way.
   package var isOn = true
-  /// The longest that a durable record waits for its layer.
+  /// The maximum time for which a durable record is buffered before its log file is written.
   package var interval: Duration
   /// The time after which a call to the destination that has not returned is reported.
   package var callTimeout = Duration.seconds(30)
   /// The time between two checkpoints of a running cluster.
   package var checkpointInterval = Duration.seconds(300)
-  /// The time between two verifications, each followed by a collection, and the least time between two base backups.
+  /// The time between verifications, each followed by garbage collection, and the minimum time between base backups.
   package var (collectionInterval, baseInterval) = (Duration.seconds(60), Duration.seconds(600))
-  /// Bytes of log for which no base is written, however small the volume is.
+  /// The size in bytes up to which the log's growth does not trigger a base backup, however small the volume is.
   package var logBytesMin: UInt64 = 256 << 20
-  /// The most log from which a base backup is built without reading the volume; its indexes are held in memory.
+  /// The maximum size of the log from which a base backup is built without reading the volume.
+  ///
+  /// The size is limited because the indexes of that log are held in memory.
   package var mergedLogBytesMax = SystemInfo.memoryBytes / 2
   /// Whether a clone stores a copy of its source in its own destination, if the source is in another one.
   package var copiesSource = false
@@ -54,27 +56,31 @@ package struct ArchiverSettings: Sendable {
   package func changeWindow(to window: Duration) { changedWindow.withLock { $0 = window } }
 }
 
-/// Runs a `LogArchiver` beside one writer, and keeps the history in the sink: layers, bases, and what may be deleted.
+/// Runs the continuous backup of one writer.
 ///
-/// Commits never wait for it. Whatever it writes is true for ever, so one whose writer was fenced does no harm.
+/// It drives a `LogArchiver`, writes log files and base backups, verifies the destination, and deletes expired objects.
+/// Each of these jobs is a task that is identified by a name.
+///
+/// Commits never wait for the backup. The objects describe only durable records and never become invalid, so the
+/// archiver of a fenced writer cannot corrupt the backup.
 package actor LogArchiverHost {
-  /// A history, and where this host's run has got to in it.
+  /// One period of archiving without gaps: its history, its random number and its progress.
   struct Run: Sendable {
     let history: BackupHistory
     let lineage: VolumeLineage
     let number: UInt32
     /// The last position that is in the sink.
     var archived: ArchivePosition
-    /// Where the history ended when the run began.
+    /// The end of the history when the run began.
     let former: ArchivePosition?
     /// Whether the volume has had a complete backup in this history, which the run expected to continue.
     let isResumed: Bool
     /// The time up to which no commit after `archived` was acknowledged.
     var completeAt: UInt64 = 0
-    /// Where the history ends; after a gap that is the end of the log before it, until the run has a layer.
+    /// The end of the history; after a gap, this is the end of the earlier log until the run has stored a log file.
     var head: ArchivePosition? { archived.run == 0 ? former : archived }
   }
-  /// How long trouble lasts before it is told, and before whoever waits for the backup gives up, in nanoseconds.
+  /// The time in nanoseconds for which a problem must persist before it is reported and waiting callers fail.
   private static let patience: UInt64 = 5_000_000_000
 
   let volume: Volume
@@ -93,7 +99,7 @@ package actor LogArchiverHost {
   var verifications: (wanted: UInt64, done: UInt64) = (0, 0)
   /// The run during which the last verification took place.
   var verifiedRun: UInt32?
-  /// The base backup from which the head could be restored then.
+  /// The base backup from which the head could be restored at the last verification.
   var verifiedBase: ArchiveBase?
   /// Whether the backup had damaged contents, so that the next base backup must be read from the volume.
   var needsFullBase = false
@@ -116,23 +122,23 @@ package actor LogArchiverHost {
   var isUpkeepWanted = false
   /// The checkpoints in the destination, the oldest first.
   var checkpoints: [ArchiveCheckpoint] = []
-  /// The object whose deletion has failed last, if it has not succeeded since.
+  /// The object whose deletion failed most recently, or nil if it has been deleted since.
   var undeleted: String?
-  /// Bytes of the newest base, and of the log since.
+  /// The sizes in bytes of the newest base backup and of the log since then.
   var (baseBytes, logBytes): (UInt64, UInt64) = (0, 0)
-  /// The uncompressed sizes of the compressed layers that this archiver has written.
+  /// The uncompressed sizes of the compressed log files that this archiver has written.
   var layerSizes: [String: Int] = [:]
-  /// What the names of the parts begin with: of the base that is being written, and of the last complete one.
+  /// The part name prefix of the base backup in progress; `newestBase` is that of the last complete one.
   var baseUnderWay: String?
   var newestBase: String?
   var isSinkFull = false
-  /// Bytes of the layer that is on its way to the sink.
+  /// The size in bytes of the log file that is being written to the sink.
   var storingBytes: UInt64 = 0
-  /// The run that is to end without its last layer, because the sink has no room for that.
+  /// The run that must end without storing its last log file, because the sink is full.
   var abandoned: UInt32?
-  /// The volume is not read again before this, to see whether a base of it would fit.
+  /// The earliest time at which the volume may be read again to estimate the size of a base backup.
   var nextSizing = ContinuousClock.now
-  /// Somebody waits until the log is in the sink up to here.
+  /// The highest LSN that a caller is waiting to have archived.
   private var wanted = LSN.zero
   private var troubles: [String: (text: String, since: Instant)] = [:]
   /// The start of each job's current call to the destination.
@@ -141,7 +147,7 @@ package actor LogArchiverHost {
   private var (isHandingOver, isStopped) = (false, false)
   private var naps: [String: Task<Void, Never>] = [:]
 
-  /// Has the writer keep its records from now on; `start` begins to archive them.
+  /// Makes the writer retain its durable records from now on; `start` begins to archive them.
   package init(
     _ volume: Volume, _ settings: ArchiverSettings, onEvent: @escaping @Sendable (BackupEvent) -> Void,
     onNotice: @escaping @Sendable (BackupNotice) -> Void = { _ in }
@@ -156,13 +162,13 @@ package actor LogArchiverHost {
     _ = volume.takeDurableBatches()
     volume.holdLog(after: volume.vdl)
   }
-  /// Whether new layers are compressed.
+  /// Whether new log files and base backups are compressed.
   var compresses: Bool { settings.compresses && Format.layerFoot.allows(2, at: formatLevel) }
   var formatLevel: Int {
     let machines = (volume.access.transport as? any FormatLevelSource)?.formatLevel ?? FormatLevel.first
     return max(machines, volume.metadata.formatLevel, settings.raisedFormatLevel.withLock { $0 })
   }
-  /// How the backup is; never waits.
+  /// The current state of the backup, which can be read without waiting for the actor.
   package nonisolated var status: BackupStatus {
     var status = shown.withLock { $0 }
     status.windowSeconds = settings.window.nanoseconds / 1_000_000_000
@@ -180,7 +186,7 @@ package actor LogArchiverHost {
     return status
   }
 
-  /// Begins to archive, and ends the archiver of the writer before.
+  /// Starts archiving, and stops the archiver of the previous writer.
   package func start(succeeding former: LogArchiverHost? = nil) async {
     guard settings.isOn else { return await former?.stop(isOrderly: false) ?? () }
     volume.access.transport.register(peer, inbox)
@@ -195,14 +201,14 @@ package actor LogArchiverHost {
       Task { await watchCalls() },
     ]
   }
-  /// Stores the records that it has in memory, and ends: the nodes may fold them once its writer is fenced.
+  /// Stores the buffered records and stops, because the nodes may coalesce them once this writer is fenced.
   private func handOver() async {
     isHandingOver = true
     wake("log")
     if let log = tasks.first { _ = await withTimeLimit(milliseconds: 2000) { await log.value } }
     await stop(isOrderly: false)
   }
-  /// Begins to copy what the volume inherits, where that is wanted.
+  /// Starts the jobs that copy inherited pages to the volume and to its backup, if either needs them.
   package func startCopying() {
     tasks.append(Task { await maintainSource() })
     tasks.append(Task { await persist("copy") { () async throws(BackupError) in try await copyInheritedPages() } })
@@ -215,25 +221,25 @@ package actor LogArchiverHost {
       guard (try? await Task.sleep(for: .milliseconds(1))) != nil else { return }
     }
   }
-  /// Ends all work; `isOrderly` archives what is durable first, as long as the sink takes it.
+  /// Stops all jobs; if `isOrderly` is true, it first archives the durable log, unless the sink fails.
   package func stop(isOrderly: Bool) async {
     if isOrderly, settings.isOn {
       let end = volume.vdl
       _ = await withTimeLimit(milliseconds: 30_000) { try? await self.waitForLog(upTo: end, givesUpAtOnce: true) }
-      // A small volume's first base takes milliseconds.
+      // The first base backup of a small volume takes only milliseconds, so it is worth a short wait.
       for _ in 0..<100 where !isRestorable && baseUnderWay != nil { try? await Task.sleep(for: .milliseconds(5)) }
       if troubles["log"] == nil {
         _ = await withTimeLimit(milliseconds: 5000) { try? await self.writeLastCheckpoint() }
       }
-      // What stays in a spool is forwarded after the next start.
+      // Objects that remain in the spool are forwarded after the next start.
       _ = await withTimeLimit(milliseconds: 30_000) { [place = settings.place] in try? await place.forward() }
     }
     for task in tasks + naps.values { task.cancel() }
     volume.access.transport.unregister(peer)
-    // The hold on the log stays, so that the nodes keep what the next writer still has to archive.
+    // `holdLog` stays in effect, so that the nodes keep the records that the next writer has to archive.
     let ending = tasks
     (tasks, isStopped) = ([], true)
-    // Whoever stops a cluster may remove its directory next.
+    // The jobs must have ended on return, because the caller may remove the cluster directory next.
     if isOrderly { _ = await withTimeLimit(milliseconds: 5000) { for task in ending { await task.value } } }
   }
 
@@ -271,7 +277,7 @@ package actor LogArchiverHost {
   /// Waits until the log is archived up to `lsn`; with `givesUpAtOnce`, it returns as soon as archiving has a problem.
   func waitForLog(upTo lsn: LSN, givesUpAtOnce: Bool = false) async throws(BackupError) {
     let begin = SystemClock.now
-    // A run begins with a commit of its own.
+    // Every run begins by committing its lineage, so it always has a record to archive.
     while run.map({ $0.archived.lsn < lsn || $0.archived.run != $0.number }) ?? true {
       wanted = max(wanted, lsn, volume.vdl)
       wake("log")
@@ -303,7 +309,7 @@ package actor LogArchiverHost {
     }
   }
 
-  /// Notes a new run in the volume, and finds the position in the sink from which it goes on.
+  /// Records a new run in the volume, and finds the archived position from which it continues.
   private func beginRun(isAfterGap: Bool) async throws(BackupError) -> LogArchiver {
     (run, restorableHead) = (nil, nil)
     var (start, time) = (ArchivePosition(volume.vdl, run: 0), UInt64(0))
@@ -327,7 +333,8 @@ package actor LogArchiverHost {
     var former = map.head
     checkpoints = map.checkpoints
     if let head = map.head {
-      // A copy of the volume has other runs, or has gone on in one of this volume's beyond where that ended here.
+      // Another copy of the volume has written to this history if the head has an unknown run, or if it continues a
+      // known run beyond the LSN at which that run ended in this volume.
       if !lineage.runs.contains(head.run) || head.lsn > start.lsn || volume.truncation.isVoid(head.lsn) {
         lineage = VolumeLineage(history: .random(in: 1...UInt64.max))
         history = BackupHistory(lineage.history, in: settings.place)
@@ -341,7 +348,7 @@ package actor LogArchiverHost {
     let hadBase = wasCardLost || !checkpoints.isEmpty || !map.allBases.isEmpty
     let isResumed = hadBase && !isAfterGap && !lineage.runs.isEmpty
     lineage.runs = lineage.runs.suffix(VolumeLineage.runsMax - 1) + [number]
-    // The nodes keep the log meanwhile: a secondary Region may have to catch up before it can write.
+    // A secondary Region may have to catch up before it can write. The nodes retain the log in the meantime.
     try await retrying("log") { [lineage] () async throws(BackupError) in try await write(lineage) }
     try await retrying("log", isWatched: true) { [history] () async throws(BackupError) in
       try await history.introduce(card)
@@ -410,7 +417,7 @@ package actor LogArchiverHost {
       }
     }
   }
-  /// Writes a layer, however long that takes; false where the run was abandoned meanwhile.
+  /// Writes a log file, retrying indefinitely, and returns false if the run was abandoned in the meantime.
   private func store(_ cut: LogArchiver.Cut, in current: Run) async throws(BackupError) -> Bool {
     let bytes = await onThread { [pageSize = volume.pageSize, compresses] in
       cut.encoded(pageSize: pageSize, compresses: compresses)
@@ -438,14 +445,13 @@ package actor LogArchiverHost {
     if isRestorable { shown.withLock { $0.latest = time } }
   }
 
-  // MARK: Trouble and waiting
+  // MARK: Retries and problem reports
 
-  /// Runs a job until it ends by itself, and again after each failure.
+  /// Runs a job until it returns, and restarts it after each failure.
   private func persist(_ job: String, _ body: () async throws(BackupError) -> Void) async {
     try? await retrying(job, body)
   }
-  /// Runs `body` until it succeeds, with growing pauses; throws only where the task is cancelled or the writer has
-  /// ended.
+  /// Retries `body` with exponential backoff; throws only if the task is cancelled or the writer has ended.
   ///
   /// - Parameter isWatched: Whether an attempt that takes longer than `callTimeout` is reported as a problem.
   func retrying<T>(_ job: String, isWatched: Bool = false, _ body: () async throws(BackupError) -> T)
@@ -465,7 +471,8 @@ package actor LogArchiverHost {
         note(error.description, of: job, isTold: !hasEnded)
         if hasEnded { throw error }
         if error.sinkError?.code == .full { makeRoom() }
-        // A base that fails has cost a read of the volume. Whoever waits for the log ends its pause early.
+        // Base backups back off longer, because each attempt may read the whole volume. A waiting caller can end the
+        // backoff early, so the fixed sleep limits the retry rate.
         try? await Task.sleep(for: .milliseconds(100))
         await nap(job, for: pause)
         pause = min(pause * 2, .seconds(job == "base" ? 1800 : 10))
@@ -495,7 +502,7 @@ package actor LogArchiverHost {
       tell(.troubleEnded)
     }
   }
-  /// Sleeps until the time is over, or the job is woken or cancelled.
+  /// Sleeps for `time`, or until `wake` is called for the job or the archiver stops.
   func nap(_ job: String, for time: Duration) async {
     guard !Task.isCancelled else { return }
     let nap = Task { _ = try? await Task.sleep(for: time) }

@@ -5,18 +5,18 @@ import BorealisSystem
 import BorealisVolume
 import BorealisWire
 
-/// The pages that the nodes had at one archived position.
+/// Reconstructs from a backup the pages that the storage nodes had at one archived position.
 ///
-/// Its calls block; whoever uses it has a hold there.
+/// Its synchronous methods block. The caller should have a hold on the position, so that its objects are not deleted.
 ///
-/// Invariant I13: a page is the base's image with all records since, and so what the volume had.
+/// Invariant I13: applying all later records to a page's image in the base backup yields the page that the volume had.
 final class PastPages: Sendable {
   private struct Source: Sendable {
     let name: String
     let size: Int
   }
   private struct Layers: Sendable {
-    /// The newest first.
+    /// The log files, newest first.
     var log: [(source: Source, index: LayerIndex, upTo: LSN)] = []
     var lookup = LayerLookup([])
     var base: [(source: Source, last: PageID)] = []
@@ -26,9 +26,9 @@ final class PastPages: Sendable {
     let number: Int
   }
   private static let chunkBytes = 64 << 10
-  /// Chunks that are fetched together for whoever reads a layer in order.
+  /// The number of chunks to read ahead when an object is read sequentially.
   private static let chunksAhead = 16
-  /// How long a sink that is away is waited for, in milliseconds.
+  /// The time in milliseconds for which reads from an unavailable sink are retried.
   private static let patience: UInt64 = 60_000
 
   let history: BackupHistory
@@ -43,7 +43,7 @@ final class PastPages: Sendable {
   /// Whether some of the log since the base backup is compressed.
   var isCompressed: Bool { layers.withLock { $0.log.contains { !$0.index.frames.isEmpty } } }
 
-  /// Reads the indexes of the log since the base; those of the base are read when they are needed.
+  /// Reads the indexes of the log files since the base backup; the base backup's indexes are read on demand.
   init(_ history: BackupHistory, at position: ArchivePosition) async throws(BackupError) {
     (self.history, self.position) = (history, position)
     pageSize = try await history.card().pageSize
@@ -52,7 +52,8 @@ final class PastPages: Sendable {
   private static func plan(_ history: BackupHistory, _ position: ArchivePosition, tries: Int = 4)
     async throws(BackupError) -> Layers
   {
-    // What a collector has announced is spared where it has seen the hold in time.
+    // Objects that are announced for deletion are kept if the collector sees the hold in time, so planning is retried
+    // after the collection.
     var found = try await history.wholePlan(to: position)
     if found == nil, try await history.isSettled() { found = try await history.wholePlan(to: position) }
     guard let (plan, list) = found else {
@@ -76,11 +77,11 @@ final class PastPages: Sendable {
     return layers
   }
 
-  /// A whole page; nil where it is absent.
+  /// Returns a page, or nil if it is absent.
   func page(_ page: PageID) throws(BackupError) -> [UInt8]? {
     try patiently { layers throws(BackupError) in
       var (found, name): ([PageChange], String) = ([], "")
-      // Gives whether an image, or a discard, ends the search.
+      // Returns true if it finds a full image or a discard, which makes older changes irrelevant.
       func add(_ source: Source, _ index: LayerIndex, upTo: LSN) throws(BackupError) -> Bool {
         guard let entry = index.entry(of: page) else { return false }
         name = source.name
@@ -103,7 +104,7 @@ final class PastPages: Sendable {
       return try history.decoding(name) { () throws(DecodeError) in try PageChange.page(from: found, size: pageSize) }
     }
   }
-  /// The first pages from `page` on that may hold something, of whatever object.
+  /// Returns the first span of pages at or after `page`, in any object, that may contain data.
   func span(from page: PageID) throws(BackupError) -> PageSpan? {
     try patiently { layers throws(BackupError) in
       let first = try part(from: page, layers).flatMap { part throws(BackupError) in
@@ -212,7 +213,7 @@ final class PastPages: Sendable {
     return bytes[wanted]
   }
 
-  /// Runs `body` again where the sink is away, and with a new plan where a layer has been joined into another.
+  /// Retries `body` while the sink is unavailable, and plans again if a log file has been joined into another.
   private func patiently<T>(_ body: (Layers) throws(BackupError) -> T) throws(BackupError) -> T {
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.patience)
     var (plans, needsPlan, pause): (Int, Bool, UInt64) = (0, false, 10)
@@ -239,7 +240,7 @@ final class PastPages: Sendable {
   }
 }
 
-/// What `body` gives for each item, in their order; sixteen are under way at a time.
+/// Maps `items` with up to 16 concurrent calls of `body`, and returns the results in the order of the items.
 func sideBySide<Item: Sendable, T: Sendable>(
   _ items: [Item], _ body: @escaping @Sendable (Item) async throws(BackupError) -> T
 ) async throws(BackupError) -> [T] {

@@ -4,13 +4,13 @@ import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost
 
-/// A volume as its engines saw it at one archived position: its own pages, and those that it inherited then.
+/// A read-only view of a volume at one archived position, including the pages that it inherited from other backups.
 ///
-/// Its calls block.
+/// Its synchronous methods block.
 package final class PastVolume: InheritedPages {
   private let own: PastPages
   private let heritage: (inheritance: Inheritance, origin: VolumeOrigin, volume: PastVolume)?
-  /// The pages of maps that were needed lately.
+  /// A cache of the bitmap pages that record which pages the volume owns.
   private let maps = Guarded(ClockCache<PageID, [UInt8]>(capacity: 256))
 
   var pageSize: Int { own.pageSize }
@@ -20,7 +20,7 @@ package final class PastVolume: InheritedPages {
   /// Whether the volume inherited pages at that position.
   var inherits: Bool { heritage != nil }
 
-  /// Opens a position, and what the volume inherited there, however far that goes back.
+  /// Opens a position and, recursively, the backups from which the volume inherited pages at that position.
   package init(_ history: BackupHistory, at position: ArchivePosition, _ places: KnownPlaces) async throws(BackupError)
   {
     own = try await PastPages(history, at: position)
@@ -65,7 +65,7 @@ package final class PastVolume: InheritedPages {
     maps.withLock { $0.insert(bytes, for: page, isReferenced: true) }
     return bytes
   }
-  /// The first pages from `page` on that may hold something, of whatever object that engines see.
+  /// Returns the first span of pages at or after `page` that may contain data, excluding the reserved objects.
   func span(from page: PageID) throws(BackupError) -> PageSpan? {
     let spans = [try own.span(from: page), try heritage?.volume.span(from: page)]
     return spans.compactMap(\.self).filter { $0.first.object < Inheritance.firstReserved }.min { $0.first < $1.first }
@@ -85,7 +85,7 @@ package final class PastVolume: InheritedPages {
 }
 
 extension PastPages {
-  /// What the volume inherited at this position; nil where nothing.
+  /// Returns the volume's inheritance and its origin at this position, or nil if it inherited no pages.
   func origin() async throws(BackupError) -> (Inheritance, VolumeOrigin)? {
     guard
       let header = try await onThread(throwing: { [self] () throws(BackupError) in try page(Inheritance.headerPage) })
@@ -118,7 +118,7 @@ extension KnownPlaces {
 }
 
 extension VolumeAccess {
-  /// Lets writers and readers open what their volume inherits; all of them share it, and its cache.
+  /// Enables writers and readers to open the volume's inherited pages; they share one `PastVolume` and its caches.
   package mutating func findOrigins(in places: KnownPlaces, own: BackupDestination?) {
     let last = Guarded<(origin: [UInt8], volume: PastVolume)?>(nil)
     openInherited = { bytes throws(VolumeError) in
