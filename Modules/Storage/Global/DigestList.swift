@@ -1,9 +1,11 @@
 import BorealisArchive
 import BorealisCore
 
-/// Eight bytes for each page of a range, by which a primary finds the pages that differ without their being sent.
+/// The 8-byte digests of a secondary Region's pages in one range.
+///
+/// The primary compares them with the digests of its own pages, and sends only the pages that differ.
 package struct DigestList: Hashable, Sendable {
-  /// Pages that lie side by side.
+  /// The digests of consecutive pages.
   package struct Span: Hashable, Sendable {
     var first: PageID
     var digests: [UInt64]
@@ -11,21 +13,22 @@ package struct DigestList: Hashable, Sendable {
     package init(first: PageID, digests: [UInt64] = []) { (self.first, self.digests) = (first, digests) }
     var end: PageID { PageID(object: first.object, index: first.index + UInt64(digests.count)) }
   }
-  /// The first page that Regions share, and the page after the last one.
+  /// The first page that is replicated between Regions, and the page after the last one.
   static let (firstPage, endOfPages) = (
     PageID(object: ObjectID(1), index: 0), PageID(object: Inheritance.firstReserved, index: 0)
   )
 
-  /// The page after its range.
+  /// The exclusive end of the range, which begins at the end of the previous list.
   var end: PageID
-  /// In ascending order; pages that are in none of them are zeros.
+  /// The spans in ascending order; a page of the range that is in no span contains only zeros.
   package var spans: [Span] = []
 
   package init(end: PageID) { self.end = end }
 
-  /// The digest of a page under a key: 0 for zeros, and otherwise the same for two pages about once in 2^64 times.
+  /// Returns the keyed digest of a page, which is 0 exactly if the page contains only zeros.
   ///
-  /// It is no cryptographic one. The key is drawn for each comparison, after the pages were written.
+  /// Two different pages collide with a probability of about 2^-64. The function is not cryptographic, but the key is
+  /// chosen at random for each comparison, after the pages were written.
   package static func digest(_ page: UnsafeRawBufferPointer, key: UInt64) -> UInt64 {
     func fold(_ a: UInt64, _ b: UInt64) -> UInt64 {
       let (high, low) = a.multipliedFullWidth(by: b)
@@ -37,7 +40,7 @@ package struct DigestList: Hashable, Sendable {
       let a = UInt64(littleEndian: page.loadUnaligned(fromByteOffset: at, as: UInt64.self))
       let b = UInt64(littleEndian: page.loadUnaligned(fromByteOffset: at + 8, as: UInt64.self))
       any |= a | b
-      // The state is added, too: a product that happens to be zero must not make it forget what came before.
+      // Adding the state ensures that a product of zero does not erase the effect of earlier bytes.
       state = fold(a ^ left, b ^ state) &+ state &+ right
     }
     return any == 0 ? 0 : max(1, state)

@@ -1,46 +1,46 @@
 import BorealisCore
 
-/// One Region's time as the primary.
+/// A period in which one Region is the primary and assigns the LSNs.
 ///
-/// That Region gives the LSNs. A primary that was cut off may have given the same ones, so a position names the term.
+/// A partitioned former primary may have assigned the same LSNs, so a position must include the term.
 package struct Term: Hashable, Comparable, Sendable, Codable {
-  /// Counted up with each switchover and failover, from 1.
+  /// A counter that starts at 1 and increases with each switchover and failover.
   package var generation: UInt32
-  /// Drawn by whoever begins it: two Regions that cannot hear each other may both begin the same generation.
+  /// A random tiebreaker, because two Regions that cannot reach each other may both begin the same generation.
   package var nonce: UInt64
 
   package init(generation: UInt32, nonce: UInt64) { (self.generation, self.nonce) = (generation, nonce) }
   package static func < (lhs: Term, rhs: Term) -> Bool { (lhs.generation, lhs.nonce) < (rhs.generation, rhs.nonce) }
 }
 
-/// A state of the database: that of the primary of a term, at a consistency point of its log.
+/// Identifies a state of the database by a term and a consistency point in the log of that term's primary.
 package struct GlobalPosition: Hashable, Sendable, Codable {
   package var term: Term
   package var lsn: UInt64
-  /// When the last commit at or before it was made, in nanoseconds since 1970 on the primary's clock; 0 where unknown.
+  /// The time of the last commit up to `lsn`, in nanoseconds since 1970 on the primary's clock, or 0 if unknown.
   package var time: UInt64
 
   package init(_ term: Term, lsn: LSN, time: UInt64) { (self.term, self.lsn, self.time) = (term, lsn.value, time) }
 }
 
-/// Who belongs to a global database, and who writes.
+/// The configuration of a global database: its Regions, its primary and its term.
 ///
-/// Only the primary changes it, or whoever becomes that.
+/// Only the primary, or a Region that is becoming the primary, changes it.
 package struct GlobalRecord: Hashable, Sendable, Codable {
   package struct Member: Hashable, Sendable, Codable {
     package var name: String
-    /// Where the others dial it.
+    /// The address at which the other Regions connect to this one.
     package var address: String
-    /// Whether it has had all pages in this term: only then do commits wait for it.
+    /// Whether the Region has had a complete copy in this term; commits wait only for such Regions to meet the RPO.
     package var isCounted = false
 
     package init(name: String, address: String) { (self.name, self.address) = (name, address) }
   }
-  /// The positions of the term before that show the same pages as the beginning of this one.
+  /// The positions of the previous term whose pages equal those at the beginning of this term.
   package struct Fork: Hashable, Sendable, Codable {
     package var term: Term
     package var lsns: ClosedRange<UInt64>
-    /// Whether the primary of that term has handed over in good order, and so nothing was lost.
+    /// Whether the previous term ended with a switchover, in which no commit was lost.
     package var isOrderly: Bool
 
     package func holds(_ position: GlobalPosition) -> Bool { position.term == term && lsns.contains(position.lsn) }
@@ -50,18 +50,20 @@ package struct GlobalRecord: Hashable, Sendable, Codable {
   /// Source: Aurora user guide, "Using Amazon Aurora Global Database".
   package static let membersMax = 11
 
-  /// Tells this global database from all others.
+  /// A random number that identifies the global database.
   package var identity: UInt64
   package var term: Term
-  /// Counted up with each change within a term.
+  /// A counter that increases with each change within a term.
   package var revision: UInt64 = 0
   package var primary: String
   package var fork: Fork?
   package var members: [Member]
-  /// For how many nanoseconds commits are acknowledged that no secondary has yet; nil: without a limit.
+  /// The recovery point objective in nanoseconds, or nil for none.
+  ///
+  /// It limits the time for which the primary keeps acknowledging commits that no secondary has.
   package var recoveryPoint: UInt64?
 
-  /// Whether it is a later word on the same database.
+  /// Whether this is a newer record of the same global database.
   package func supersedes(_ other: GlobalRecord) -> Bool {
     identity == other.identity && (other.term, other.revision) < (term, revision)
   }

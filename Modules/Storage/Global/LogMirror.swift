@@ -2,15 +2,16 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// Appends the primary's records to a secondary's log, under the same LSNs and with the same commits.
+/// Appends the primary Region's records to a secondary's log, with the same LSNs and commit boundaries.
 ///
-/// Each volume has a catalog, a backup and a state of its own. Their records go into gaps, which the primary leaves
-/// before the first record of an extent, and where it is asked to. A `MirrorMark` opens the gap and another closes it.
+/// Each volume also has local data: its catalog, its backup state and its `RegionState`. A secondary writes those
+/// records in LSN gaps, which the primary leaves before the first record of an extent and on request. One `MirrorMark`
+/// opens a gap and another closes it.
 ///
-/// Invariant I24: outside an open gap, what is issued follows from the primary's log and from the volume's durable
-/// records alone. So it is the same after a crash, when some nodes have it already.
+/// Invariant I24: outside an open gap, the records that are issued depend only on the primary's log and on the volume's
+/// durable records. After a crash they are therefore identical to any that some nodes have already stored.
 struct LogMirror {
-  /// The primary's mini-transactions that have come whole.
+  /// The primary's mini-transactions that have been received completely.
   private struct Received {
     struct Commit {
       let lsn: LSN
@@ -20,26 +21,27 @@ struct LogMirror {
     var records: [MirroredTransaction.Record] = []
     var commits: [Commit] = []
   }
-  /// Mini-transactions with which one gap gives room to extents, where later commits need some, too.
+  /// The number of mini-transactions up to which one gap also allocates the extents that later commits need.
   private static let mappingsAhead = 4
 
   private let limits: ReplicationLimits
   private var isInGap: Bool
-  /// Whether the Region's record has changed since it was written.
+  /// Whether the `GlobalRecord` has changed since it was last written to the volume.
   var hasUnsavedRecord = false
 
   init(at mark: MirrorMark, _ limits: ReplicationLimits) { (self.limits, isInGap) = (limits, mark.ownRecords > 0) }
 
-  /// Has a volume whose pages show a commit of the primary go on from the LSN of that; nil where its own are too high.
+  /// Starts mirroring at `position`, the commit of the primary that the volume's pages match.
   ///
-  /// - Parameter timestamp: when that commit was made; 0 where the primary has not said so, and no backup names it.
+  /// - Parameter timestamp: The commit time, or 0 if the primary sent none, in which case the backup omits the commit.
+  /// - Returns: Nil if the volume's own LSNs are already too high.
   static func begin(
     at position: GlobalPosition, timestamp: UInt64, _ volume: some RegionVolume, _ limits: ReplicationLimits
   )
     throws(VolumeError) -> LogMirror?
   {
     guard position.lsn > volume.nextLSN.value + 2 * limits.gap else { return nil }
-    // This gives the mark's page room, too.
+    // The filler commits advance the LSN toward the position, and also allocate the extent of the mark's page.
     let filler = MirrorMark.clearing(pageSize: volume.pageSize)
     var isFar = true
     while isFar {
@@ -55,16 +57,16 @@ struct LogMirror {
   }
   func needsGap(_ volume: some RegionVolume) -> Bool { hasUnsavedRecord || volume.waitingWrite != nil }
 
-  /// Appends changes that end with a commit; they are durable on return, as far as the position says.
+  /// Appends changes that end with a commit, and advances `state.position` to the last commit that it made durable.
   ///
-  /// - Returns: false where one of the mini-transactions cannot have its LSNs here.
+  /// - Returns: False if the changes are malformed, or a mini-transaction cannot be written with its original LSNs.
   mutating func append(_ changes: [UInt8], _ state: inout RegionState, _ volume: some RegionVolume)
     throws(VolumeError) -> Bool
   {
     guard var position = state.position, let log = Self.read(changes, volume) else { return false }
     var transaction = MirroredTransaction(contents: changes)
     var isMirrored = true
-    // A session begins by naming the commit that the pages show.
+    // A session begins by announcing the commit that the volume already has, which is skipped.
     for commit in log.commits where commit.lsn.value != position.lsn || !commit.records.isEmpty {
       isMirrored = try cross(to: commit, of: log, from: LSN(position.lsn), state, volume)
       if isMirrored { isMirrored = try append(commit, of: log, in: &transaction, volume) }
@@ -104,12 +106,12 @@ struct LogMirror {
   ) throws(VolumeError) -> Bool {
     transaction.records.removeAll(keepingCapacity: true)
     transaction.timestamp = commit.time
-    // Where an extent has no room, there is nothing to discard.
+    // An unallocated extent has nothing to discard.
     for record in log.records[commit.records] where record.isWrite || volume.isMapped(record.page) {
       transaction.records.append(record)
     }
     if transaction.records.last?.lsn != commit.lsn {
-      // The primary's consistency point is a record of its own affairs.
+      // The primary's consistency point was a record that is not replicated, so a substitute takes its LSN.
       transaction.records.append(MirrorMark.record(at: commit.lsn, time: commit.time, into: &transaction.contents))
     } else if let first = transaction.records.first?.lsn, first > volume.lastRecord.advanced(by: 1), commit.time > 0 {
       let record = MirrorMark.record(at: LSN(first.value - 1), time: commit.time, into: &transaction.contents)
@@ -120,13 +122,13 @@ struct LogMirror {
 
   // MARK: Gaps
 
-  /// Goes through the LSNs that the primary has left out before a mini-transaction; false where they do not suffice.
+  /// Advances through the LSN gap before a mini-transaction; returns false if it is too small for the local records.
   private mutating func cross(
     to commit: Received.Commit, of log: Received, from position: LSN, _ state: RegionState, _ volume: some RegionVolume
   ) throws(VolumeError) -> Bool {
     let end = commit.records.isEmpty ? commit.lsn : log.records[commit.records.lowerBound].lsn
     var extents = Self.unmappedExtents(of: log.records[commit.records], volume)
-    // A mini-transaction that changes no shared page is the primary's answer to a wish.
+    // A mini-transaction that changes no replicated page is the primary's response to a request for a gap.
     var isOffered = commit.records.isEmpty
     if limits.plantedBug == .openGapAtWill { isOffered = needsGap(volume) }
     if volume.lastRecord == position, !extents.isEmpty || isOffered && end > position.advanced(by: limits.gap) {
@@ -143,18 +145,19 @@ struct LogMirror {
       guard try fillGap(before: end, mapping: extents, state, volume),
         try volume.mirror(MirrorMark(ownRecords: 0, lsn: volume.nextLSN, commit: position).transaction)
       else { return false }
-      // Until that is durable an opening voids records of the gap, and those after them would lose their links.
+      // Until the closing mark is durable, recovery voids records of the gap, which would break later back-links.
       try volume.flush()
       isInGap = false
     }
-    // No record may be further than LAL beyond a durable one, and each opening of the primary leaves that much out.
+    // No record may be more than the LAL beyond a durable one, but each recovery of the primary skips that many LSNs,
+    // so marks bridge the distance.
     while end > volume.lastRecord.advanced(by: volume.stride) {
       let mark = MirrorMark(ownRecords: 0, lsn: volume.lastRecord.advanced(by: volume.stride), commit: position)
       guard try volume.mirror(mark.transaction) else { return false }
     }
     return true
   }
-  /// Writes what the volume has to write of its own.
+  /// Allocates `extents` and writes the pending local changes; returns false if the gap has too few LSNs.
   private mutating func fillGap(
     before end: LSN, mapping extents: [PageID], _ state: RegionState, _ volume: some RegionVolume
   )
@@ -185,9 +188,9 @@ struct LogMirror {
   private func hasRoom(before end: LSN, _ volume: some RegionVolume) -> Bool {
     volume.nextLSN.advanced(by: UInt64(limits.gapRecords)) < end
   }
-  /// The writer reckons with two records for each extent, and one for all.
+  /// The extents that one mini-transaction can allocate; the writer budgets two records for each, plus one.
   private var extentsAtOnce: Int { (limits.gapRecords - 1) / 2 }
-  /// The first pages of the extents that these records write to and that have no room, in the order of the records.
+  /// Returns the first page of each unallocated extent to which `records` write, in the order of the records.
   private static func unmappedExtents(
     of records: ArraySlice<MirroredTransaction.Record>, _ volume: some RegionVolume, atMost most: Int = .max
   ) -> [PageID] {

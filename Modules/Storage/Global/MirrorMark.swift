@@ -2,28 +2,28 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// The page by which a secondary's volume says that it mirrors the primary's log, and what an opening has to void.
+/// A page that records that a secondary's volume mirrors the primary's log, and how many LSNs recovery must void.
 ///
-/// An opening of an ordinary volume voids all LSNs that may have been issued. One that mirrors must keep them, since
-/// the primary's records come again under them. It may, because whatever was in flight is what will be sent again.
-/// Only in a gap of the primary's log does it write records of its own, so few at a time that voiding them leaves the
-/// gap's end alone. `Documentation/Internals/Formats-Archive.md` has the bytes.
+/// Recovery of an ordinary volume voids all LSNs that may have been issued. A mirroring volume must keep them, because
+/// the primary resends its records with the same LSNs. This is safe because the resent records are identical to those
+/// that were in flight. The volume writes records of its own only in an LSN gap, and so few at a time that voiding them
+/// does not reach the end of the gap. `Documentation/Internals/Formats-Archive.md` specifies the format.
 package struct MirrorMark: Hashable, Sendable {
   package static let page = PageID(object: ObjectID(.max - 3), index: 0)
   private static let magic: UInt64 = 0x524F_5252_494D_4252
   private static let version: UInt32 = 1
   private static let (timeOffset, size) = (32, 40)
 
-  /// Records of its own that the volume may have in flight: 0 but in a gap.
+  /// The maximum number of the volume's own records that may be in flight, which is 0 outside a gap.
   package var ownRecords: UInt32
-  /// The LSN of the record that has written it.
+  /// The LSN of the record that wrote this mark.
   package var lsn: LSN
-  /// The primary's commit that the pages showed then.
+  /// The commit of the primary that the pages matched when the mark was written.
   package var commit: LSN
-  /// The time of the last commit, or of one that was made less than a second before; nanoseconds since 1970.
+  /// The time of the last commit, or of one less than a second earlier, in nanoseconds since 1970.
   package var time: UInt64 = 0
 
-  /// Reads the mark; nil where the volume does not mirror.
+  /// Reads the mark, and returns nil if the volume is not mirroring.
   package static func load(_ read: (PageID) throws(VolumeError) -> [UInt8]) throws(VolumeError) -> MirrorMark? {
     let found = try read(page).decoded { r throws(DecodeError) in
       (
@@ -39,17 +39,17 @@ package struct MirrorMark: Hashable, Sendable {
     }
     return found.mark
   }
-  /// The primary's commit that the pages show, where this is the mark as of `vdl`.
+  /// Returns the commit of the primary that the pages match; the mark must have been read at `vdl`.
   func position(at vdl: LSN) -> LSN { ownRecords > 0 || vdl == lsn ? commit : vdl }
-  /// How many LSNs an opening has to void that found this mark and would go on at `next`; nil: all that it can.
+  /// Returns the number of LSNs that a recovery continuing at `next` must void, or nil for the full range.
   package func lsnsToVoid(vdl: LSN, next: LSN, allocationLimit: UInt64) -> UInt64? {
-    // Whoever has voided them all may have gone on as an ordinary writer.
+    // An earlier recovery that voided the full range may have continued as an ordinary writer.
     next.value - vdl.value > allocationLimit ? nil : UInt64(ownRecords)
   }
 
   // MARK: Writing
 
-  /// All bytes before the time.
+  /// The encoding of all fields that precede the time.
   package var head: [UInt8] {
     var bytes: [UInt8] = []
     bytes.appendInteger(Self.magic)
@@ -59,14 +59,16 @@ package struct MirrorMark: Hashable, Sendable {
     bytes.append(commit)
     return bytes
   }
-  /// A mini-transaction that writes it; with a time of 0 the one before stays, which an opening does not know exactly.
+  /// A mini-transaction that writes the mark.
+  ///
+  /// A time of 0 leaves the stored time unchanged, because the exact value is not known after a recovery.
   var transaction: MirroredTransaction {
     var (bytes, transaction) = (head, MirroredTransaction())
     if time > 0 { bytes.appendInteger(time) }
     transaction.records = [Self.record(at: lsn, writing: bytes, from: 0, into: &transaction.contents)]
     return transaction
   }
-  /// A record that notes the time alone.
+  /// Returns a record that updates only the time.
   static func record(at lsn: LSN, time: UInt64, into contents: inout [UInt8]) -> MirroredTransaction.Record {
     var bytes: [UInt8] = []
     bytes.appendInteger(time)
@@ -79,14 +81,15 @@ package struct MirrorMark: Hashable, Sendable {
     bytes.withUnsafeBytes { RecordPayload.appendRange(offset: offset, bytes: $0, to: &contents) }
     return MirroredTransaction.Record(lsn: lsn, page: page, kind: .delta, payload: start..<contents.count)
   }
-  /// A mini-transaction after which there is no mark.
+  /// Returns a mini-transaction that erases the mark.
   static func clearing(pageSize: Int) -> MiniTransaction {
     var transaction = MiniTransaction(pageSize: pageSize)
     transaction.write(page, at: 0, [UInt8](repeating: 0, count: size))
     return transaction
   }
-  /// The first commit of an opening that has voided all, where the volume has mirrored: it moves the position from the
-  /// mark into the Region's state.
+  /// Returns the first mini-transaction after a recovery that ends mirroring, or nil if the volume has no mark.
+  ///
+  /// It erases the mark and stores the mark's position in the `RegionState`.
   package static func ending(at vdl: LSN, pageSize: Int, _ read: (PageID) throws(VolumeError) -> [UInt8])
     throws(VolumeError) -> MiniTransaction?
   {
@@ -98,7 +101,7 @@ package struct MirrorMark: Hashable, Sendable {
 }
 
 extension RegionState {
-  /// Reads a volume's state as of `vdl`; while it mirrors, its position follows from that LSN.
+  /// Reads a volume's state at `vdl`; the position of a mirroring volume is derived from that LSN.
   package static func load(at vdl: LSN, _ read: (PageID) throws(VolumeError) -> [UInt8]) throws(VolumeError)
     -> RegionState?
   {

@@ -2,25 +2,25 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// Changes of pages one after the other, as they travel between Regions and lie in a spool.
+/// The encoding of a sequence of page changes, used in replication batches and in a secondary Region's spool.
 ///
-/// Each one sets bytes, and none depends on what the page held. So applying a run of them again, from any earlier
-/// place, ends in the same pages.
+/// Each change sets bytes regardless of the page's previous contents. Replay is therefore idempotent: restarting it
+/// from any earlier entry produces the same pages.
 package enum PageChanges {
   package enum Entry {
-    /// A record of the primary's log without its links, or the image of a page that differs.
+    /// A record of the primary's log without its back-links, or the image of a page that a comparison found to differ.
     case change(PageID, RecordKind, payload: UnsafeRawBufferPointer)
-    /// These pages are zeros, and the primary has given their room back.
+    /// The primary has freed these pages, which now read as zeros.
     case release(PageID, count: UInt64)
-    /// With all that came before, the pages are as the primary had them at this LSN.
+    /// After all preceding entries, the pages equal those of the primary at this LSN.
     case commit(LSN, time: UInt64)
-    /// The changes from here to the next commit are records of the primary's log, with this LSN and those after it.
+    /// The following changes, up to the next commit, are log records with consecutive LSNs that start at this one.
     case next(LSN)
   }
-  /// An entry is its kind, two numbers, and the length of its payload.
+  /// The size of an entry's header: a 1-byte kind, two 8-byte numbers and a 4-byte payload length.
   private static let headBytes = 21
   private static let (release, commit, next): (UInt8, UInt8, UInt8) = (4, 5, 6)
-  /// What a record takes of a node's log besides its bytes.
+  /// The overhead of a record in a storage node's log, in bytes.
   private static let recordBytes = 160
 
   package static func append(_ entry: Entry, to b: inout [UInt8]) {
@@ -48,7 +48,7 @@ package enum PageChanges {
     }
   }
 
-  /// Calls `body` with each entry that is whole, and the offset of its end; gives that of the last one.
+  /// Calls `body` with each complete entry and its end offset, and returns the end offset of the last one.
   @discardableResult
   package static func forEach(in bytes: [UInt8], pageSize: Int, _ body: (Entry, _ end: Int) -> Void) throws(DecodeError)
     -> Int
@@ -81,7 +81,7 @@ package enum PageChanges {
     }
   }
 
-  /// The most bytes of log that applying an entry makes.
+  /// Returns an upper bound on the bytes of log that applying an entry produces.
   package static func weight(of entry: Entry, pageSize: Int) -> Int {
     guard case .change(_, let kind, let payload) = entry else { return headBytes }
     guard kind == .delta else { return recordBytes + (kind == .image ? pageSize : 0) }
@@ -89,7 +89,7 @@ package enum PageChanges {
     forEachRange(payload) { _, _ in ranges += 1 }
     return payload.count + ranges * recordBytes
   }
-  /// Adds a change, which `forEach` has checked, to a mini-transaction; `scratch` is a page's room.
+  /// Adds a change that `forEach` has validated to a mini-transaction; `scratch` must have the size of a page.
   package static func add(_ entry: Entry, to transaction: inout MiniTransaction, scratch: UnsafeMutableRawBufferPointer)
   {
     guard case .change(let page, let kind, let payload) = entry else { return }

@@ -1,28 +1,30 @@
 import BorealisCore
 
-/// Decides which durable commits may be acknowledged, so that losing the primary loses no more than the recovery point.
+/// Enforces the recovery point objective (RPO) by deciding which durable commits may be acknowledged.
 ///
-/// Invariant: the acknowledged commits that no secondary has were all acknowledged within one recovery point's time.
+/// Invariant: all acknowledged commits that no secondary Region has were acknowledged within one interval of the RPO.
 package struct RecoveryGate: Sendable {
-  /// Marks that are less than so many nanoseconds apart are kept as one.
+  /// Entries of `marks` that are less than this many nanoseconds apart are merged.
   private static let grain: UInt64 = 1_000_000
 
-  /// In nanoseconds; nil lets everything pass.
+  /// The RPO in nanoseconds, or nil to admit every commit.
   package var bound: UInt64?
   package var plantedBug: GlobalBug?
   /// The highest LSN that a secondary has.
   private var replicated = LSN.zero
   /// The highest LSN that was acknowledged.
   private var admitted = LSN.zero
-  /// Acknowledged LSNs that no secondary has, with when the first of each was; nil where that is not known.
+  /// Groups of acknowledged commits that no secondary has, oldest first.
+  ///
+  /// Each has its last LSN and the time of its first acknowledgment, which is nil if it is unknown.
   private var marks: [(lsn: LSN, at: Instant?)] = []
 
-  /// A gate for a volume whose secondaries have everything.
+  /// Creates a gate for a volume whose secondaries have all commits.
   package init() {}
-  /// A gate for a volume that may have acknowledged anything up to `lsn`, at any time.
+  /// Creates a gate for a volume that may have acknowledged any commit up to `lsn`, at an unknown time.
   package init(after lsn: LSN) { (admitted, marks) = (lsn, [(lsn, nil)]) }
 
-  /// Whether the commit at `lsn` may be acknowledged now; it counts as acknowledged where it may.
+  /// Returns whether the commit at `lsn` may be acknowledged now, and if so records it as acknowledged.
   package mutating func admit(_ lsn: LSN, now: Instant) -> Bool {
     guard lsn > admitted, lsn > replicated else { return true }
     if let bound {
@@ -31,7 +33,8 @@ package struct RecoveryGate: Sendable {
       guard age < bound else { return false }
     }
     admitted = lsn
-    // Once the first one is too old, the times of the others count only when a secondary has it.
+    // Merging is safe, because a group keeps its earliest time. The time of a later group matters only after the
+    // earlier groups have been replicated.
     if let at = marks.last?.at, now.nanoseconds(since: at) < Self.grain || marks.count >= 4096 {
       marks[marks.count - 1].lsn = lsn
     } else {

@@ -2,54 +2,55 @@ import BorealisArchive
 import BorealisCore
 import BorealisVolume
 
-/// One Region of a global database on one opening of its volume: the primary sends, and a secondary follows.
+/// The state machine of one Region in a global database, which sends the log as primary or applies it as secondary.
 ///
-/// It has no clock and no network. Its host calls it on one thread, tells it the records that other Regions have, and
-/// sees to it that no engine writes while this is no primary. Where a call throws, the volume has to be opened anew.
+/// It lasts for as long as its volume is open, and has no access to a clock or the network. Its driver calls it on one
+/// thread, passes it the `GlobalRecord` of other Regions, and ensures that no engine writes unless this Region is the
+/// primary. After any call throws, the volume must be reopened.
 package struct RegionMachine<Volume: RegionVolume> {
-  /// How a secondary is, as its primary sees it.
+  /// The status of a secondary, as known to the primary.
   package struct Secondary: Hashable, Sendable {
-    /// The LSN of this term that it has durably, and when that was committed; nil where it has none.
+    /// The latest commit of this term that is durable on the secondary, or nil if there is none.
     package var position: GlobalPosition?
     package var isConnected = false
     package var isComparing = false
-    /// Whether nothing more is sent until it has taken in what is on its way.
+    /// Whether sending is paused until the secondary acknowledges the batches in flight.
     package var isWindowFull = false
-    /// Bytes of changes that it was sent on this opening.
+    /// The bytes of changes sent to the secondary since the volume was opened.
     package var bytesSent: UInt64 = 0
   }
   /// Why a secondary has stopped mirroring the log of its term.
   package enum Interruption: Sendable {
-    /// The primary's nodes no longer have the records that it lacks.
+    /// The primary's nodes no longer have the records that the secondary needs.
     case logIsGone
-    /// A mini-transaction is too large for its volume, or a gap was used up.
+    /// A mini-transaction is too large for the secondary's volume, or an LSN gap was exhausted.
     case logDoesNotFit
   }
   package typealias Outgoing = (to: String, message: RegionMessage)
 
   package let name: String
-  /// Nil until it has founded a global database, or has heard of one.
+  /// The Region's state, or nil until it has created or joined a global database.
   package private(set) var state: RegionState?
-  /// For its host, who tells people and clears it.
+  /// The reason why mirroring last stopped, which the driver reports and then clears.
   package var interruption: Interruption?
   private let volume: Volume
   private let limits: ReplicationLimits
   private var generator: DeterministicGenerator
-  /// By name.
+  /// The secondaries that have contacted this primary, each with its current session, if any.
   private var secondaries: [(name: String, known: Secondary, source: ReplicationSource?)] = []
   private var follower: VolumeFollower?
-  /// Nil while the volume gives LSNs itself.
+  /// The mirror of the primary's log, or nil while the volume assigns its own LSNs.
   private var mirror: LogMirror?
 
-  /// Reads what the volume says of its Region.
+  /// Loads the Region's state from its volume.
   ///
-  /// - Parameter seed: drawn anew for each opening.
+  /// - Parameter seed: A random number that must differ each time the volume is opened.
   package init(_ name: String, on volume: Volume, limits: ReplicationLimits = ReplicationLimits(), seed: UInt64)
     throws(VolumeError)
   {
     (self.name, self.volume, self.limits, generator) = (name, volume, limits, DeterministicGenerator(seed: seed))
     mirror = try MirrorMark.load(volume.ownPage).map { LogMirror(at: $0, limits) }
-    // A machine before it on the same opening may have left records in flight.
+    // An earlier state machine on the same open volume may have left records in flight.
     if mirror != nil { try volume.flush() }
     state = try RegionState.load(at: volume.vdl, volume.ownPage)
     guard let known = state?.name, known != name else { return }
@@ -58,12 +59,12 @@ package struct RegionMachine<Volume: RegionVolume> {
       advice: "start it with the name of the Region that it belongs to")
   }
   package var isPrimary: Bool { state?.isPrimary == true }
-  /// Whether a secondary compares its pages with the primary's, and the bytes that it has got in this session.
+  /// Whether this secondary is comparing its pages with the primary's, and the bytes received in this session.
   package var following: (isComparing: Bool, bytes: UInt64)? { follower.map { ($0.isComparing, $0.bytesReceived) } }
   package func secondary(_ name: String) -> Secondary { secondaries.first { $0.name == name }?.known ?? Secondary() }
   /// The highest LSN that a secondary has.
   package var replicated: LSN { LSN(secondaries.compactMap(\.known.position?.lsn).max() ?? 0) }
-  /// The recovery point, while there is a secondary that commits can wait for.
+  /// The recovery point objective in nanoseconds, or nil if none is set or commits have no secondary to wait for.
   package var bound: UInt64? {
     guard let record = state?.record, isPrimary, record.members.contains(where: { $0.isCounted && $0.name != name })
     else { return nil }
@@ -72,7 +73,7 @@ package struct RegionMachine<Volume: RegionVolume> {
 
   // MARK: Replication
 
-  /// Takes a message of another Region of the same global database.
+  /// Processes a message from another Region of the same global database.
   package mutating func receive(_ message: RegionMessage, from sender: String, now: Instant, into out: inout [Outgoing])
   {
     guard let state else { return }
@@ -92,7 +93,7 @@ package struct RegionMachine<Volume: RegionVolume> {
       let source = ReplicationSource(
         session: message.session, identity: generator.next(), after: lsn, volume, limits, now: now)
       (secondaries[i].source, secondaries[i].known.isConnected) = (source, source != nil)
-      // It may have come back with another volume, or an empty one.
+      // The known position is replaced, because the secondary may have returned with a different or empty volume.
       secondaries[i].known.position =
         source?.isComparing == false ? lsn.map { GlobalPosition(term, lsn: $0, time: position?.time ?? 0) } : nil
     case .progress(_, _, let position) where isKnown:
@@ -107,7 +108,7 @@ package struct RegionMachine<Volume: RegionVolume> {
     }
     if isKnown { secondaries[i].source?.receive(message.body, now: now) }
   }
-  /// The LSN at which this primary has had the pages of a position; nil where that is not known.
+  /// Returns the LSN at which this primary had the same pages as `position`, or nil if that is unknown.
   private func ownLSN(of position: GlobalPosition, _ state: RegionState) -> LSN? {
     if position.term == state.record.term { return LSN(position.lsn) }
     guard state.record.fork?.holds(position) == true || limits.plantedBug == .rejoinWithoutComparison else {
@@ -115,14 +116,14 @@ package struct RegionMachine<Volume: RegionVolume> {
     }
     return state.position.map { LSN($0.lsn) }
   }
-  /// Has a secondary begin another session at once: the primary has opened its volume anew, and knows none.
+  /// Makes a secondary begin a new session immediately, because the primary lost its sessions when it reopened.
   package mutating func beginSessionAnew() { follower?.giveUp() }
   /// Whether `step` should be called before further messages are given to it.
   package var isFull: Bool { follower?.isFull == true }
 
-  /// Sends or applies what there is; whether more work waits.
+  /// Sends or applies pending changes, and returns whether more work is waiting.
   ///
-  /// It is to be called every few milliseconds.
+  /// Call it every few milliseconds.
   package mutating func step(now: Instant, into out: inout [Outgoing]) throws(VolumeError) -> Bool {
     guard var current = state else { return false }
     guard !current.isPrimary else { return try send(now: now, into: &out) }
@@ -144,7 +145,9 @@ package struct RegionMachine<Volume: RegionVolume> {
     }
     return isBusy == true
   }
-  /// Has a secondary's volume give LSNs itself, until the primary's are above them; its position may move on by that.
+  /// Makes a secondary's volume assign its own LSNs until the primary's LSNs exceed them.
+  ///
+  /// This reopens the volume, and recovery may advance its position.
   package mutating func stopMirroring() throws(VolumeError) {
     guard mirror != nil, let record = state?.record else { return }
     volume.stopReaders()
@@ -165,7 +168,7 @@ package struct RegionMachine<Volume: RegionVolume> {
         try save(state, afterGap: gap)
         isBusy = true
       } else if source.awaitsEndOfComparison, let state {
-        // It has left out the pages of extents that were given back. A commit makes sure that this is durable.
+        // The comparison skipped the pages of freed extents. A commit ensures that their release is durable.
         if limits.plantedBug != .commitBeforeReleaseIsDurable { try save(state) }
         source.endComparison(at: volume.vdl)
       }
@@ -186,10 +189,10 @@ package struct RegionMachine<Volume: RegionVolume> {
     return isBusy
   }
 
-  /// The LSNs from which secondaries may want to go on.
+  /// The LSNs from which secondaries may need to resume.
   private var logNeeded: [LSN] {
     var lsns = secondaries.flatMap { [$0.known.position.map { LSN($0.lsn) }, $0.source?.sent] }
-    // After a switchover those that have not said hello yet are where the term has begun.
+    // After a switchover, the secondaries that have not connected yet are at the beginning of the term.
     if let state, state.record.fork?.isOrderly == true, secondaries.count < state.record.members.count - 1 {
       lsns.append(state.position.map { LSN($0.lsn) })
     }
@@ -208,7 +211,7 @@ package struct RegionMachine<Volume: RegionVolume> {
     }
     state = new
   }
-  /// Changes the record, on the primary; durable on return.
+  /// Changes the `GlobalRecord` if this Region is the primary; the change is durable on return.
   package mutating func change(_ body: (inout GlobalRecord) -> Void) throws(VolumeError) {
     guard var new = state, new.isPrimary else { return }
     body(&new.record)
@@ -218,7 +221,9 @@ package struct RegionMachine<Volume: RegionVolume> {
     secondaries.removeAll { secondary in !new.record.members.contains { $0.name == secondary.name } }
   }
 
-  /// Becomes the primary of a global database of its own, with the pages that it has: at the start, or by detaching.
+  /// Creates a new global database with this Region as its primary and its current pages as the data.
+  ///
+  /// This is also how a Region detaches from an existing global database.
   package mutating func found(at address: String) throws(VolumeError) {
     try stopMirroring()
     if var known = state {
@@ -236,15 +241,15 @@ package struct RegionMachine<Volume: RegionVolume> {
     try save(RegionState(name: name, record: record, position: GlobalPosition(term, lsn: volume.vdl, time: 0)))
   }
 
-  /// Takes in the record of another Region, where that is a later one, or the first that it hears of.
+  /// Adopts another Region's record if it is newer than the current one, or if there is none yet.
   ///
-  /// A primary becomes a secondary by it, so its engines must have ended. A secondary to which the primary has handed
-  /// over becomes the primary.
+  /// This demotes a primary, so its engines must have stopped. A secondary that is the target of a switchover becomes
+  /// the primary.
   package mutating func hear(_ record: GlobalRecord, wallClock: UInt64) throws(VolumeError) {
     guard let known = state?.record else { return try save(RegionState(name: name, record: record)) }
     guard record.supersedes(known), !isPrimary || record.term != known.term else { return }
     if mirror != nil, record.term == known.term {
-      // It goes into the next gap. A Region that starts anew before that hears it again.
+      // The record is saved in the next LSN gap. If the Region restarts before then, it receives the record again.
       state?.record = record
       mirror?.hasUnsavedRecord = true
       return
@@ -252,7 +257,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     try stopMirroring()
     guard var new = state else { return }
     if new.isPrimary { new.position = GlobalPosition(new.record.term, lsn: volume.vdl, time: wallClock) }
-    // The successor keeps the record only as it begins: after a crash between the two it would be no news any more.
+    // The successor saves the record and begins its term in one commit. If these were separate, a crash between them
+    // would leave a record that is no longer newer, and the term would never begin.
     if record.primary == name, let position = new.position, let fork = record.fork, fork.isOrderly, fork.holds(position)
     {
       return try begin(record)
@@ -261,9 +267,10 @@ package struct RegionMachine<Volume: RegionVolume> {
     try save(new)
   }
 
-  /// Makes a secondary the primary, which has all pages up to `lsn`; after that LSN no engine has written here.
+  /// Switches over to a secondary that has all commits up to `lsn`, after which no engine may have written.
   ///
-  /// This Region never writes in its term again once this has returned, and the successor begins when it hears of it.
+  /// Once this returns, this Region never writes in its term again. The successor takes over when it receives the new
+  /// record.
   package mutating func handOver(to successor: String, after lsn: LSN) throws(VolumeError) {
     guard var new = state, new.isPrimary, let position = secondary(successor).position, position.lsn >= lsn.value else {
       throw VolumeError(
@@ -278,7 +285,7 @@ package struct RegionMachine<Volume: RegionVolume> {
     try save(new)
   }
 
-  /// Becomes the primary with the pages that it has, whatever the one before has committed since.
+  /// Fails over to this Region, and abandons any commits of the former primary that it has not received.
   package mutating func promote() throws(VolumeError) {
     try stopMirroring()
     guard let position = state?.position, var record = state?.record, !isPrimary else {
@@ -289,7 +296,7 @@ package struct RegionMachine<Volume: RegionVolume> {
     record.fork = GlobalRecord.Fork(term: position.term, lsns: position.lsn...position.lsn, isOrderly: false)
     if limits.plantedBug != .promoteWithoutTerm { record.term = nextTerm(after: record.term) }
     record.primary = name
-    // Commits must not wait for Regions that may have been lost with the primary; each counts again once it follows.
+    // Commits must not wait for Regions that may have failed with the primary; each counts again once it replicates.
     for i in record.members.indices { record.members[i].isCounted = false }
     try begin(record)
   }
@@ -297,9 +304,10 @@ package struct RegionMachine<Volume: RegionVolume> {
     guard var new = state else { return }
     if limits.plantedBug == .promoteWithSpool { new.unapplied = 0 }
     try VolumeFollower.applySpool(&new, volume, limits)
-    // A comparison that was under way has left its part there.
+    // An unfinished comparison may have left data in the spool.
     try volume.release(RegionState.spool, within: 0..<UInt64.max)
-    // The others void what they have had in flight, and can mirror the term from its beginning where that lies above.
+    // The other Regions void the LSNs that they had in flight. Skipping twice the LAL starts the term above those, so
+    // that they can mirror it from its beginning.
     for _ in 0..<4 {
       try volume.commit(MirrorMark.clearing(pageSize: volume.pageSize), afterGap: volume.stride, isWhole: true)
     }

@@ -1,30 +1,33 @@
 import BorealisCore
 
-/// What a secondary and its primary say to each other, in a session that the secondary begins.
+/// A replication message between a secondary Region and its primary, in a session that the secondary starts.
 ///
-/// Nothing is sent twice: where a message is lost, the secondary begins another session from what it has durably.
-/// `Documentation/Internals/Formats-Archive.md` has the bytes.
+/// Data is never retransmitted within a session. If a message is lost, the secondary starts a new session from its
+/// durable position. `Documentation/Internals/Formats-Archive.md` specifies the format.
 package struct RegionMessage: Hashable, Sendable {
   package enum Body: Hashable, Sendable {
-    /// The secondary begins: it takes this term, and its pages show a position. Without one they are to be compared.
+    /// Starts a session with the secondary's term and position; a nil position requests a comparison of all pages.
     case hello(Term, GlobalPosition?)
-    /// The digests of all pages that it has in a range, which begins where the list before has ended.
+    /// The digests of the secondary's pages in a range that begins where the previous list ended.
     case digests(number: UInt32, DigestList)
-    /// It has taken in so many parcels and has sent so many lists, and its pages show a position durably.
+    /// The numbers of batches that the secondary has received and of lists that it has sent, and its durable position.
     case progress(parcels: UInt64, lists: UInt32, GlobalPosition?)
-    /// The primary sends changes (`PageChanges`), and says how many lists it has compared, where it wants any.
+    /// A replication batch (`PageChanges`) from the primary.
     ///
-    /// `source` is drawn for each answer to a hello: one that came twice may have been answered twice.
+    /// `compared` is the number of digest lists processed, or nil if the primary needs none. `source` is random for
+    /// each response to `hello`, because a duplicated `hello` may be answered twice.
     case parcel(source: UInt64, number: UInt64, compared: UInt32?, changes: [UInt8])
-    /// The primary does not know the session, or cannot go on with it; where its log is gone, pages have to be
-    /// compared.
+    /// The primary does not know the session or cannot continue it; pages must be compared if its log is insufficient.
     case reset(needsComparison: Bool)
-    /// The secondary needs LSNs: a gap while it mirrors the log, and else that the log goes on well above its own.
+    /// The secondary asks the primary to skip LSNs.
+    ///
+    /// Nil requests an LSN gap for a secondary that mirrors the log. Otherwise the log must continue well above the
+    /// given LSN, which is the secondary's own next LSN.
     case wish(above: LSN?)
   }
   private static let version: UInt8 = 1
 
-  /// Drawn by the secondary; it is the key of the digests, too.
+  /// A random number that the secondary chooses, which is also the key of the page digests.
   package var session: UInt64
   package var body: Body
 
@@ -68,7 +71,7 @@ package struct RegionMessage: Hashable, Sendable {
     }
     return b
   }
-  /// Reads a message; nil where it is of a later version, or is none.
+  /// Decodes a message, and returns nil if it is malformed or has an unknown version.
   package init?(_ bytes: [UInt8]) {
     let message = bytes.decoded { r throws(DecodeError) -> RegionMessage? in
       let (version, kind, session) = (try r.u8(), try r.u8(), try r.u64())
@@ -118,7 +121,7 @@ extension [UInt8] {
     appendInteger(term.generation)
     appendInteger(term.nonce)
   }
-  /// Generation 0 stands for none.
+  /// Encodes nil as generation 0.
   mutating func append(_ position: GlobalPosition?) {
     append(position?.term ?? Term(generation: 0, nonce: 0))
     appendInteger(position?.lsn ?? 0)

@@ -2,12 +2,12 @@ import BorealisArchive
 import BorealisCore
 import BorealisVolume
 
-/// What a Region keeps on its own volume about its place in a global database.
+/// A Region's membership and replication position in a global database, stored on its own volume.
 ///
-/// It changes in the same mini-transaction as the pages that it speaks of, so no crash separates the two.
-/// `Documentation/Internals/Formats-Archive.md` has the bytes.
+/// It changes in the same mini-transaction as the pages that it describes, so the two are consistent after a crash.
+/// `Documentation/Internals/Formats-Archive.md` specifies the format.
 package struct RegionState: Hashable, Sendable {
-  /// The object that holds it, and the one that holds changes which are too many for one mini-transaction.
+  /// The object that stores the state, and the one that buffers changes that are too large for one mini-transaction.
   package static let (object, spool) = (ObjectID(.max - 1), ObjectID(.max - 2))
   private static let magic: UInt64 = 0x4E4F_4947_4552_4252
   private static let version: UInt32 = 1
@@ -16,18 +16,18 @@ package struct RegionState: Hashable, Sendable {
   /// The Region's name.
   package var name: String
   package var record: GlobalRecord
-  /// What a secondary's pages show, and nil until it has them all; on the primary, where its term has begun.
+  /// The commit that a secondary's pages match (nil during the initial copy), or the start of a primary's term.
   package var position: GlobalPosition?
-  /// Bytes in the spool that have to be applied before the pages show `position`.
+  /// The number of bytes in the spool that must be applied before the pages match `position`.
   package var unapplied: UInt64 = 0
 
   package var isPrimary: Bool { record.primary == name && position?.term == record.term }
-  /// Whether its pages are a state that the database has had.
+  /// Whether the pages are consistent, that is, equal to a state that the database has had.
   package var isWhole: Bool { position != nil && unapplied == 0 }
 
   package var encoded: [UInt8] {
     var body: [UInt8] = []
-    // What changes with each commit comes first, and has a fixed size.
+    // The fields that change with each commit come first and have a fixed size.
     body.append(position)
     body.appendInteger(unapplied)
     body.append(text: name)
@@ -52,7 +52,7 @@ package struct RegionState: Hashable, Sendable {
     bytes.appendInteger(UInt32(body.count))
     return bytes + body
   }
-  /// Adds writing it to a mini-transaction.
+  /// Adds the writes that store this state to a mini-transaction.
   func write(into transaction: inout MiniTransaction) {
     let (bytes, size) = (encoded, transaction.pageSize)
     for start in stride(from: 0, to: bytes.count, by: size) {
@@ -61,7 +61,7 @@ package struct RegionState: Hashable, Sendable {
     }
   }
 
-  /// Reads a volume's state; nil where it has never been a Region's.
+  /// Reads a volume's state, and returns nil if the volume has never belonged to a global database.
   package static func load(_ read: (PageID) throws(VolumeError) -> [UInt8]) throws(VolumeError) -> RegionState? {
     var bytes = try read(PageID(object: object, index: 0))
     let size = bytes.count
@@ -101,6 +101,6 @@ extension RegionState {
 }
 
 extension ObjectID {
-  /// Whether all Regions have the same pages of it; the others are each volume's own matter.
+  /// Whether the object is replicated between Regions; all other objects are local to each volume.
   package var isShared: Bool { self != .catalog && self < Inheritance.firstReserved }
 }

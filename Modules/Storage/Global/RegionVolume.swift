@@ -3,37 +3,37 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// A Region's own volume, open for writing, as replication uses it; its calls block.
+/// The blocking operations that replication needs from a Region's volume, which is open for writing.
 ///
-/// The host of a Region gives it the real one, and the simulator one in memory.
+/// The driver of a Region provides the real volume, and the simulator provides one in memory.
 package protocol RegionVolume: AnyObject {
   var pageSize: Int { get }
   /// Everything at or below is durable.
   var vdl: LSN { get }
-  /// The first pages from `page` on that may hold something, 256 at most; only those of shared objects.
+  /// Returns the first span of up to 256 replicated pages at or after `page` that may contain data.
   ///
-  /// It may go by mini-transactions that are not durable yet.
+  /// The result may reflect mini-transactions that are not durable yet.
   func span(from page: PageID) -> PageSpan?
   /// Calls `body` with each whole page of a span, as it was at some durable LSN that is not below `lsn`.
   func read(_ span: PageSpan, notBefore lsn: LSN, _ body: (PageID, UnsafeRawBufferPointer) -> Void) throws(VolumeError)
-  /// The pages that are given room, and give it back, together with this one.
+  /// Returns the page indexes of the extent that contains `page`, which are allocated and freed together.
   func extent(of page: PageID) -> Range<UInt64>
-  /// The durable records above an LSN, in order; nil where that is no point of this volume's log.
+  /// Returns a cursor over the durable records above `lsn`, or nil if `lsn` is not a position in this volume's log.
   func log(after lsn: LSN) -> (any RegionLog)?
-  /// Has the log above the lowest of these LSNs kept, as far as it is still there and commits do not suffer.
+  /// Asks the nodes to retain the log above the lowest of `lsns`, if it still exists and commits are not affected.
   func holdLog(after lsns: [LSN])
 
-  /// Applies a mini-transaction; it is durable on return, and so are all before it.
+  /// Commits a mini-transaction, which is durable on return, as are all earlier ones.
   ///
   /// - Parameters:
-  ///   - gap: LSNs that are left out before it at least; `stride` at most.
-  ///   - isWhole: whether the shared pages are a state of the database afterwards, which a backup may restore.
+  ///   - gap: The minimum number of LSNs to skip before it, which must not exceed `stride`.
+  ///   - isWhole: Whether the replicated pages are consistent afterward, so that a backup may restore this commit.
   func commit(_ transaction: borrowing MiniTransaction, afterGap gap: UInt64, isWhole: Bool) throws(VolumeError)
-  /// Has the next record of each extent come after a gap: a secondary may not have given the extent room.
+  /// Leaves an LSN gap before the next record of every extent, because a secondary may not have allocated it yet.
   func leaveGapsAnew()
-  /// Gives back the room of the extents that lie within these pages of an object, which read as zeros then.
+  /// Frees the extents that lie within these pages of an object, which then read as zeros.
   func release(_ object: ObjectID, within pages: Range<UInt64>) throws(VolumeError)
-  /// Returns when no instance reads the volume any more; they are started anew once its pages are whole.
+  /// Stops all reader instances and waits for them; they are restarted once the pages are consistent.
   func stopReaders()
 
   // MARK: Mirroring
@@ -41,30 +41,32 @@ package protocol RegionVolume: AnyObject {
   /// The last record that was issued, and the lowest LSN that the next one can have.
   var lastRecord: LSN { get }
   var nextLSN: LSN { get }
-  /// LAL: no LSN is issued further than this beyond VDL.
+  /// The LSN allocation limit (LAL): no LSN is assigned further than this beyond the VDL.
   var allocationLimit: UInt64 { get }
-  /// Bytes of the largest mini-transaction that it takes.
+  /// The maximum size of a mini-transaction in bytes.
   var transactionBytesMax: Int { get }
-  /// Whether the extent of a page has room, after all that was issued.
+  /// Whether the extent of a page is allocated, taking all issued records into account.
   func isMapped(_ page: PageID) -> Bool
-  /// Issues records under the LSNs that they have; false where it cannot. From then on `commit` is refused.
+  /// Issues records with their given LSNs, or returns false if it cannot.
+  ///
+  /// Afterward, `commit` is refused.
   func mirror(_ transaction: borrowing MirroredTransaction) throws(VolumeError) -> Bool
-  /// Returns when all that was issued is durable.
+  /// Waits until all issued records are durable.
   func flush() throws(VolumeError)
-  /// `commit` while it mirrors, of so many records at most; with `mapsOnly` it only gives the pages' extents room.
+  /// Commits at most `recordsMax` local records while mirroring; with `mapsOnly`, it only allocates their extents.
   func commitInGap(_ transaction: borrowing MiniTransaction, recordsMax: Int, mapsOnly: Bool) throws(VolumeError)
-  /// What somebody else in the Region wants to have written while it mirrors.
+  /// A write by another component of the Region, such as the archiver, that is waiting for an LSN gap.
   var waitingWrite: PageWrite? { get }
   func noteWritten(_ write: PageWrite)
-  /// Ends the mirroring by an opening that voids all that may be in flight; it may find more of the log than this one.
+  /// Ends mirroring with a recovery that voids all LSNs that may be in flight, and that may find a higher VDL.
   func openAnew() throws(VolumeError)
 }
 
 extension RegionVolume {
-  /// The LSNs that one mini-transaction leaves out at most.
+  /// The maximum number of LSNs that one mini-transaction may skip.
   var stride: UInt64 { allocationLimit / 2 }
 
-  /// One of the Region's own pages.
+  /// Reads a page that is local to this Region.
   func ownPage(_ page: PageID) throws(VolumeError) -> [UInt8] {
     var bytes: [UInt8] = []
     try read(PageSpan(first: page, count: 1), notBefore: vdl) { bytes = Array($1) }
@@ -72,7 +74,7 @@ extension RegionVolume {
   }
 }
 
-/// Bytes for the beginning of one of a Region's own pages.
+/// A write to the beginning of a page that is local to a Region.
 package struct PageWrite: Hashable, Sendable {
   package let page: PageID
   package let bytes: [UInt8]
@@ -80,65 +82,65 @@ package struct PageWrite: Hashable, Sendable {
   package init(_ page: PageID, _ bytes: [UInt8]) { (self.page, self.bytes) = (page, bytes) }
 }
 
-/// A place in a volume's durable log that moves on.
+/// A forward cursor in a volume's durable log.
 package protocol RegionLog: AnyObject {
-  /// Calls `body` with the next records that are at hand and their payloads, for as long as it says true.
+  /// Calls `body` with each available record and its payload, until `body` returns false.
   func read(_ body: (RecordHeader, UnsafeRawBufferPointer) -> Bool)
-  /// Whether the next record cannot be had any more.
+  /// Whether the next record can no longer be obtained.
   var isLost: Bool { get }
 }
 
-/// Sizes and times of replication; the simulator takes small ones.
+/// The sizes and timeouts of replication, which the simulator reduces.
 package struct ReplicationLimits: Sendable {
-  /// Bytes of a parcel, about, and of those that may be on their way.
+  /// The target size of a replication batch, and the limit on unacknowledged batches, in bytes.
   package var (parcelBytes, windowBytes) = (256 << 10, 8 << 20)
-  /// LSNs that a primary leaves out for a secondary's own records, and how many of those are in flight at most.
+  /// The size of an LSN gap, and the maximum number of a secondary's own records that are in flight in it.
   ///
-  /// Each start of the secondary within a gap takes that many of it.
+  /// Each restart of the secondary within a gap consumes `gapRecords` of its LSNs.
   package var (gap, gapRecords): (UInt64, Int) = (512, 32)
-  /// Bytes of log that a secondary puts into one mini-transaction while it does not mirror; more go through its spool.
+  /// The maximum bytes of log per mini-transaction of a secondary that is not mirroring; larger changes are spooled.
   package var transactionBytes = 32 << 20
-  /// Pages in a list of digests, and lists that may wait for the primary.
+  /// The number of pages per digest list, and the maximum number of lists that await comparison.
   package var (listPages, lists) = (2048, UInt32(16))
-  /// Nanoseconds between two signs of life, and without one after which a session is given up.
+  /// The heartbeat interval, and the time without a message after which a session ends, in nanoseconds.
   package var (heartbeat, silence): (UInt64, UInt64) = (250_000_000, 5_000_000_000)
   package var plantedBug: GlobalBug?
 
   package init() {}
 }
 
-/// Faults that are planted to show that the simulator finds them.
+/// Deliberate defects with which tests prove that the simulator's checkers work.
 package enum GlobalBug: String, CaseIterable, Sendable {
   /// A secondary applies changes that end within a mini-transaction of the primary.
   case applyWithoutCommit
-  /// It goes on after a parcel was lost.
+  /// A secondary continues its session after a replication batch was lost.
   case skipLostParcel
   /// A comparison counts as done before the log has reached the last page that was read.
   case commitBeforeLogCatchesUp
-  /// A Region that has had commits of its own takes the new primary's log without a comparison.
+  /// A Region that has diverged applies the new primary's log without a comparison.
   case rejoinWithoutComparison
-  /// A Region becomes the primary within the term of the one before.
+  /// A Region becomes the primary without starting a new term.
   case promoteWithoutTerm
   /// A Region becomes the primary while changes wait in its spool.
   case promoteWithSpool
-  /// A secondary takes the parcels of two answers to the same hello for those of one.
+  /// A secondary mixes the batches of two responses to the same `hello`.
   case mixSources
-  /// A comparison counts as done before the releases are durable for which it has left pages out.
+  /// A comparison counts as done before the release of the extents that it skipped is durable.
   case commitBeforeReleaseIsDurable
-  /// The gate goes by the latest commit that no secondary has, and not by the earliest.
+  /// `RecoveryGate` uses the age of the latest unreplicated commit instead of the earliest.
   case gateForgetsEarliest
-  /// A secondary opens a gap whenever it has something to write, and so not again after a crash.
+  /// A secondary opens a gap only if it has something to write, which is not repeatable after a crash.
   case openGapAtWill
-  /// An opening within a gap voids nothing.
+  /// A recovery within an LSN gap voids nothing.
   case voidNothingInGap
-  /// Each opening of a secondary voids all that it can.
+  /// Every recovery of a secondary voids the full range of LSNs.
   case followerVoidsAboveVDL
-  /// The opening with which a secondary ends its mirroring voids nothing.
+  /// The recovery with which a secondary ends mirroring voids nothing.
   case promoteWithoutJump
-  /// An opening that voids nothing leaves the ranges of earlier ones out of its list.
+  /// A recovery that voids nothing omits the truncation ranges of earlier recoveries from its list.
   case rejoinWithoutOwnRanges
   /// The primary sends records that are not durable yet.
   case shipAboveVDL
-  /// The primary does not have its nodes keep the log that a secondary lacks.
+  /// The primary does not make its nodes retain the log that a secondary still needs.
   case foldAboveFloor
 }

@@ -3,46 +3,48 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// The primary's side of one session: it sends a secondary the durable log, and first the pages that differ.
+/// The primary Region's side of one replication session, which sends the durable log to a secondary.
 ///
-/// Pages are read while commits go on, each no older than the log that was sent before it. The log from the beginning
-/// of the comparison follows them, and only once that has passed the last read is a commit named to the secondary.
+/// If the secondary's position is not in the log, the session first compares page digests and sends the pages that
+/// differ. Those pages are read while commits continue, each no older than the log that was sent before it. The log is
+/// sent from the start of the comparison on. A commit is announced to the secondary only after the log has passed the
+/// last page read, because the pages are not consistent before that.
 struct ReplicationSource {
-  /// How far the pages have been compared.
+  /// The progress of the page comparison.
   private struct Comparison {
     var cursor = DigestList.firstPage
     var lists: [DigestList] = []
     var (received, done): (UInt32, UInt32) = (0, 0)
   }
   let session: UInt64
-  /// Tells its parcels from those of another source for the same session.
+  /// Distinguishes this source's batches from those of another source for the same session.
   private let identity: UInt64
   private let limits: ReplicationLimits
   private let log: any RegionLog
   private var comparison: Comparison?
-  /// No commit below this LSN is named.
+  /// The lowest LSN that may be announced as a commit.
   private var wholeFrom: LSN
-  /// The last record that was sent, and its time, where it ends a mini-transaction; and the last commit that was named.
+  /// The last record that was sent; `commitTime` is its time, or nil unless it ends a mini-transaction.
   private(set) var sent: LSN
   private var commitTime: UInt64? = 0
   private var named: LSN?
   private var lastDiscard: PageID?
-  /// The LSN that the secondary takes the next change to have.
+  /// The LSN that the secondary will assume for the next change.
   private var expected: LSN?
-  /// Whether the secondary waits for a gap; and where it does not mirror, the LSN to which its own have come.
+  /// Whether the secondary has requested an LSN gap; one that is not mirroring reports its next LSN instead.
   private var wantsGap = false
   private var ownLSN: LSN?
-  /// The sizes of the parcels that are on their way, and the number of the next one.
+  /// The sizes of the unacknowledged batches, oldest first.
   private var underWay: [Int] = []
   private var nextParcel: UInt64 = 0
   private var sentAt: Instant?
   private var heardAt: Instant
-  /// Bytes of all its parcels.
+  /// The total size of the changes that were sent.
   private(set) var bytesSent: UInt64 = 0
-  /// What the secondary has to be told, where the session cannot go on.
+  /// The message that ends the session, or nil while the session can continue.
   private(set) var end: RegionMessage?
 
-  /// Goes on after an LSN that the secondary's pages show, or compares them where that is nil or not in the log.
+  /// Resumes after the secondary's position `lsn`, or starts a comparison if that is nil or not in the log.
   init?(
     session: UInt64, identity: UInt64, after lsn: LSN?, _ volume: some RegionVolume, _ limits: ReplicationLimits,
     now: Instant
@@ -59,10 +61,10 @@ struct ReplicationSource {
   }
   var isComparing: Bool { named == nil && comparison != nil }
   var isWindowFull: Bool { underWay.reduce(0, +) >= limits.windowBytes }
-  /// Whether all pages are compared, and it waits to be told an LSN that lies after all that it has seen of them.
+  /// Whether all pages have been compared, so that `endComparison` must supply an LSN after all page reads.
   var awaitsEndOfComparison: Bool { wholeFrom == .max && comparison.map { $0.cursor >= DigestList.endOfPages } == true }
   mutating func endComparison(at lsn: LSN) { wholeFrom = limits.plantedBug == .commitBeforeLogCatchesUp ? sent : lsn }
-  /// The LSNs that the primary has to leave out now, so that the secondary can mirror the log or go on doing so.
+  /// Returns the number of LSNs that the primary must skip now so that the secondary can mirror the log, or nil.
   mutating func takeWish(_ volume: some RegionVolume) -> UInt64? {
     if let ownLSN, !isComparing || awaitsEndOfComparison, volume.vdl < ownLSN.advanced(by: volume.stride / 2) {
       return volume.stride
@@ -91,7 +93,7 @@ struct ReplicationSource {
     end = RegionMessage(session, .reset(needsComparison: needsComparison))
   }
 
-  /// Makes the next parcel, where there is something to say; also whether more work waits.
+  /// Returns the next batch if there are changes or a heartbeat is due, and whether more work is waiting.
   mutating func step(_ volume: some RegionVolume, now: Instant) throws(VolumeError) -> (
     parcel: RegionMessage?, isBusy: Bool
   ) {
@@ -101,11 +103,11 @@ struct ReplicationSource {
     var (changes, isBusy) = ([UInt8](), false)
     let before = comparison?.done
     if !isWindowFull {
-      // The secondary can mirror the log from the first commit that is named.
+      // The secondary can mirror the log from the first announced commit, so that is sent as early as possible.
       appendCommit(to: &changes)
       appendLog(to: &changes, volume)
       isBusy = changes.count >= limits.parcelBytes
-      // The log goes first, since the nodes keep only so much of it.
+      // The log has priority, because the nodes retain only a limited amount of it.
       if !isBusy { isBusy = try appendDifferences(to: &changes, volume) }
       appendCommit(to: &changes)
     }
@@ -134,12 +136,12 @@ struct ReplicationSource {
         expected = record.isConsistencyPoint ? nil : record.lsn.advanced(by: 1)
         lastDiscard = record.kind == .discard ? record.page : nil
       } else if record.page == Inheritance.headerPage {
-        // A backtrack changes what the volume shows without a record for each page.
+        // A backtrack changes the volume's contents without a record for each page.
         reset(needsComparison: true)
         return false
       } else if record.page.object == .catalog, record.page.index > 0, record.isConsistencyPoint, let page = lastDiscard
       {
-        // Only the mini-transaction that gives an extent back ends with its entry of the catalog.
+        // Only a mini-transaction that frees an extent ends with the extent's catalog entry.
         let extent = volume.extent(of: page)
         let first = PageID(object: page.object, index: extent.lowerBound)
         PageChanges.append(.release(first, count: extent.upperBound - extent.lowerBound), to: &changes)
@@ -158,7 +160,7 @@ struct ReplicationSource {
 
   // MARK: Pages that differ
 
-  /// Compares the next pages of the first list; whether there was anything to do.
+  /// Compares the next pages of the oldest digest list, and returns whether there was a list.
   private mutating func appendDifferences(to changes: inout [UInt8], _ volume: some RegionVolume) throws(VolumeError)
     -> Bool
   {
@@ -174,7 +176,7 @@ struct ReplicationSource {
       (state.cursor, state.done) = (list.end, state.done + 1)
       return true
     }
-    // The run ends where either side begins or ends to have pages.
+    // The range ends at the next span boundary of either side.
     let limit = PageID(object: first.object, index: first.index + UInt64(max(1, limits.parcelBytes / volume.pageSize)))
     let end = [own?.first, own?.end, theirs?.first, theirs?.end, list.end].compactMap(\.self).filter { $0 > first }
       .reduce(limit, min)

@@ -3,15 +3,18 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// A secondary's side of one session: it takes the primary's changes, and has its volume show them commit by commit.
+/// A secondary Region's side of one replication session, which applies the primary's changes commit by commit.
 ///
-/// The log goes to a `LogMirror`. The pages of a comparison are in no log, so the volume takes them under LSNs of its
-/// own, and mirrors again from the first commit that lies above those. Meanwhile it goes from one state of the primary
-/// to a later one in a single mini-transaction, with its new position. Changes that are too many for one wait in a
-/// spool on the volume until the last has come, and are then applied from there, also after a crash. So a Region that
-/// has had all pages once can take over at every moment. Only its first copy goes straight to the pages.
+/// Normally the log is passed to a `LogMirror`, which keeps the primary's LSNs. The page images from a comparison are
+/// in no log, so the volume writes them with its own LSNs, and resumes mirroring at the first commit above those. Until
+/// then, each mini-transaction moves the volume from one state of the primary to a later one and stores the new
+/// position.
+///
+/// Changes that are too large for one mini-transaction are collected in a spool object on the volume. They are applied
+/// once they are complete, and again after a crash. A Region that has finished its initial copy can therefore be
+/// promoted at any time. Only the initial copy is written directly to the pages.
 struct VolumeFollower {
-  /// A commit among the pending changes, with the offset of its end and the weight up to there.
+  /// A commit in `pending`, with its end offset and the estimated bytes of log (`weight`) up to that offset.
   private typealias Commit = (lsn: LSN, time: UInt64, end: Int, weight: Int)
 
   let session: UInt64
@@ -20,28 +23,28 @@ struct VolumeFollower {
   private let wantsComparison: Bool
   private var helloAt: Instant?
   private var heardAt: Instant
-  /// The source of its first parcel, which has to be that of all.
+  /// The source identity of the first batch, which all later batches must match.
   private var source: UInt64?
-  /// The parcels that it has taken in, and those that the primary was told of.
+  /// The numbers of batches that have been received and that have been acknowledged.
   private var (parcels, told): (UInt64, UInt64) = (0, 0)
-  /// The lists that were sent and compared, and the page with which the next one begins; nil while none is wanted.
+  /// The numbers of digest lists sent and compared, and the first page of the next list; nil without a comparison.
   private var comparison: (sent: UInt32, done: UInt32, cursor: PageID)?
-  /// Changes that are not applied, with the bytes of log that they make.
+  /// The changes that have not been applied; `weight` estimates the bytes of log that they will produce.
   private var pending: [UInt8] = []
   private var weight = 0
   private var commits: [Commit] = []
   private var isMirroring = false
-  /// When it has last asked for a gap.
+  /// The time of the last request for an LSN gap.
   private var wishedAt: Instant?
-  /// Whether the session cannot go on while the volume mirrors.
+  /// Whether the volume must stop mirroring before replication can continue.
   private(set) var needsOwnLSNs = false
-  /// Bytes in the spool, which are whole pages; nil while the changes up to the next commit need not go there.
+  /// The bytes in the spool, a multiple of the page size; nil unless the changes up to the next commit are spooled.
   private var spooled: UInt64?
   /// Whether a commit of this session was applied.
   private var hasCommit = false
-  /// Bytes of all its parcels.
+  /// The total size of the changes that were received.
   private(set) var bytesReceived: UInt64 = 0
-  /// Nil while it can go on; else whether the next session has to compare pages.
+  /// Whether the next session must compare pages, or nil while this session can continue.
   private(set) var end: Bool?
 
   init(session: UInt64, term: Term, wantsComparison: Bool, _ limits: ReplicationLimits, now: Instant) {
@@ -72,10 +75,10 @@ struct VolumeFollower {
     }
   }
   mutating func giveUp() { end = end ?? (wantsComparison && !hasCommit) }
-  /// Whether it should apply what it has before it takes more in.
+  /// Whether the pending changes should be applied before more are received.
   var isFull: Bool { end == nil && weight >= limits.transactionBytes / 2 && !(isMirroring && commits.isEmpty) }
 
-  /// Applies what has come, and says what the primary has to hear; whether more work waits.
+  /// Applies received changes, appends messages for the primary to `out`, and returns whether more work is waiting.
   mutating func step(
     _ state: inout RegionState, _ mirror: inout LogMirror?, _ volume: some RegionVolume, now: Instant,
     into out: inout [RegionMessage]
@@ -100,7 +103,7 @@ struct VolumeFollower {
       wishedAt = now
       out.append(RegionMessage(session, .wish(above: nil)))
     }
-    // The primary hears of its LSNs before it gets the last list.
+    // The primary must learn this volume's next LSN before it receives the last digest list.
     if !isMirroring, told < parcels { out.append(RegionMessage(session, .wish(above: volume.nextLSN))) }
     let isBusy = try sendDigests(volume, into: &out)
     if told < parcels {
@@ -118,14 +121,14 @@ struct VolumeFollower {
     (weight, hasCommit) = (weight - commit.weight, true)
   }
 
-  // MARK: Under LSNs of its own
+  // MARK: Applying changes with local LSNs
 
-  /// Applies what has come, up to a commit from which the volume can mirror the log; nil where there is none.
+  /// Applies received changes until mirroring can begin, and returns the mirror, or nil if it cannot begin yet.
   private mutating func apply(_ state: inout RegionState, _ volume: some RegionVolume) throws(VolumeError) -> LogMirror?
   {
     while let last = commits.last {
       let ahead = commits.first { $0.lsn > volume.nextLSN.advanced(by: volume.stride / 4) }
-      // A backup is to name that commit by the primary's LSN alone.
+      // The commit at which mirroring begins must appear in the backup only with the primary's LSN.
       try apply(through: ahead ?? last, isNamed: ahead == nil, &state, volume)
       guard let ahead, let position = state.position else { continue }
       if let mirror = try LogMirror.begin(at: position, timestamp: ahead.time, volume, limits) { return mirror }
@@ -137,7 +140,7 @@ struct VolumeFollower {
       let count = pending.count / volume.pageSize * volume.pageSize
       if count > 0 { try spool(Array(pending[..<count]), with: nil, volume) }
       pending.removeFirst(count)
-      // What stays is less than a page, may begin within an entry, and goes to the spool with the next commit.
+      // The remainder is less than a page and may begin within an entry. It is spooled with the next commit.
       spooled = (spooled ?? 0) + UInt64(count)
     }
     weight = 0
@@ -148,7 +151,7 @@ struct VolumeFollower {
   )
     throws(VolumeError)
   {
-    // What readers have in memory may be of a history that the new pages are not.
+    // The readers' caches may hold data from a history that diverges from the new pages.
     if !hasCommit, comparison != nil || state.position?.term != term { volume.stopReaders() }
     var next = state
     next.position = GlobalPosition(
@@ -166,9 +169,9 @@ struct VolumeFollower {
     drop(through: commit)
     try Self.applySpool(&state, isNamed: isNamed, volume, limits)
   }
-  /// Applies whole entries as one mini-transaction, with the state that the pages show then where they show one.
+  /// Applies complete entries and `state`, if given, as one mini-transaction.
   ///
-  /// Then it gives back the room that the primary has given back.
+  /// It then frees the extents that the primary has freed.
   private static func apply(_ changes: [UInt8], with state: RegionState?, isNamed: Bool, _ volume: some RegionVolume)
     throws(VolumeError)
   {
@@ -181,7 +184,7 @@ struct VolumeFollower {
         PageChanges.add(entry, to: &transaction, scratch: scratch)
         switch entry {
         case .release(let page, let count): releases.append((page.object, page.index..<page.index + count))
-        // An extent that is written again keeps its room.
+        // An extent that is written again stays allocated.
         case .change(let page, let kind, _):
           if kind != .discard { releases.removeAll { $0.object == page.object && $0.pages.contains(page.index) } }
         case .commit, .next: break
@@ -212,7 +215,7 @@ struct VolumeFollower {
     state?.write(into: &transaction)
     try volume.commit(transaction, afterGap: 0, isWhole: true)
   }
-  /// Applies the spool of a state that has one, from its beginning, and gives its room back.
+  /// Applies the spool from its beginning if `state` has unapplied changes, and then frees the spool.
   static func applySpool(
     _ state: inout RegionState, isNamed: Bool = true, _ volume: some RegionVolume, _ limits: ReplicationLimits
   )
@@ -221,7 +224,7 @@ struct VolumeFollower {
     guard state.unapplied > 0 else { return }
     volume.stopReaders()
     let size = UInt64(volume.pageSize)
-    // The smallest entries make some ten times their bytes of log.
+    // The smallest entries produce about ten times their size in log.
     let portion = max(1, UInt64(limits.transactionBytes / 32) / size)
     var (rest, read): ([UInt8], UInt64) = ([], 0)
     while read < state.unapplied {
@@ -239,7 +242,7 @@ struct VolumeFollower {
     state = next
     try volume.release(RegionState.spool, within: 0..<UInt64.max)
   }
-  /// Takes the whole entries off the front, and applies them in parts that each fit a mini-transaction.
+  /// Removes the complete entries from the start of `bytes`, and applies them in as many mini-transactions as needed.
   private static func applyInParts(_ bytes: inout [UInt8], _ volume: some RegionVolume, _ limits: ReplicationLimits)
     throws(VolumeError)
   {
@@ -262,7 +265,7 @@ struct VolumeFollower {
 
   // MARK: Digests
 
-  /// Sends the next list, where the primary wants one; whether it has.
+  /// Sends the next digest list if the primary can accept one, and returns whether it did.
   private mutating func sendDigests(_ volume: some RegionVolume, into out: inout [RegionMessage]) throws(VolumeError)
     -> Bool
   {
@@ -279,7 +282,7 @@ struct VolumeFollower {
       try volume.read(span, notBefore: volume.vdl) { [session] _, bytes in
         listed.digests.append(DigestList.digest(bytes, key: session))
       }
-      // Extents that were given room and hold nothing need no word.
+      // Omitted pages count as zeros, so allocated but empty pages at the end need no digests.
       while listed.digests.last == 0 { listed.digests.removeLast() }
       if !listed.digests.isEmpty { list.spans.append(listed) }
       (cursor, count) = (span.end, count + span.count)
