@@ -1,41 +1,39 @@
-/// What is known of an inode.
+/// The attributes of an inode, comparable to `struct stat`.
 public struct FileAttributes: Hashable, Sendable {
   /// The inode's number.
   public var inode: InodeNumber
-  /// File, directory or symbolic link; never changes.
+  /// The type of the inode, which never changes.
   public var type: FileType
-  /// Permission bits, 0...0o7777; kept, not enforced.
+  /// The permission bits in 0...0o7777, which are stored but not enforced.
   public var mode: UInt16
-  /// Names of the file; 0 where it is only open still.
-  ///
-  /// A directory has 1.
+  /// The number of hard links, which is 0 for an open file that was unlinked, and 1 for a directory.
   public var links: UInt32
-  /// Owner.
+  /// The owner's user ID.
   public var uid: UInt32
-  /// Group of the owner.
+  /// The owner's group ID.
   public var gid: UInt32
-  /// Bytes; of a directory 0, of a symbolic link those of its target.
+  /// The size in bytes, which is 0 for a directory and the length of the target for a symbolic link.
   public var size: UInt64
-  /// Last change of the data, in nanoseconds since 1970.
+  /// The time of the last change of the data (mtime), in nanoseconds since 1970.
   public var modified: Int64
-  /// Last change of data or attributes, in nanoseconds since 1970.
+  /// The time of the last change of the data or attributes (ctime), in nanoseconds since 1970.
   public var changed: Int64
-  /// Last access as `setAttributes` left it (reading does not change it), in nanoseconds since 1970.
+  /// The access time (atime) in nanoseconds since 1970, which `setAttributes` changes but reads do not.
   public var accessed: Int64
-  /// When it was made, in nanoseconds since 1970.
+  /// The creation time, in nanoseconds since 1970.
   public var created: Int64
-  /// The directory that holds this directory (of the root: itself); 0 for what is no directory.
+  /// The parent of a directory, or 0 for other inodes; the root is its own parent.
   public var parent: InodeNumber
-  /// The volume's object with the data; 0 where nothing was ever written.
+  /// The volume object that holds the data, or 0 if the file has none.
   var object: UInt64
-  /// Pages of the file that are not at home in `object`.
+  /// The pages that a large commit wrote to a separate object, and that have not been merged into `object` yet.
   var shadow: ShadowPages?
-  /// Pages of `object` beyond the file's end and below this one may hold garbage; 0 where none does.
+  /// The pages of `object` from the end of the file up to this index may hold stale data; 0 if none does.
   var staleEnd: UInt64 = 0
 }
 
 extension FileAttributes {
-  /// Those of a new file, empty, that no volume has.
+  /// Creates the attributes of an empty file that is not stored on a volume.
   package init(_ inode: InodeNumber, _ owner: FileOwner, at time: Int64) {
     self.init(
       inode: inode, type: .file, mode: owner.mode, links: 1, uid: owner.uid, gid: owner.gid, size: 0, modified: time,
@@ -43,33 +41,33 @@ extension FileAttributes {
   }
 }
 
-/// Attributes to change; nil leaves one as it is.
+/// A change of attributes, in which nil leaves an attribute unchanged.
 public struct AttributeChange: Hashable, Sendable {
-  /// Permission bits, 0...0o7777.
+  /// The permission bits, in 0...0o7777.
   public var mode: UInt16?
-  /// Owner.
+  /// The owner's user ID.
   public var uid: UInt32?
-  /// Group.
+  /// The owner's group ID.
   public var gid: UInt32?
-  /// Bytes: cuts or grows a file.
+  /// The size in bytes to which the file is truncated or extended.
   public var size: UInt64?
-  /// Nanoseconds since 1970.
+  /// The modification time, in nanoseconds since 1970.
   public var modified: Int64?
-  /// Nanoseconds since 1970.
+  /// The access time, in nanoseconds since 1970.
   public var accessed: Int64?
-  /// Changes nothing.
+  /// Creates an empty change.
   public init() {}
 }
 
-/// Who a new inode belongs to, and its permission bits.
+/// The owner and the permission bits of a new inode.
 public struct FileOwner: Hashable, Sendable {
-  /// Permission bits, 0...0o7777.
+  /// The permission bits, in 0...0o7777.
   public var mode: UInt16
-  /// Owner.
+  /// The owner's user ID.
   public var uid: UInt32
-  /// Group.
+  /// The owner's group ID.
   public var gid: UInt32
-  /// Makes an owner.
+  /// Creates an owner, which is root by default.
   public init(mode: UInt16, uid: UInt32 = 0, gid: UInt32 = 0) {
     self.mode = mode
     self.uid = uid
@@ -83,13 +81,13 @@ public struct FileOwner: Hashable, Sendable {
 
 /// An entry of a directory.
 public struct DirectoryEntry: Hashable, Sendable {
-  /// The name.
+  /// The name within the directory.
   public var name: FileName
-  /// What it names.
+  /// The inode to which the entry refers.
   public var inode: InodeNumber
-  /// The type of what it names.
+  /// The type of that inode.
   public var type: FileType
-  /// Where listing goes on after this entry: 16...2^63-1, stable for as long as the entry exists.
+  /// The position at which a listing resumes after this entry, in 16...2^63-1; it is stable while the entry exists.
   public var cookie: UInt64
 
   package init(name: FileName, inode: InodeNumber, type: FileType, cookie: UInt64) {

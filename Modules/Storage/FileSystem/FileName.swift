@@ -1,16 +1,17 @@
-/// The name of a directory entry: 1 to 255 bytes, none of them `/` or 0; not `.` or `..`.
+/// The name of a directory entry.
 ///
-/// Bytes, as POSIX has it; a `String` is taken as UTF-8. The rules are checked where the name is used.
+/// As in POSIX, a name is a sequence of bytes, and a `String` is encoded as UTF-8. A valid name has 1 to 255 bytes,
+/// contains neither `/` nor NUL, and is not `.` or `..`. Each operation that takes a name checks these rules.
 public struct FileName: Hashable, Sendable, ExpressibleByStringLiteral, CustomStringConvertible {
-  /// The most bytes of a name.
+  /// The maximum length of a name in bytes.
   public static let lengthMax = 255
-  /// The name.
+  /// The bytes of the name, without a terminator.
   public let bytes: [UInt8]
-  /// A name of these bytes.
+  /// Creates a name from raw bytes.
   public init(bytes: [UInt8]) { self.bytes = bytes }
-  /// A name in UTF-8.
+  /// Creates a name from the UTF-8 encoding of `text`.
   public init(_ text: some StringProtocol) { bytes = Array(text.utf8) }
-  /// A name in UTF-8.
+  /// Creates a name from the UTF-8 encoding of a literal.
   public init(stringLiteral value: String) { bytes = Array(value.utf8) }
   /// The name as text; bytes that are not UTF-8 are replaced.
   public var description: String { String(decoding: bytes, as: UTF8.self) }
@@ -24,7 +25,9 @@ public struct FileName: Hashable, Sendable, ExpressibleByStringLiteral, CustomSt
     }
   }
 
-  /// The hash by which entries are ordered, and their cookie: FNV-1a, mixed, in 16...2^63-1.
+  /// Returns the FNV-1a hash of a name with a final mixing step, which determines the order of directory entries.
+  ///
+  /// `FileSystemCore.hash` reduces it to a listing cookie in 16...2^63-1.
   static func hash(_ bytes: [UInt8]) -> UInt64 {
     var h: UInt64 = 0xCBF2_9CE4_8422_2325
     for byte in bytes { h = (h ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }

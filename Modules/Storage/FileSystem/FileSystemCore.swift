@@ -2,42 +2,42 @@ import BorealisCore
 import BorealisVolume
 import Synchronization
 
-/// The state behind the file system's lock: the tree, the inodes in memory, the numbers to give out next.
+/// The state that the file system's lock protects: the metadata tree, the in-memory inodes and the number allocators.
 ///
-/// Each operation changes the tree's working copy, `stage`s attributes, and ends in `finish`, one mini-transaction;
-/// where it throws before, the caller rolls back.
+/// An operation changes the tree's working copy, calls `stage` for changed attributes, and ends with `finish`, which
+/// commits one mini-transaction. If it throws earlier, the caller must call `rollback`.
 struct FileSystemCore: Sendable {
-  /// Directories that are kept in memory only because their times are not written.
+  /// The maximum number of closed inodes that are kept in memory only because of unwritten timestamps.
   static let quietMax = 128
-  /// Other inodes whose times are written together with those of one that has to be.
+  /// The maximum number of other inodes whose timestamps are included when those of one inode must be written.
   private static let togetherMax = 64
 
   var tree: TreeStore
   let target: (any WritablePageSpace)?
   let options: FileSystemOptions
   var live: [InodeNumber: LiveInode] = [:]
-  /// Inodes in `live` whose times are to be written.
+  /// The inodes in `live` that have unwritten timestamps.
   let waiting = WaitingTimes()
   /// Inodes in `live` that are not open, oldest first.
   var quiet: [InodeNumber] = []
-  /// With more of them, their times are written.
+  /// The number of closed inodes above which their timestamps are written.
   private var quietBound = FileSystemCore.quietMax
-  /// The last change of inodes that are not in memory any more.
+  /// The LSN of the latest change of any inode that is not in memory.
   var lastForgotten = LSN.zero
   var lastCommit = LSN.zero
   private var nextInode: UInt64
   private var nextObject: UInt64
   private var staged: [FileAttributes] = []
   private var erased: [InodeNumber] = []
-  /// Files whose data the operation changes: their times are its own, whatever they were.
+  /// The files whose data this operation changes; its timestamps replace theirs even if those are later.
   var retimed: [InodeNumber] = []
-  /// Objects may be waiting to be given back.
+  /// Whether the deletion queue may contain objects to free.
   var hasDoomed = true
-  /// Doomed objects that are not to be given back yet.
+  /// The objects in the deletion queue that must not be freed yet.
   ///
-  /// A crash frees them all.
+  /// This is not persistent, so all of them are freed after a crash.
   var held: [UInt64: ObjectHold] = [:]
-  /// Objects that the operation dooms and that readers of the state before still need, and those that it spares.
+  /// The objects that this operation queues for deletion although readers need them, and those that it dequeues.
   private var (replaced, spared): ([UInt64], [UInt64]) = ([], [])
 
   init(_ tree: TreeStore, target: (any WritablePageSpace)?, options: FileSystemOptions) {
@@ -73,7 +73,7 @@ struct FileSystemCore: Sendable {
     guard found.type == .directory else { throw error(.notDirectory, inode) }
     return found
   }
-  /// The number of a new inode.
+  /// Allocates an inode number.
   mutating func newInode() -> InodeNumber {
     if nextInode >= tree.edited.inodesReserved { tree.edited.inodesReserved = nextInode + Superblock.reservation }
     nextInode += 1
@@ -84,29 +84,29 @@ struct FileSystemCore: Sendable {
     nextObject += 1
     return nextObject - 1
   }
-  /// Writes attributes of an inode that exists.
+  /// Adds the new attributes of an existing inode to the current operation.
   mutating func stage(_ attributes: FileAttributes) throws(FileSystemError) {
     try tree.update(TreeKey.attributes(attributes.inode), InodeRecord.encode(attributes))
     staged.append(attributes)
   }
-  /// Writes attributes of a new inode.
+  /// Adds the attributes of a new inode to the current operation.
   mutating func add(_ attributes: FileAttributes) throws(FileSystemError) {
     try tree.insert(TreeKey.attributes(attributes.inode), InodeRecord.encode(attributes))
-    // Its making is its first change, for which a sync waits.
+    // Creation counts as the inode's first change, for which a sync must wait.
     staged.append(attributes)
   }
-  /// Has the pages of an object given back later.
+  /// Adds an object to the persistent deletion queue, from which the `Reclaimer` frees it.
   mutating func doom(_ object: UInt64) throws(FileSystemError) {
     guard object != 0 else { return }
     try tree.insert(TreeKey.doomed(object), [])
     hasDoomed = true
   }
-  /// `doom`, for an object that stays until those have ended who read the state before this operation.
+  /// Queues an object for deletion, but keeps it for readers whose read point precedes this operation.
   mutating func doomAfterReaders(_ object: UInt64) throws(FileSystemError) {
     try doom(object)
     if object != 0, options.plantedBug != .reclaimedUnderReader { replaced.append(object) }
   }
-  /// Takes an object that is held off the list of doomed ones.
+  /// Removes a held object from the deletion queue.
   mutating func spare(_ object: UInt64) throws(FileSystemError) {
     ensure(held[object] != nil, "a large commit would show pages that may have been freed")
     if options.plantedBug != .garbageKept { try tree.remove(TreeKey.doomed(object)) }
@@ -119,7 +119,7 @@ struct FileSystemCore: Sendable {
     try doom(attributes.shadow?.object ?? 0)
     erased.append(attributes.inode)
   }
-  /// Takes a name away from an inode; where it was the last, the inode goes, or waits for its last close.
+  /// Decrements an inode's link count; at zero, the inode is deleted, or becomes an orphan until its last close.
   mutating func unlinked(_ attributes: FileAttributes) throws(FileSystemError) {
     var attributes = attributes
     attributes.links -= 1
@@ -139,7 +139,7 @@ struct FileSystemCore: Sendable {
   func entryKey(_ directory: InodeNumber, _ name: FileName) -> [UInt8] {
     TreeKey.entry(directory, hash: hash(name), name: name.bytes)
   }
-  /// 16...2^63-1, so that cookies below 16 are free and the number fits a signed one.
+  /// Returns a name's hash in 16...2^63-1, so that cookies below 16 are unused and every cookie fits in an `Int64`.
   func hash(_ name: FileName) -> UInt64 { max(options.nameHash(name.bytes) >> 1, 16) }
 
   mutating func entry(
@@ -179,14 +179,14 @@ struct FileSystemCore: Sendable {
 
   mutating func rollback() {
     tree.rollback()
-    // Their times wait on, and are to be taken along by whoever comes next.
+    // The staged timestamps are still unwritten, so they are queued again for a later operation.
     for attributes in staged { live[attributes.inode]?.listAgain() }
     staged.removeAll(keepingCapacity: true)
     erased.removeAll(keepingCapacity: true)
     retimed.removeAll(keepingCapacity: true)
     (replaced, spared) = ([], [])
   }
-  /// Commits what the operation has changed, and notes it at the inodes and directories concerned.
+  /// Commits the operation, updates the in-memory inodes, and sets the in-memory timestamps of `directories`.
   @discardableResult
   mutating func finish(touching directories: [FileAttributes] = []) throws(FileSystemError) -> LSN {
     guard let target else {
@@ -220,7 +220,7 @@ struct FileSystemCore: Sendable {
     return lsn
   }
 
-  /// Tells the space of a file that became smaller; only open ones do.
+  /// Notifies the page space if a file has shrunk, which only an open file can do.
   private func noteCut(_ old: FileAttributes, _ new: FileAttributes) {
     guard old.object != 0, new.object != old.object || new.size < old.size else { return }
     let page = UInt64(tree.pageSize)
@@ -229,16 +229,16 @@ struct FileSystemCore: Sendable {
 
   // MARK: Inodes in memory
 
-  /// The inode in memory; where it is not open, it stays until its times are written.
+  /// Returns the in-memory inode, creating it if needed; a closed one stays until its timestamps are written.
   mutating func ensureLive(_ attributes: FileAttributes) -> LiveInode {
     if let found = live[attributes.inode] { return found }
-    // Whoever had it open before may not have waited for its writes: a sync has to.
+    // Writes through an earlier handle may not be durable yet, and a sync of this inode must wait for them.
     let new = LiveInode(attributes, pageSize: tree.pageSize, last: lastForgotten, waiting: waiting)
     live[attributes.inode] = new
     quiet.append(attributes.inode)
     return new
   }
-  /// Takes an inode out of memory.
+  /// Evicts an inode from memory.
   mutating func forget(_ inode: InodeNumber) {
     guard let gone = live.removeValue(forKey: inode) else { return }
     let (last, isListed) = gone.state.withLock { ($0.last, $0.isListed) }
@@ -246,16 +246,15 @@ struct FileSystemCore: Sendable {
     if isListed { waiting.remove(inode) }
     if let at = quiet.firstIndex(of: inode) { quiet.remove(at: at) }
   }
-  /// Stages the times of an inode, where they are newer in memory; whether they were.
+  /// Stages an inode's timestamps if they are newer in memory than on the volume, and returns whether they were.
   mutating func stageTimes(_ live: LiveInode) throws(FileSystemError) -> Bool {
     guard let attributes = live.state.withLock({ $0.arePending ? $0.attributes : nil }) else { return false }
     try stage(attributes)
     return true
   }
-  /// `stageTimes`, and with them those of the inodes that have waited for the longest time.
+  /// Like `stageTimes`, but also stages the timestamps of the inodes that have waited longest.
   ///
-  /// A checkpoint syncs thousands of files one after the other: each of them would otherwise wait for a flush of its
-  /// own.
+  /// A checkpoint syncs thousands of files in sequence, and each would otherwise wait for its own flush.
   mutating func stageTimesTogether(_ live: LiveInode) throws(FileSystemError) -> Bool {
     guard try stageTimes(live) else { return false }
     for inode in waiting.take(most: FileSystemCore.togetherMax) {
@@ -265,10 +264,9 @@ struct FileSystemCore: Sendable {
     }
     return true
   }
-  /// Writes the times of inodes that are not open, and forgets these, where there are too many.
+  /// Writes the timestamps of the closed inodes and evicts them, if too many are in memory.
   ///
-  /// Where the volume has no room for that now, they stay in memory: who comes to look at something must not wait for
-  /// them.
+  /// If the commit would block, they stay in memory, so that a caller that only reads does not wait for the volume.
   mutating func trimQuiet() throws(FileSystemError) {
     guard quiet.count > quietBound else { return }
     do throws(FileSystemError) {
@@ -285,7 +283,7 @@ struct FileSystemCore: Sendable {
       quietBound = quiet.count + FileSystemCore.quietMax
     }
   }
-  /// One mini-transaction with the times of these inodes.
+  /// Commits the unwritten timestamps of `inodes` in one mini-transaction.
   mutating func writeTimes(of inodes: [InodeNumber]) throws(FileSystemError) {
     var isNeeded = false
     for inode in inodes {

@@ -1,29 +1,29 @@
 public import BorealisVolume
 import BorealisSystem
 
-/// Why an operation of the file system failed.
+/// An error from an operation of the file system.
 public struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The kinds of failure.
   public enum Code: String, Hashable, Sendable, CaseIterable {
     /// No such file or directory, or no file system on the volume.
     case notFound
-    /// The name is taken.
+    /// The name already exists.
     case exists
-    /// A directory is needed here.
+    /// The operation requires a directory.
     case notDirectory
-    /// A directory cannot be used here.
+    /// The operation does not accept a directory.
     case isDirectory
     /// The directory has entries.
     case notEmpty
-    /// A name of more than 255 bytes, or a symbolic link's target of more than 4095.
+    /// A name is longer than 255 bytes, or a symbolic link's target is longer than 4,095 bytes.
     case nameTooLong
     /// An argument is outside its range.
     case invalidArgument
     /// The file system was mounted for reading only.
     case readOnly
-    /// No room: in the overlay, or in the volume.
+    /// The overlay or the volume has no free space.
     case noSpace
-    /// Beyond 16 TiB, or more than one mini-transaction can hold.
+    /// A file would exceed 16 TiB, or a change does not fit in one mini-transaction.
     case tooLarge
     /// A file has 4,294,967,295 links, or a directory would get a second one.
     case tooManyLinks
@@ -31,27 +31,27 @@ public struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertibl
     case linkLoop
     /// The file is closed, or belongs to another file system.
     case badHandle
-    /// No data or hole from there on (`seekData`, `seekHole`).
+    /// `seekData` or `seekHole` found no data or hole at or after the offset.
     case noSuchOffset
     /// The pages of the file system are malformed.
     case corrupt
-    /// The volume failed; `volumeError` says how.
+    /// The volume failed, and `volumeError` has the cause.
     case volume
   }
   /// The kind of failure.
   public let code: Code
-  /// The operation that failed: `rename`.
+  /// The name of the operation that failed, such as `rename`.
   public let operation: StaticString
-  /// The file or directory concerned, where there is one.
+  /// The affected file or directory, if any.
   public let inode: InodeNumber?
-  /// The name or path concerned, where there is one.
+  /// The affected name or path, if any.
   public let path: String?
-  /// More for people.
+  /// A human-readable explanation, which may be empty.
   public let detail: String
-  /// What the volume said, where it failed.
+  /// The volume's error, or nil if the volume was not the cause.
   public let volumeError: VolumeError?
 
-  /// Makes an error.
+  /// Creates an error that was not caused by the volume.
   public init(
     _ code: Code, operation: StaticString, inode: InodeNumber? = nil, path: String? = nil, detail: String = ""
   ) {
@@ -62,7 +62,7 @@ public struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertibl
     self.detail = detail
     volumeError = nil
   }
-  /// An operation that failed in the volume.
+  /// Creates an error from a failure of the volume.
   public init(_ error: VolumeError, operation: StaticString, inode: InodeNumber? = nil) {
     code =
       if error.isFull { .noSpace } else if error.code == .tooLarge { .tooLarge } else { .volume }
@@ -73,12 +73,13 @@ public struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertibl
     volumeError = error
   }
 
-  /// The volume had no room for the change then, and has it later; nothing was done.
+  /// Whether the volume rejected the change because of backpressure, so that nothing changed and it can be retried.
   var isForWantOfRoom: Bool { volumeError?.code == .wouldBlock }
 
-  /// The number that POSIX has for it: the one place where errors are mapped.
+  /// The corresponding POSIX error number.
   ///
-  /// A volume that was taken over by another writer (`fenced`) gives EIO: an engine must stop, not try again.
+  /// This is the only mapping of these errors to numbers. A volume that another writer has fenced yields `EIO`, because
+  /// the engine must stop instead of retrying.
   public var errno: Int32 {
     switch code {
     case .notFound: ENOENT
@@ -105,7 +106,7 @@ public struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertibl
       }
     }
   }
-  /// One line for people.
+  /// A one-line message with the operation, the code and any details.
   public var description: String {
     var text = "file system \(operation) failed: \(code.rawValue)"
     if let path { text += ", \(path)" }
@@ -113,7 +114,7 @@ public struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertibl
     if !detail.isEmpty { text += " (\(detail))" }
     return text
   }
-  /// Equal when code, operation, inode and path are.
+  /// Compares all properties except `detail`.
   public static func == (lhs: FileSystemError, rhs: FileSystemError) -> Bool {
     lhs.code == rhs.code && lhs.inode == rhs.inode && lhs.path == rhs.path
       && lhs.operation.description == rhs.operation.description && lhs.volumeError == rhs.volumeError

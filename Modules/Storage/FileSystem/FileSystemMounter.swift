@@ -64,7 +64,7 @@ public struct MountOptions: Sendable {
   public var refusesGrowth: (@Sendable () -> Bool)?
   /// Returns whether a file may grow although `refusesGrowth` is true, such as a log that is not preallocated.
   package var alwaysGrows: @Sendable (InodeNumber) -> Bool = { _ in false }
-  /// Is told how files grow and are filled, for whoever answers `refusesGrowth`.
+  /// Tracks how files grow and are filled, as an input for the implementation of `refusesGrowth`.
   package var promised: PromisedRoom?
   /// The size below which a file may grow regardless of free space.
   ///

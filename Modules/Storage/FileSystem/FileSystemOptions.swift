@@ -1,32 +1,34 @@
 public import BorealisCore
 import BorealisSystem
 
-/// How a file system is mounted.
+/// The options with which a `VolumeFileSystem` is mounted.
 public struct FileSystemOptions: Sendable {
-  /// When objects of deleted files are given back.
+  /// The ways in which the pages of deleted files are freed.
   public enum Reclaiming: Sendable {
-    /// By a thread of the file system, soon.
+    /// A background thread frees them soon after the deletion.
     case inBackground
-    /// When `reclaim` is called.
+    /// They are freed only when `reclaim` is called.
     case byHand
   }
-  /// Bytes of pages of the tree kept in memory; at least 16 pages.
+  /// The size of the cache for metadata pages, which holds at least 16 pages.
   public var treeCacheBytes = ByteCount.mebibytes(16)
-  /// A write is cut into mini-transactions at multiples of this; a multiple of the page size up to 4 MiB.
+  /// The size at whose multiples a larger write is split into mini-transactions.
+  ///
+  /// It must be a multiple of the page size, and at most 4 MiB.
   public var writeBytesMax = ByteCount.mebibytes(1)
-  /// A truncate or hole gives back at most this many pages in one mini-transaction.
+  /// The maximum number of pages that `truncate` or `punchHole` frees in one mini-transaction.
   public var discardPagesMax = 4096
-  /// A truncate to 0 of a file with more pages than this changes the object instead of giving pages back one by one.
+  /// The number of pages above which truncation to zero replaces the file's object instead of discarding each page.
   public var discardPagesSmall = 16
-  /// When objects of deleted files are given back.
+  /// The way in which the pages of deleted files are freed.
   public var reclaiming = Reclaiming.inBackground
-  /// The time, in nanoseconds since 1970.
+  /// Returns the current time in nanoseconds since 1970.
   public var clock: @Sendable () -> Int64 = { Int64(bitPattern: SystemClock.wallClock) }
-  /// The hash of names, which a test may replace; a volume must always be mounted with the same.
+  /// The hash function for names, which tests may replace; every mount of a volume must use the same one.
   package var nameHash: @Sendable ([UInt8]) -> UInt64 = { FileName.hash($0) }
-  /// A fault to plant.
+  /// A deliberate defect for tests of the simulator.
   package var plantedBug: LargeCommitBug?
 
-  /// The defaults.
+  /// Creates the default options.
   public init() {}
 }

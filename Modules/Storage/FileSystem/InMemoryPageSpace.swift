@@ -2,14 +2,15 @@ public import BorealisCore
 public import BorealisVolume
 import Synchronization
 
-/// Pages in memory, for tests of engines: it keeps every mini-transaction, so that any prefix can be looked at.
+/// An in-memory page space for testing engines.
 ///
-/// Each mini-transaction has one LSN, counted from 1.
+/// It keeps every mini-transaction, so that a test can examine any prefix of the log. Each mini-transaction has one
+/// LSN, starting at 1.
 public final class InMemoryPageSpace: WritablePageSpace {
   fileprivate struct Step: Sendable {
     var page: PageID
     var offset: Int
-    /// Nil: a discard.
+    /// The bytes to write, or nil for a discard.
     var bytes: [UInt8]?
   }
   fileprivate struct State: Sendable {
@@ -17,26 +18,26 @@ public final class InMemoryPageSpace: WritablePageSpace {
     var history: [[Step]] = []
     var failure: VolumeError?
   }
-  /// Pages of an object that `discard` gives back in one mini-transaction, as a volume's extents.
+  /// The number of pages that `discard` frees per mini-transaction, which imitates a volume's extents.
   private static let extentPages = 32
 
-  /// Bytes of a page.
+  /// The page size in bytes.
   public let pageSize: Int
   fileprivate let state = Mutex(State())
 
-  /// No pages yet.
+  /// Creates an empty page space.
   public init(pageSize: Int = 8192) { self.pageSize = pageSize }
 
   /// The LSN of the last mini-transaction.
   public var lastLSN: LSN { state.withLock { LSN(UInt64($0.history.count)) } }
-  /// Objects that have pages, with how many.
+  /// The number of pages of each object that has any.
   public var objects: [ObjectID: Int] {
     state.withLock { state in state.pages.keys.reduce(into: [:]) { $0[$1.object, default: 0] += 1 } }
   }
-  /// Makes the next commits fail (nil: no longer).
+  /// Makes all later commits fail with `error`, or succeed again if it is nil.
   public func failCommits(_ error: VolumeError?) { state.withLock { $0.failure = error } }
 
-  /// A space with the mini-transactions up to `lsn`, on its own from there on.
+  /// Returns an independent copy that contains the mini-transactions up to `lsn`.
   public func prefix(upTo lsn: LSN) -> InMemoryPageSpace {
     let history = state.withLock { Array($0.history.prefix(Int(clamping: lsn.value))) }
     let copy = InMemoryPageSpace(pageSize: pageSize)
@@ -45,15 +46,15 @@ public final class InMemoryPageSpace: WritablePageSpace {
     }
     return copy
   }
-  /// A space with all mini-transactions so far, on its own from here on.
+  /// Returns an independent copy that contains all mini-transactions so far.
   package func copy() -> InMemoryPageSpace {
     let (copy, now) = (InMemoryPageSpace(pageSize: pageSize), state.withLock { $0 })
     copy.state.withLock { $0 = now }
     return copy
   }
-  /// Applies the mini-transactions of `other` up to `lsn` that this space has not.
+  /// Applies the mini-transactions of `other` up to `lsn` that this space lacks.
   ///
-  /// This space must hold a prefix of them and nothing else.
+  /// The history of this space must be a prefix of that of `other`.
   public func advance(along other: InMemoryPageSpace, to lsn: LSN) {
     let mine = lastLSN
     guard lsn > mine else { return }
@@ -72,7 +73,7 @@ public final class InMemoryPageSpace: WritablePageSpace {
       return found.lsn
     }
   }
-  /// The next page that was written and not discarded, and those right behind it.
+  /// Returns the first range of consecutive pages at or after `index` that were written and not discarded.
   public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     state.withLock { state in
       var first: UInt64?
@@ -117,7 +118,7 @@ public final class InMemoryPageSpace: WritablePageSpace {
       state.pages[step.page] = (page, lsn)
     }
   }
-  /// Gives back all pages of an object, some at a time.
+  /// Frees all pages of an object, in several mini-transactions if it is large.
   public func discard(_ object: ObjectID) throws(VolumeError) -> LSN? {
     var last: LSN?
     while true {
@@ -128,7 +129,7 @@ public final class InMemoryPageSpace: WritablePageSpace {
       last = try commit(some.map { Step(page: $0, offset: 0, bytes: nil) })
     }
   }
-  /// Nothing to wait for.
+  /// Returns immediately, because there is no storage to wait for.
   public func waitUntilDurable(_ lsn: LSN) throws(VolumeError) {}
 }
 

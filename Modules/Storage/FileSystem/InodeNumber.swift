@@ -1,20 +1,20 @@
-/// The number of a file, directory or symbolic link: never used twice.
+/// The identifier of a file, directory or symbolic link, which is never reused.
 public struct InodeNumber: Hashable, Comparable, Sendable, CustomStringConvertible {
-  /// The number; 1 is the root directory, 0 is none.
+  /// The number, where 1 is the root directory and 0 means no inode.
   public let value: UInt64
-  /// Makes an inode number.
+  /// Creates an inode number from its raw value.
   public init(_ value: UInt64) { self.value = value }
   /// The root directory.
   public static let root = InodeNumber(1)
-  /// Order by number.
+  /// Orders inodes by their numbers.
   public static func < (lhs: InodeNumber, rhs: InodeNumber) -> Bool { lhs.value < rhs.value }
   /// The number in decimal.
   public var description: String { String(value) }
 }
 
-/// What an inode is.
+/// The type of an inode.
 public enum FileType: UInt8, Sendable, Hashable {
-  /// A file with data.
+  /// A regular file.
   case file = 1
   /// A directory.
   case directory = 2

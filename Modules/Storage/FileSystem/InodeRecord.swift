@@ -1,10 +1,12 @@
 import BorealisCore
 
-/// The bytes of attributes and directory entries in the tree.
+/// Encodes and decodes the values of the metadata tree: inode attributes and directory entries.
+///
+/// Documentation/Internals/Formats-FileSystem.md specifies the format.
 enum InodeRecord {
   static let version: UInt8 = 1
   static let size = 80
-  /// Those of a file that is not settled.
+  /// The version and size of the record of a file that has shadow pages or stale pages from a large commit.
   static let (unsettledVersion, unsettledSize) = (UInt8(2), 120)
   static let entrySize = 9
 

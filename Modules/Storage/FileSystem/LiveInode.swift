@@ -2,30 +2,31 @@ import BorealisCore
 import BorealisVolume
 import Synchronization
 
-/// An inode in memory: all that are open, and directories whose times are not written yet.
+/// The in-memory state of an inode that is open or has unwritten timestamps.
 ///
-/// Locks, in this order: the file system's, `order`, `state`. Size and object change only under the first two; times
-/// and `last` under `order` alone. `state` is held for an instant, so that reads of data wait for nobody.
+/// The lock order is the file system's lock, `order`, and then `state`. The size and the object change only under both
+/// of the first two, whereas the timestamps and `last` may change under `order` alone. `state` is held only briefly, so
+/// that reads of data do not wait for writes.
 final class LiveInode: Sendable {
   struct State: Sendable {
     var attributes: FileAttributes
     var opens = 0
-    /// Times are newer than on the volume.
+    /// Whether the timestamps are newer than those on the volume.
     var arePending = false
-    /// It stands in the list of those that wait for that.
+    /// Whether the inode is queued in `WaitingTimes`.
     var isListed = false
-    /// The last change of data or attributes.
+    /// The LSN of the last change of the data or attributes.
     var last = LSN.zero
-    /// Odd while pages that readers may be reading are taken away; counts up.
+    /// A sequence lock counter, which is odd while pages that concurrent reads may need are being removed.
     var cuts: UInt64 = 0
-    /// Changes by bytes that were begun: those of anybody but an engine.
+    /// The number of changes begun through the byte-oriented API, each of which invalidates any `EngineLease`.
     var byteChanges: UInt64 = 0
   }
   let inode: InodeNumber
-  /// Held by whoever changes the file; its mini-transaction is used again and again.
+  /// Serializes changes of the file, and holds a mini-transaction whose memory they reuse.
   let order: Mutex<MiniTransaction>
   let state: Mutex<State>
-  /// Where it enters itself when its times are to be written later.
+  /// The queue to which the inode is added when it has unwritten timestamps.
   private let waiting: WaitingTimes
 
   init(_ attributes: FileAttributes, pageSize: Int, last: LSN = .zero, waiting: WaitingTimes) {
@@ -37,17 +38,17 @@ final class LiveInode: Sendable {
   var attributes: FileAttributes { state.withLock { $0.attributes } }
   var isUnsettled: Bool { state.withLock { $0.attributes.isUnsettled } }
 
-  /// Sets the times of a change of the data: they may be before those that somebody has set by hand, or that a clock
-  /// has given before it was put back.
+  /// Sets mtime and ctime for a change of the data, even if that moves them backward.
   ///
-  /// Under `order`; else they could be those of an older change.
+  /// The previous values can be later if they were set explicitly or the clock was set back. The caller must hold
+  /// `order`, so that the time of an older change cannot replace that of a newer one.
   func setTimes(_ time: Int64) {
     state.withLock { state in
       state.attributes.modified = time
       state.attributes.changed = time
     }
   }
-  /// Takes over attributes that were written at `lsn`.
+  /// Adopts the attributes that were committed at `lsn`, but keeps any newer in-memory timestamps.
   func applied(_ written: FileAttributes, at lsn: LSN) {
     state.withLock { state in
       let now = state.attributes
@@ -58,7 +59,7 @@ final class LiveInode: Sendable {
       state.attributes.changed = max(now.changed, written.changed)
     }
   }
-  /// Notes a change of the data whose times are written later.
+  /// Records a change of the data whose timestamps will be written later.
   func touched(_ time: Int64, at lsn: LSN) {
     state.withLock { state in
       state.attributes.modified = time
@@ -68,14 +69,14 @@ final class LiveInode: Sendable {
       list(&state)
     }
   }
-  /// Notes that its times could not be written after it was taken from the list.
+  /// Queues the inode again after its timestamps could not be written.
   func listAgain() { state.withLock { if $0.arePending { list(&$0) } } }
   private func list(_ state: inout State) {
     guard !state.isListed else { return }
     state.isListed = true
     waiting.add(inode)
   }
-  /// Surrounds a change that takes pages away.
+  /// Runs a change that removes pages, and makes concurrent reads retry.
   func cut<T>(_ body: () throws(FileSystemError) -> T) throws(FileSystemError) -> T {
     state.withLock { $0.cuts += 1 }
     defer { state.withLock { $0.cuts += 1 } }
@@ -83,9 +84,10 @@ final class LiveInode: Sendable {
   }
 }
 
-/// A file, directory or symbolic link held open: its data stays as long, even when its last name goes.
+/// A handle to an open file, directory or symbolic link.
 ///
-/// Closed by `VolumeFileSystem.close`, or with the object.
+/// A file's data remains available while it is open, even after its last link is removed. The handle is closed by
+/// `VolumeFileSystem.close` or when it is deallocated.
 public final class OpenFile: Sendable {
   /// The inode that is open.
   public let inode: InodeNumber
@@ -99,12 +101,13 @@ public final class OpenFile: Sendable {
     self.fileSystem = fileSystem
   }
   deinit {
-    // Nobody is there to hear of an error; times that could not be written are lost, an orphan goes at the next mount.
+    // There is no caller to report an error to. On failure, only unwritten timestamps are lost, and the next mount
+    // deletes an orphan.
     if markClosed() { try? fileSystem.release(live) }
   }
-  /// True for the first caller.
+  /// Marks the handle as closed, and returns true only for the first call.
   func markClosed() -> Bool { !isClosed.exchange(true, ordering: .acquiringAndReleasing) }
-  /// The inode, where this is still open and of that file system.
+  /// Returns the inode, or throws if the handle is closed or belongs to another file system.
   func check(_ operation: StaticString, _ fileSystem: VolumeFileSystem) throws(FileSystemError) -> LiveInode {
     guard !isClosed.load(ordering: .acquiring), fileSystem === self.fileSystem else {
       throw FileSystemError(.badHandle, operation: operation, inode: inode)

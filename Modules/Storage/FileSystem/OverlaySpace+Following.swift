@@ -2,9 +2,11 @@ import BorealisCore
 import BorealisVolume
 import Synchronization
 
-// A view whose base moves to newer read points: `ViewFollower` says when and what that means.
+// The operations with which `ViewFollower` and `ViewPreserver` move an overlay's base to newer read points.
 extension OverlaySpace {
-  /// A file was cut to `end` pages: what the base has from there on is never seen again, not even when the file grows.
+  /// Records that a file was truncated to `end` pages.
+  ///
+  /// The base's pages from there on stay hidden, even if the file grows again.
   public func cut(_ object: ObjectID, to end: UInt64) {
     state.withLock { state in
       if state.followed == nil {
@@ -15,12 +17,12 @@ extension OverlaySpace {
       }
     }
   }
-  /// Copies a page of the base into the overlay, where it is to be seen and holds anything; whether it was copied.
+  /// Copies a visible, nonzero page of the base into the overlay, and returns whether it did.
   ///
-  /// With `next`, the base that is to follow, the page is copied exactly if it differs there, even if it holds zeros.
-  /// With `evenZeros`, it is always copied.
+  /// If `next`, the future base, is given, the page is copied exactly if it differs there, even if it holds zeros. With
+  /// `evenZeros`, a page of zeros is copied too.
   ///
-  /// - Throws: `.tooLarge` with `isFull` where that would leave less than a quarter of the limit for changes.
+  /// - Throws: `.tooLarge` with `isFull` if the copy would leave less than a quarter of the limit for changes.
   @discardableResult
   func keep(_ page: PageID, unlessSameIn next: (any PageSpace)? = nil, evenZeros: Bool = false) throws(VolumeError)
     -> Bool
@@ -48,7 +50,7 @@ extension OverlaySpace {
       }
     }
   }
-  /// Copies what is seen of an object in the base below the page `end`, and fails at the `most`th page.
+  /// Copies an object's visible pages below index `end` from the base, and throws once it has copied `most` pages.
   ///
   /// It stops early if `goesOn`, which is called before each page, returns false.
   func keep(_ object: ObjectID, upTo end: UInt64, most: Int = .max, while goesOn: () -> Bool = { true })
@@ -69,7 +71,9 @@ extension OverlaySpace {
       }
     } catch { throw FileSystemError(error, operation: "follow") }
   }
-  /// From now on only these objects are seen in the base, up to a number of pages each; all else must have been kept.
+  /// Limits the visible part of the base to these objects, each up to the given number of pages.
+  ///
+  /// Any other page that is still needed must have been copied with `keep`.
   func follow(_ objects: [ObjectID: UInt64]) {
     turn.withLock { _ in
       state.withLock { state in
@@ -82,9 +86,9 @@ extension OverlaySpace {
       }
     }
   }
-  /// Follows an object that was made here, too: the base has it under a number of its own.
+  /// Associates an object that was created in the overlay with its counterpart in the base, which has another number.
   ///
-  /// Of its pages there none is seen but those that are dropped here from now on.
+  /// A page of the counterpart becomes visible only when the overlay's version is dropped.
   func follow(_ object: ObjectID, as there: ObjectID) {
     turn.withLock { _ in
       state.withLock { state in
@@ -92,15 +96,15 @@ extension OverlaySpace {
       }
     }
   }
-  /// Does not look at an object in the base any more.
+  /// Hides an object of the base.
   func unfollow(_ object: ObjectID) {
     turn.withLock { _ in state.withLock { $0.followed?[object] = nil } }
   }
-  /// Puts another base below; reads under way may still end with the old one.
+  /// Replaces the base; reads that are in progress may still use the old one.
   func rebase(on base: any PageSpace) {
     turn.withLock { _ in state.withLock { $0.base = base } }
   }
-  /// The first pages of followed objects from `first` on that were written here, in ascending order.
+  /// Returns up to `most` pages of followed objects that have data in the overlay, in ascending order from `first`.
   func changedPages(from first: PageID = PageID(object: ObjectID(0), index: 0), most: Int) -> [(page: PageID, lsn: LSN)]
   {
     state.withLock { state in
@@ -116,7 +120,7 @@ extension OverlaySpace {
       return found
     }
   }
-  /// The bytes of a page that was written here, where it is still the one of `lsn`, and where the base has it.
+  /// Returns the overlay's version of a page and the page's address in the base, or nil if it has changed since `lsn`.
   func ownBytes(of page: PageID, at lsn: LSN) throws(VolumeError) -> (bytes: [UInt8], there: PageID)? {
     let (found, object) = state.withLock { ($0.objects[page.object]?.pages[page.index], $0.below(page.object)) }
     guard let found, found.lsn == lsn, let object else { return nil }
@@ -130,7 +134,7 @@ extension OverlaySpace {
     case nil: return nil
     }
   }
-  /// Forgets what was done to a page, unless it was changed since `lsn` (nil: whatever it is); whether it did.
+  /// Removes the overlay's version of a page if it still has `lsn` or `lsn` is nil, and returns whether it did.
   func drop(_ page: PageID, ifStillAt lsn: LSN?) -> Bool {
     turn.withLock { _ in
       state.withLock { state in
@@ -150,7 +154,7 @@ extension OverlaySpace {
 }
 
 extension OverlaySpace.State {
-  /// The page of the base to copy, before that is left.
+  /// Returns the base's page that is visible at this address, or nil if it is hidden or the overlay has its own.
   fileprivate func toCopy(_ page: PageID) -> PageID? {
     objects[page.object]?.pages[page.index] == nil ? below(page) : nil
   }

@@ -2,29 +2,29 @@ public import BorealisCore
 public import BorealisVolume
 import Synchronization
 
-/// A copy-on-write view: pages of a base, with changes of its own on top, which are thrown away in the end.
+/// A copy-on-write view of a base page space, whose changes are private and never durable.
 ///
-/// Bounded: a commit that would take it beyond `limit` fails (`VolumeError.isFull`) and changes nothing. The base
-/// should be still, such as a `ReadPointSpace`; where it moves, so does everything that was not changed here.
-/// `ViewFollower` and `ViewPreserver` move it on purpose.
+/// A commit that would exceed `limit` fails with `VolumeError.isFull` and changes nothing. The base should be
+/// immutable, such as a `ReadPointSpace`; otherwise its changes are visible in all pages that the overlay has not
+/// changed. `ViewFollower` and `ViewPreserver` replace the base in a controlled way.
 public final class OverlaySpace: WritablePageSpace {
-  /// What the overlay holds.
+  /// The size and the counters of an overlay.
   public struct Statistics: Sendable, Hashable {
-    /// Pages that were written here.
+    /// The number of pages with data in the overlay.
     public var pages = 0
-    /// Bytes that they and the notes of discards take.
+    /// The bytes that count toward the limit: the pages and the bookkeeping for pages and discards.
     public var bytes: UInt64 = 0
-    /// Pages that were discarded here, or written with zeros.
+    /// The number of pages that were discarded or overwritten with zeros.
     public var discardedPages = 0
-    /// Objects that were discarded here.
+    /// The number of objects that were discarded.
     public var discardedObjects = 0
-    /// Mini-transactions applied.
+    /// The number of mini-transactions that were applied.
     public var commits: UInt64 = 0
-    /// Mini-transactions refused for want of room.
+    /// The number of mini-transactions that were rejected because of the limit.
     public var refused: UInt64 = 0
-    /// Pages dropped again.
+    /// The number of pages that were dropped in favor of the base's version.
     public var dropped: UInt64 = 0
-    /// Pages copied here from a base before that was left.
+    /// The number of pages that were copied from a base before it was replaced.
     public var kept: UInt64 = 0
   }
   enum Contents: Sendable {
@@ -32,51 +32,51 @@ public final class OverlaySpace: WritablePageSpace {
     case spilled(SpillFile.Page)
   }
   struct Page: Sendable {
-    /// Nil: discarded, or nothing but zeros.
+    /// The contents, or nil if the page was discarded or contains only zeros.
     var bytes: Contents?
     var lsn: LSN
   }
-  /// The pages of one object that were changed here.
+  /// The pages of one object that were changed in the overlay.
   struct Changed: Sendable {
     var pages: [UInt64: Page] = [:]
-    /// Those of them that have bytes.
+    /// The indexes of those pages that have contents.
     var data = PageSet()
   }
-  /// What is still to be seen of an object's pages in the base, once that has moved.
+  /// The part of an object that remains visible in the base when the base is replaced.
   struct Followed: Sendable {
-    /// Its number there.
+    /// The object's number in the base.
     var object: ObjectID
-    /// Pages below are.
+    /// The pages below this index are visible.
     var end: UInt64
-    /// And these: they were dropped here, since the base has the same.
+    /// Further visible pages, which were dropped from the overlay because the base has an equivalent version.
     var dropped = PageSet()
   }
   struct State: Sendable {
     var base: any PageSpace
     var objects: [ObjectID: Changed] = [:]
-    /// Objects whose pages in the base are not to be seen.
+    /// The objects whose pages in the base are hidden.
     var hidden: Set<ObjectID> = []
-    /// Nil: all other objects are seen in the base.
+    /// The objects that are visible in the base, or nil if all except `hidden` are.
     var followed: [ObjectID: Followed]?
-    /// The lowest end that files were cut to, in pages, while all objects are seen.
+    /// The smallest size in pages to which each object was truncated while `followed` was nil.
     var cuts: [ObjectID: UInt64] = [:]
     var next: UInt64 = 1 << 63
     var statistics = Statistics()
   }
-  /// Bytes counted for a discard besides pages: about what the tables take for it.
+  /// The approximate bookkeeping overhead in bytes of one page or discard.
   private static let noteBytes: UInt64 = 64
 
-  /// The most bytes that it may hold.
+  /// The maximum size of the overlay.
   public let limit: ByteCount
-  /// Bytes of a page.
+  /// The page size in bytes.
   public let pageSize: Int
-  /// Whether the base is.
+  /// Whether the initial base reports that its pages do not change.
   public let isStill: Bool
   let state: Mutex<State>
-  /// Commits one after the other.
+  /// Serializes changes of the overlay, and is acquired before `state`.
   let turn = Mutex<Void>(())
   package let spill: SpillFile?
-  /// The size of the pages that stay in memory although there is a file.
+  /// The total size of the pages that are kept in memory before the spill file is used.
   private let memoryBytes: UInt64
 
   /// Creates an empty overlay that keeps its pages in memory.
@@ -91,14 +91,14 @@ public final class OverlaySpace: WritablePageSpace {
     isStill = base.isStill
   }
 
-  /// What lies below.
+  /// The page space from which unchanged pages are read.
   public var base: any PageSpace { state.withLock { $0.base } }
-  /// What it holds now.
+  /// The current size and counters.
   public var statistics: Statistics { state.withLock { $0.statistics } }
 
-  /// Reads a page: as it was changed here, else as it is in the base.
+  /// Reads the overlay's version of a page, or the base's if the overlay has none.
   ///
-  /// The LSN of a page that was changed here has its highest bit set: it is none of the volume's.
+  /// The LSN of an overlay page has its highest bit set, so that it differs from every LSN of the volume.
   public func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     let (own, below) = state.withLock { state -> (Page?, (PageID, any PageSpace)?) in
       if let found = state.objects[page.object]?.pages[page.index] { return (found, nil) }
@@ -114,7 +114,7 @@ public final class OverlaySpace: WritablePageSpace {
   }
   /// Stores the bytes of a page, and returns nil if they are all zero.
   func store(_ bytes: [UInt8]?) throws(VolumeError) -> Contents? {
-    // Servers make files grow by writing zeros, long before they write what belongs there.
+    // Zero pages are common, because servers extend files with zeros long before they write the data.
     guard let bytes, !isZero(bytes) else { return nil }
     guard let spill, UInt64(statistics.pages * pageSize) >= spill.usedBytes + memoryBytes || memoryBytes == 0 else {
       return .memory(bytes)
@@ -124,7 +124,7 @@ public final class OverlaySpace: WritablePageSpace {
   private func zero(_ buffer: UnsafeMutableRawBufferPointer) {
     UnsafeMutableRawBufferPointer(rebasing: buffer[..<pageSize]).initializeMemory(as: UInt8.self, repeating: 0)
   }
-  /// Pages in use in the base or written here, whichever come first.
+  /// Returns the first range of pages that is in use in either the base or the overlay.
   public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     let (own, there, base) = state.withLock { state in
       (state.objects[object]?.data.run(from: index), state.below(object), state.base)
@@ -137,7 +137,7 @@ public final class OverlaySpace: WritablePageSpace {
 
   /// Applies a mini-transaction to the overlay.
   ///
-  /// - Throws: `.tooLarge` with `isFull` where it does not fit; what reading the base threw.
+  /// - Throws: `.tooLarge` with `isFull` if it does not fit, or any error from reading the base.
   public func commit(_ transaction: borrowing MiniTransaction) throws(VolumeError) -> LSN {
     guard transaction.pageSize == pageSize, !transaction.isEmpty else {
       throw VolumeError(
@@ -209,14 +209,14 @@ public final class OverlaySpace: WritablePageSpace {
     }
   }
 
-  /// Hides an object of the base, and forgets its pages here.
+  /// Hides an object of the base, and removes its pages from the overlay.
   public func discard(_ object: ObjectID) throws(VolumeError) -> LSN? {
     turn.withLock { _ in
       state.withLock { state in
         if let gone = state.objects.removeValue(forKey: object) {
           for page in gone.pages.values { uncount(page, &state.statistics) }
         }
-        // Where objects that are seen are named, it is enough that this one is not.
+        // If the visible objects are listed explicitly, removing this one from the list hides it.
         if state.followed != nil {
           state.followed?[object] = nil
         } else if state.hidden.insert(object).inserted {
@@ -235,12 +235,12 @@ public final class OverlaySpace: WritablePageSpace {
     state.objects[page.object]?.data.remove(page.index)
     if state.objects[page.object]?.pages.isEmpty == true { state.objects[page.object] = nil }
   }
-  /// Forgets what was done to a page here, so that it is the base's again; whether there was anything.
+  /// Reverts a page to the base's version, and returns whether the overlay had changed it.
   ///
-  /// For a caller that knows that the base's page will do, such as a cache of pages that it can make again.
+  /// The caller must know that the base's version is acceptable, for example because it can reconstruct the page.
   @discardableResult
   public func drop(_ page: PageID) -> Bool { drop(page, ifStillAt: nil) }
-  /// Forgets everything that was done here.
+  /// Removes all changes from the overlay.
   public func dropAll() {
     turn.withLock { _ in
       state.withLock { state in
@@ -254,17 +254,17 @@ public final class OverlaySpace: WritablePageSpace {
     }
   }
 
-  /// Returns at once: nothing here is ever durable.
+  /// Returns immediately, because an overlay is never durable.
   public func waitUntilDurable(_ lsn: LSN) throws(VolumeError) {}
 }
 
 extension OverlaySpace.State {
-  /// The object of the base that is seen through one of the view; nil where none is.
+  /// Returns the base's object that backs an object of the view, or nil if there is none.
   func below(_ object: ObjectID) -> ObjectID? {
     if let followed { return followed[object]?.object }
     return hidden.contains(object) ? nil : object
   }
-  /// The page of the base that is seen where one was not changed here; nil where none is.
+  /// Returns the base's page that backs an unchanged page of the view, or nil if there is none.
   func below(_ page: PageID) -> PageID? {
     guard let object = below(page.object) else { return nil }
     if let found = followed?[page.object], page.index >= found.end, !found.dropped.contains(page.index) { return nil }

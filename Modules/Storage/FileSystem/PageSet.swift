@@ -1,27 +1,28 @@
-/// A set of page numbers of one object: bits in chunks, so that neighbours cost a bit each and the next one is found
-/// without looking at all.
+/// An ordered set of the page indexes of one object, stored as a sparse bitmap.
+///
+/// Adjacent pages cost one bit each, and finding the next member does not scan the whole set.
 package struct PageSet: Sendable {
   private struct Chunk: Sendable {
     var number: UInt64
-    /// As many words as the highest page needs.
+    /// The bitmap, which is extended only as far as the highest page requires.
     var words: [UInt64] = []
     var count = 0
   }
-  /// Pages of a chunk: 64 words of 64 bits.
+  /// The number of pages per chunk: 64 words of 64 bits.
   private static let chunkPages: UInt64 = 4096
 
-  /// In order of their numbers; none is empty.
+  /// The chunks in ascending order, none of which is empty.
   private var chunks: [Chunk] = []
-  /// How many pages are in it.
+  /// The number of pages in the set.
   package private(set) var count = 0
 
   package init() {}
 
   package var isEmpty: Bool { count == 0 }
-  /// About what it takes in memory.
+  /// The approximate memory use in bytes.
   var byteCount: Int { chunks.reduce(0) { $0 + 48 + 8 * $1.words.count } }
 
-  /// The first chunk at or after a number.
+  /// Returns the position of the first chunk whose number is at least `number`.
   private func place(of number: UInt64) -> Int {
     var (low, high) = (0, chunks.count)
     while low < high {
@@ -87,14 +88,14 @@ package struct PageSet: Sendable {
     }
     return nil
   }
-  /// The first pages at or after `index` that are side by side.
+  /// Returns the first range of consecutive members at or after `index`.
   func run(from index: UInt64) -> Range<UInt64>? {
     guard let first = next(from: index) else { return nil }
     var end = first + 1
     while contains(end) { end += 1 }
     return first..<end
   }
-  /// The pages of a range that are in it, in order, those side by side as one run of at most `most`.
+  /// Returns the members within `range` as ascending runs of at most `most` consecutive pages.
   func runs(in range: Range<UInt64>, ofAtMost most: UInt64) -> some Sequence<Range<UInt64>> {
     AnySequence { () -> AnyIterator<Range<UInt64>> in
       var at = range.lowerBound

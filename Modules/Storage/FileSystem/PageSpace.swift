@@ -2,58 +2,56 @@ public import BorealisCore
 public import BorealisVolume
 import BorealisVolumeHost
 
-/// Pages to read: the head of a volume, a reader instance, a read point.
+/// A readable set of pages, such as a volume's latest state, a reader instance or a read point.
 ///
 /// ## Contract
-/// 1. `read` fills the whole page; a page never written reads as zeros.
-/// 2. The LSN that it gives is that of the page's last change: the same LSN (above 0) means the same bytes.
+/// 1. `read` fills the whole page. A page that was never written reads as zeros.
+/// 2. `read` returns the LSN of the page's last change. The same nonzero LSN implies the same bytes.
 /// 3. All methods may be called from any thread.
 public protocol PageSpace: AnyObject, Sendable {
-  /// Bytes of a page: a power of two from 512 to 65,536.
+  /// The page size in bytes, a power of two from 512 to 65,536.
   var pageSize: Int { get }
-  /// Whether pages change only by this object's own `commit` and `discard`, so that what was read may be kept.
+  /// Whether pages change only through this object's `commit` and `discard`, so that callers may cache them.
   ///
-  /// A reader instance follows its writer and says false.
+  /// This is false for a reader instance, which follows its writer.
   var isStill: Bool { get }
-  /// Reads a page into `buffer`, which must hold a whole page; may block. Gives the LSN of its last change.
+  /// Reads a page into `buffer`, which must hold a whole page, and returns the LSN of its last change; may block.
   func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
-  /// The first range of pages of `object` at or after `index` that may hold anything but zeros; nil where there is
-  /// none.
+  /// Returns the first range of pages of `object` at or after `index` that may contain data, or nil if there is none.
   ///
-  /// Never leaves a page out that holds data; may name pages that hold none.
+  /// It never omits a page with nonzero bytes, but may include pages of zeros.
   func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>?
 }
 
 extension PageSpace {
-  /// True: nobody else changes the pages.
+  /// True by default, for a space whose pages have no other writer.
   public var isStill: Bool { true }
 }
 
-/// Pages to read and to change, by mini-transactions.
+/// A page space that can be changed by mini-transactions.
 ///
 /// ## Contract
-/// 1. `commit` applies all of a mini-transaction or, where it throws, nothing of it; it gives rising LSNs.
-/// 2. Reads see what was committed at once.
-/// 3. What `waitUntilDurable` has returned for is never lost; nor is anything below it.
+/// 1. `commit` applies all of a mini-transaction or, if it throws, none of it. It returns increasing LSNs.
+/// 2. A commit is visible to reads immediately.
+/// 3. After `waitUntilDurable` has returned for an LSN, no change at or below that LSN is ever lost.
 public protocol WritablePageSpace: PageSpace {
-  /// Applies a mini-transaction; may block while there is no room. Gives the LSN of its consistency point.
+  /// Applies a mini-transaction and returns the LSN of its consistency point; may block under backpressure.
   func commit(_ transaction: borrowing MiniTransaction) throws(VolumeError) -> LSN
-  /// `commit` for what nobody waits for yet; `waitUntilDurable` for it, or for anything later, has it sent.
+  /// Like `commit`, but may delay sending the records until `waitUntilDurable` is called for this or a later LSN.
   func commitLater(_ transaction: borrowing MiniTransaction) throws(VolumeError) -> LSN
-  /// `commit`, or `commitLater` where nobody waits for it yet, that throws `.wouldBlock` in place of waiting for room.
+  /// Like `commit`, or `commitLater` if `isAwaited` is false, but throws `.wouldBlock` instead of blocking.
   func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool) throws(VolumeError) -> LSN
-  /// Blocks until `tryCommit` would take a mini-transaction; throws as `commit`.
+  /// Blocks until `tryCommit` would accept the mini-transaction, and throws the same errors as `commit`.
   func waitForRoom(for transaction: borrowing MiniTransaction) throws(VolumeError)
-  /// Gives back all pages of an object, perhaps in several steps; nil where it has none.
+  /// Frees all pages of an object, possibly in several steps; returns the last LSN, or nil if it had no pages.
   func discard(_ object: ObjectID) throws(VolumeError) -> LSN?
   /// Blocks until everything up to `lsn` is durable.
   func waitUntilDurable(_ lsn: LSN) throws(VolumeError)
-  /// Has `body`, which must not block, called once when `waitUntilDurable` would return, or with what it would throw.
+  /// Calls `body` once, when `lsn` is durable or with the error of `waitUntilDurable`; `body` must not block.
   ///
-  /// - Parameter mayFlush: this thread may block for as long as a flush of the logs takes, and so spare others the
-  ///   work.
+  /// - Parameter mayFlush: Whether the calling thread may block to flush the logs itself instead of another thread.
   func whenDurable(_ lsn: LSN, mayFlush: Bool, _ body: @escaping @Sendable (VolumeError?) -> Void)
-  /// Hears that a file was cut to `end` pages, after the mini-transaction that did it.
+  /// Notifies the space that a file was truncated to `end` pages, after that mini-transaction was committed.
   func cut(_ object: ObjectID, to end: UInt64)
 }
 
@@ -62,11 +60,11 @@ extension WritablePageSpace {
   public func commitLater(_ transaction: borrowing MiniTransaction) throws(VolumeError) -> LSN {
     try commit(transaction)
   }
-  /// Commits, and blocks where there is no room: for spaces that always have some.
+  /// Calls the blocking `commit` or `commitLater`, which suits spaces that never apply backpressure.
   public func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool) throws(VolumeError) -> LSN {
     isAwaited ? try commit(transaction) : try commitLater(transaction)
   }
-  /// Returns at once: `tryCommit` refuses nothing for want of room.
+  /// Returns immediately, because the default `tryCommit` never throws `.wouldBlock`.
   public func waitForRoom(for transaction: borrowing MiniTransaction) throws(VolumeError) {}
   /// Waits, and calls `body` on this thread.
   public func whenDurable(_ lsn: LSN, mayFlush: Bool, _ body: @escaping @Sendable (VolumeError?) -> Void) {
@@ -78,14 +76,14 @@ extension WritablePageSpace {
 }
 
 extension Volume: WritablePageSpace {
-  /// Reads a page at the head.
+  /// Reads the latest version of a page.
   public func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     try read(page, at: nil, into: buffer)
   }
 }
 
 extension VolumeReaderHost: PageSpace {
-  /// False: the pages follow the writer.
+  /// False, because the pages change as the reader follows the writer.
   public var isStill: Bool { false }
   /// Reads a page at the applied VDL.
   public func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {

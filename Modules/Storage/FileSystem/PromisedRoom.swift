@@ -1,22 +1,23 @@
 package import BorealisCore
 import Synchronization
 
-/// The room that the files of a mount were granted, and that the storage nodes' disks do not show as taken yet.
+/// Tracks disk space that was granted to the files of a mount, but that the storage nodes have not consumed yet.
 ///
-/// A database server makes a table longer by a page of zeros, which takes no room on a volume, and keeps the page's
-/// rows in its buffers until later. And a page that is mostly zeros takes little room as a record, but a whole page
-/// once the nodes have folded their logs. Neither can be refused any more, so who decides whether files may grow has to
-/// count both. The mount tells this object of each write and of each change of a file's size.
+/// A database server extends a table with a page of zeros, which uses no space on a volume, and keeps the page's rows
+/// in its buffers until later. Also, a page that is mostly zeros is small as a log record, but occupies a whole page
+/// after coalescing. Neither kind of growth can be refused when it happens, so the decision whether files may grow must
+/// account for both. The mount reports every write and every change of a file's size to this object.
 package final class PromisedRoom: Sendable {
-  /// The zeros of new pages count for one to two such periods, in seconds.
+  /// The length of a period in seconds; the zeros of a new page are counted for one to two periods.
   ///
-  /// The nodes do not say when they have folded a record; readers hold that back for half a minute at most.
+  /// The nodes do not report when they have coalesced a record, but readers delay that by at most 30 seconds.
   private static let foldingSeconds: UInt64 = 60
-  /// Zeros count where so many bytes of them are side by side: records do not leave out shorter runs for much gain.
+  /// The minimum length in bytes of a run of zeros that is counted, because records save little on shorter runs.
   private static let run = 16
-  /// The zeros of a removed file count on, since the nodes fold its records before they come to its removal.
+  /// The number of zero bytes from which a removed file is still counted.
   ///
-  /// Fewer than these do not: small temporary tables come and go by the thousand.
+  /// The nodes coalesce a file's records before they process its removal. Smaller files are exempt, because thousands
+  /// of small temporary tables may be created and dropped.
   private static let fewZeros: UInt64 = 1 << 20
 
   /// Bytes of zeros in the pages that were first written in the current period, and in the one before.
@@ -39,17 +40,17 @@ package final class PromisedRoom: Sendable {
   private let reserved: @Sendable () -> UInt64
   private let state = Mutex(State())
 
-  /// Makes an empty account for a volume with pages of that size.
+  /// Creates an empty account for a volume with the given page size.
   ///
   /// - Parameter reserved: Returns the space that the volume's compressed pages need when they are changed.
   package init(pageSize: Int, reserved: @escaping @Sendable () -> UInt64 = { 0 }) {
     (self.pageSize, self.reserved) = (UInt64(pageSize), reserved)
   }
 
-  /// The bytes by which files have grown so far; the number never falls.
+  /// The total number of bytes by which files have grown, which never decreases.
   package var granted: UInt64 { state.withLock { $0.granted } }
 
-  /// What one copy of the volume will still take, even if no file grows any more.
+  /// Returns the additional space that one copy of the volume will need even if no file grows any further.
   package func bytes(now: Instant) -> ByteCount {
     let reserved = reserved()
     return state.withLock { state in
@@ -65,7 +66,7 @@ package final class PromisedRoom: Sendable {
     }
   }
 
-  /// Notes that a file was made longer by these bytes.
+  /// Records that a file was extended by a range of bytes.
   package func grew(_ inode: InodeNumber, by range: Range<UInt64>) {
     let pages = pages(upTo: range.lowerBound)..<pages(upTo: range.upperBound)
     state.withLock { state in
@@ -79,7 +80,7 @@ package final class PromisedRoom: Sendable {
     return 1
   }
 
-  /// Notes a write: a page that it fills for the first time now takes room in the nodes' logs, except for its zeros.
+  /// Records a write; of a page that it fills for the first time, only the zeros remain outstanding.
   package func wrote(_ inode: InodeNumber, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) {
     state.withLock { state in
       guard let file = state.files.index(forKey: inode) else { return }
@@ -98,7 +99,7 @@ package final class PromisedRoom: Sendable {
       }
     }
   }
-  /// How many of the bytes are not in runs of zeros.
+  /// Returns the number of bytes that are not in runs of zeros.
   private static func filled(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
     let whole = bytes.count - bytes.count % run
     var count = bytes[whole...].count { $0 != 0 }
@@ -110,7 +111,7 @@ package final class PromisedRoom: Sendable {
     return UInt64(count)
   }
 
-  /// Notes that a file was cut to a size, or, with 0, removed.
+  /// Records that a file was truncated to `size`, or removed if `size` is 0.
   package func cut(_ inode: InodeNumber, to size: UInt64) {
     state.withLock { state in
       guard var file = state.files.removeValue(forKey: inode) else { return }

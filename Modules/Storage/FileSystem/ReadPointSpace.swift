@@ -2,11 +2,13 @@ public import BorealisCore
 public import BorealisVolume
 import BorealisVolumeHost
 
-/// A volume as it was at one LSN, held readable for as long as this object lives, or until half of the nodes'
-/// `logLimit` was written since (`.readPointTooOld`).
+/// A read-only view of a volume at one LSN.
 ///
-/// Old versions of pages that change meanwhile are kept by the storage nodes and read from them; so a read point that
-/// is held for long costs room there, and reads that miss the cache.
+/// It stays readable for the lifetime of this object, or until half of the nodes' `logLimit` has been written since
+/// that LSN, after which reads can fail with `.readPointTooOld`.
+///
+/// The storage nodes retain and serve the old versions of pages that change in the meantime. A long-lived read point
+/// therefore costs disk space and cache misses.
 public final class ReadPointSpace: PageSpace {
   private enum Source: Sendable {
     case volume(Volume)
@@ -14,17 +16,17 @@ public final class ReadPointSpace: PageSpace {
   }
   /// The LSN at which the volume is shown.
   public let readPoint: LSN
-  /// Bytes of a page.
+  /// The page size in bytes.
   public let pageSize: Int
   private let source: Source
 
-  /// The volume at its VDL now.
+  /// Opens a read point at the volume's current VDL.
   public init(_ volume: Volume) {
     source = .volume(volume)
     pageSize = volume.pageSize
     readPoint = volume.openReadPoint()
   }
-  /// The volume as a reader instance shows it now.
+  /// Opens a read point at the VDL that a reader instance has applied.
   public init(_ reader: VolumeReaderHost) {
     source = .reader(reader)
     pageSize = reader.pageSize
@@ -39,14 +41,14 @@ public final class ReadPointSpace: PageSpace {
 
   /// Reads a page as it was at the read point.
   ///
-  /// - Throws: `.readPointTooOld` where a reader instance lost its registration in the meantime; as `Volume.read`.
+  /// - Throws: `.readPointTooOld` if a reader instance has lost its registration, or any error of `Volume.read`.
   public func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     switch source {
     case .volume(let volume): try volume.read(page, at: readPoint, into: buffer)
     case .reader(let reader): try reader.read(page, at: readPoint, into: buffer)
     }
   }
-  /// Pages that may hold data: those of the head, and those given back since.
+  /// Returns pages that may contain data: those in use now, and those freed since the read point.
   public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     switch source {
     case .volume(let volume): try volume.pagesInUse(of: object, from: index)

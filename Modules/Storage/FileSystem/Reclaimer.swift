@@ -3,22 +3,24 @@ import BorealisSystem
 import BorealisVolume
 import Synchronization
 
-/// Why a doomed object is not given back yet.
+/// The reason why an object in the deletion queue must not be freed yet.
 enum ObjectHold: Sendable {
-  /// A large commit writes it, and will spare it.
+  /// A large commit is writing the object, and will remove it from the queue when it commits.
   case beingWritten
-  /// A commit has replaced it, and readers of the state before may need it.
+  /// A commit has replaced the object, and readers at earlier read points may still need it.
   case beingRead(ReaderGrace)
 }
 
-/// Gives back the objects of deleted files, on a thread of its own where it was started.
+/// The background thread that frees the objects of deleted files.
+///
+/// Unless it is started, they are freed only by explicit calls of `VolumeFileSystem.reclaim`.
 final class Reclaimer: Sendable {
-  /// Objects taken from the list at once.
+  /// The number of objects or orphans that are processed together.
   static let batch = 64
 
   let signal = ThreadSignal()
   let isStopped = Atomic<Bool>(false)
-  /// One at a time.
+  /// Serializes calls of `reclaim`.
   let turn = Mutex<Void>(())
   private let thread = Mutex<WorkerThread?>(nil)
 
@@ -28,7 +30,7 @@ final class Reclaimer: Sendable {
     wake()
   }
   func wake() { signal.raise() }
-  /// Does not wait for a batch under way: that ends by itself.
+  /// Asks the thread to stop, without waiting for the batch in progress.
   func stop() {
     isStopped.store(true, ordering: .releasing)
     signal.raise()
@@ -39,7 +41,7 @@ final class Reclaimer: Sendable {
     while true {
       if waitsForReaders { signal.wait(milliseconds: 100) } else { signal.wait() }
       guard let files = files(), !files.reclaimer.isStopped.load(ordering: .acquiring) else { return }
-      // A volume that fails now is tried again at the next deletion, or at the next mount.
+      // After an error, the objects stay queued and are retried at the next deletion or mount.
       waitsForReaders = files.endGraces()
       try? files.reclaim()
     }
@@ -47,9 +49,10 @@ final class Reclaimer: Sendable {
 }
 
 extension VolumeFileSystem {
-  /// Gives back the pages of all files deleted so far; for `FileSystemOptions.Reclaiming.byHand`, or to wait for it.
+  /// Frees the pages of all files that have been deleted so far.
   ///
-  /// Each object in its own mini-transactions; a crash in between leaves the rest to the next mount.
+  /// Call it with `FileSystemOptions.Reclaiming.byHand`, or to wait for the background work. Each object is freed in
+  /// its own mini-transactions, and the next mount continues after a crash.
   public func reclaim() throws(FileSystemError) {
     guard let target else { throw FileSystemError(.readOnly, operation: "reclaim") }
     _ = endGraces()
@@ -70,7 +73,7 @@ extension VolumeFileSystem {
       }
     }
   }
-  /// Lets the objects go that no reader needs any more; whether others still wait for readers.
+  /// Releases the holds on objects whose grace period is over, and returns whether others still wait for readers.
   fileprivate func endGraces() -> Bool {
     core.withLock { core in
       var isWaiting = false
@@ -85,7 +88,7 @@ extension VolumeFileSystem {
       return isWaiting
     }
   }
-  /// Deletes what had no name left when the file system was last used.
+  /// Deletes the files that were unlinked but still open when the previous mount ended.
   func deleteOrphans() throws(FileSystemError) {
     while true {
       let count = try change("mount") { core throws(FileSystemError) in
@@ -108,13 +111,13 @@ extension VolumeFileSystem {
 }
 
 extension FileSystemCore {
-  /// Objects to be given back; notes where there are none.
+  /// Returns queued objects that can be freed now, and clears `hasDoomed` if there are none.
   mutating func doomed(most: Int) throws(FileSystemError) -> [UInt64] {
     let found = hasDoomed ? try numbers(of: .doomed, most: most + held.count).filter { held[$0] == nil } : []
     if found.isEmpty { hasDoomed = false }
     return found
   }
-  /// The numbers in items of this kind under inode 0.
+  /// Returns up to `most` numbers from the orphan list or the deletion queue, which are stored under inode 0.
   mutating func numbers(of kind: TreeKey.Kind, most: Int) throws(FileSystemError) -> [UInt64] {
     let prefix = TreeKey.prefix(0, kind, capacity: TreeKey.prefixSize)
     var found: [UInt64] = []

@@ -1,40 +1,39 @@
 public import BorealisCore
 
-/// Files of a mount that nobody needs after a crash, such as those of sorts that do not fit into memory.
+/// Selects the files of a mount that are not needed after a crash, such as the temporary files of large sorts.
 ///
-/// Their contents and names stay on this machine, and none of it goes to the volume. They end with the mount.
-/// Directories are the volume's, those with such files in them, too. A mounter that cannot do so keeps them on the
-/// volume.
+/// Their names and contents stay on this machine, are never written to the volume, and disappear with the mount.
+/// Directories are always stored on the volume, even if they contain such files. A mounter that does not support
+/// scratch files stores them on the volume too.
 public struct ScratchFiles: Sendable {
-  /// The files of one kind: where they are, and what they are called.
+  /// A pattern that selects files by directory and name.
   public struct Place: Sendable {
-    /// The directory, name by name from the top; `*` is any name, and `**` at the end whatever is below, too.
+    /// The path components from the root; `*` matches any name, and a final `**` also matches all subdirectories.
     public var directory: [FileName]
-    /// Which files in it.
+    /// Returns whether a file in that directory is selected.
     public var isIncluded: @Sendable (FileName) -> Bool
-    /// Names files; without `isIncluded` all in that directory.
+    /// Creates a pattern, which by default selects all files in the directory.
     public init(_ directory: [FileName], _ isIncluded: @escaping @Sendable (FileName) -> Bool = { _ in true }) {
       self.directory = directory
       self.isIncluded = isIncluded
     }
   }
-  /// A directory of this machine on the disk that is to hold the contents.
+  /// A local directory on the disk that stores the contents.
   ///
-  /// They are in one file without a name, which the system takes away with the process, whatever ends that.
+  /// They are kept in one unlinked file, which the operating system removes however the process ends.
   public var directory: String
-  /// The most bytes of all of them together, whole blocks of 4 KiB; beyond, writes fail with `ENOSPC`.
+  /// The maximum total size, counted in blocks of 4 KiB, beyond which writes fail with `ENOSPC`.
   ///
-  /// Nil: half of what the disk holds.
+  /// If nil, the limit is half of the disk's capacity.
   public var limit: ByteCount?
-  /// Whether so little room is left on the disk that those of 1 MiB or more should grow no more, which then fails with
-  /// `ENOSPC`; must not block.
+  /// Returns whether free disk space is too low for files of 1 MiB or more to grow, and must not block.
   ///
-  /// Nil: until the disk is full.
+  /// Such growth then fails with `ENOSPC`. If nil, files may grow until the disk is full.
   public var refusesGrowth: (@Sendable () -> Bool)?
-  /// Which files.
+  /// The patterns that select the scratch files.
   public var places: [Place]
 
-  /// Names the files, and the disk.
+  /// Creates a selection whose contents are stored on the disk of `directory`.
   public init(on directory: String, limit: ByteCount? = nil, _ places: [Place]) {
     self.directory = directory
     self.limit = limit

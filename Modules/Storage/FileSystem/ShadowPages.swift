@@ -1,17 +1,18 @@
 package import BorealisCore
 package import BorealisVolume
 
-/// Pages of a file that a large commit has put into an object of their own, until they are moved home.
+/// The pages of a file that a large commit wrote to a separate object, until they are merged into the file's object.
 ///
-/// The object begins with a map of runs, in the order of the file's pages; the pages follow. The map never changes:
-/// later commits change a page where it is, and `live` shrinks. Bytes: Documentation/Internals/Formats-FileSystem.md.
+/// The shadow object begins with a map of runs, sorted by their position in the file, and the pages follow. The map is
+/// immutable: later commits change a page within the shadow, and `live` shrinks as pages are merged.
+/// Documentation/Internals/Formats-FileSystem.md specifies the format.
 struct ShadowPages: Hashable, Sendable {
-  /// Pages that lie side by side in the file and in the shadow.
+  /// Pages that are consecutive both in the file and in the shadow.
   struct Run: Equatable {
     static let size = 16
     static let countMax: UInt64 = 1 << 16
     var pages: Range<UInt64>
-    /// Where the first of them is in the shadow's object.
+    /// The index of the first page in the shadow object.
     var position: UInt64
 
     func encode(into bytes: inout [UInt8]) {
@@ -21,13 +22,13 @@ struct ShadowPages: Hashable, Sendable {
     func position(of page: UInt64) -> UInt64 { position + (page - pages.lowerBound) }
   }
   var object: UInt64
-  /// Entries of the map.
+  /// The number of entries in the map.
   var runs: UInt64
-  /// Pages of the object, those of the map among them.
+  /// The number of pages in the shadow object, including those of the map.
   var pageCount: UInt64
-  /// The pages of the file for which the map counts.
+  /// The pages of the file to which the map still applies.
   ///
-  /// Those before it were moved home, those behind it cut off.
+  /// Earlier pages have been merged, and later ones were truncated.
   var live: Range<UInt64>
 
   static func mapPages(runs: UInt64, pageSize: Int) -> UInt64 {
@@ -35,14 +36,14 @@ struct ShadowPages: Hashable, Sendable {
   }
 }
 
-/// Where the bytes of a file are, and how many.
+/// The size of a file and the objects that store its data.
 package struct FileLayout: Hashable, Sendable {
-  /// That of a file to which nothing was ever written.
+  /// The layout of a file that has never been written.
   package static let empty = FileLayout(object: nil, size: 0, shadow: nil)
 
-  /// The object that is the home of its pages; nil where nothing was ever written.
+  /// The file's main object, or nil if it has none.
   package var object: ObjectID?
-  /// Bytes.
+  /// The size in bytes.
   package var size: UInt64
   var shadow: ShadowPages?
 
@@ -51,27 +52,28 @@ package struct FileLayout: Hashable, Sendable {
 }
 
 extension FileAttributes {
-  /// Where the file's bytes are.
   package var layout: FileLayout { FileLayout(object: dataObject, size: size, shadow: shadow) }
-  /// Whether a large commit has left pages to be moved home or to be given back.
+  /// Whether a large commit has left shadow pages to merge or stale pages to free.
   package var isUnsettled: Bool { shadow != nil || staleEnd != 0 }
 }
 
-/// Finds the pages of files, and keeps the page of a map that it has read last: no more, however long the map is.
+/// Translates the page indexes of a file into pages of the volume.
+///
+/// It caches only the most recently read page of a shadow map, so its memory use does not depend on the map's size.
 package struct PageLocator {
-  /// Reads a whole page, at the moment of the layout that is asked about.
+  /// Reads a whole page, from the same state of the volume as the layout that is being queried.
   package typealias Read = (PageID, UnsafeMutableRawBufferPointer) throws(VolumeError) -> Void
 
   private let pageSize: Int
   private var bytes: [UInt8] = []
-  /// The page of a map that `bytes` are.
+  /// The map page that is cached in `bytes`.
   private var loaded: PageID?
 
   package init(pageSize: Int) { self.pageSize = pageSize }
 
-  /// Where a page of a file is; nil where nothing was ever written.
+  /// Returns the volume page that stores a page of a file, or nil if the file has no object.
   ///
-  /// - Throws: what `read` throws; `.damaged` where the map is malformed.
+  /// - Throws: Any error of `read`, or `.damaged` if the map is malformed.
   package mutating func locate(_ page: UInt64, in layout: FileLayout, _ read: Read) throws(VolumeError) -> PageID? {
     if let shadow = layout.shadow, shadow.live.contains(page), let run = try run(from: page, in: shadow, read),
       run.pages.contains(page)
@@ -81,11 +83,11 @@ package struct PageLocator {
     return layout.object.map { PageID(object: $0, index: page) }
   }
 
-  /// The first run that ends behind `page`.
+  /// Returns the first run that contains `page` or lies after it.
   mutating func run(from page: UInt64, in shadow: ShadowPages, _ read: Read) throws(VolumeError) -> ShadowPages.Run? {
     let perPage = UInt64(pageSize / ShadowPages.Run.size)
     var (low, high) = (UInt64(0), shadow.runs)
-    // Neighbours are asked for one after the other, so the search mostly stays within the page that is at hand.
+    // Lookups are mostly sequential, so the search can usually be narrowed to the cached page.
     if let loaded, loaded.object.value == shadow.object {
       let (first, last) = (loaded.index * perPage, min(shadow.runs, (loaded.index + 1) * perPage) - 1)
       if try entry(first, shadow, read).pages.lowerBound <= page { low = first }

@@ -1,11 +1,11 @@
 package import BorealisCore
 import BorealisVolumeHost
 
-/// Pages that others read too, and that lie on disks which can fill.
+/// A writable page space that has concurrent readers and limited disk space.
 package protocol SharedPageSpace: WritablePageSpace {
-  /// The oldest moment at which somebody reads; the durable LSN where nobody does.
+  /// The oldest open read point, or the VDL if there is none.
   var oldestReadPoint: LSN { get }
-  /// Bytes that are free on a disk that holds one copy; nil where that is not known.
+  /// The free bytes on a disk that holds one copy, or nil if that is unknown.
   var freeBytes: UInt64? { get }
 }
 
@@ -21,12 +21,12 @@ extension VolumeFileSystem {
   }
 }
 
-/// The time for which pages that a commit has replaced are left alone, for those who still read the state before it.
+/// The period for which pages that a commit has replaced are kept for readers at earlier read points.
 ///
-/// A large commit makes every open read point expire. Its user goes on for as long as the pages that it reads stay as
-/// they are.
+/// A large commit makes every open read point expire. A reader can nevertheless continue for as long as the pages that
+/// it reads are unchanged.
 package struct ReaderGrace: Sendable {
-  /// Nanoseconds that readers have at most: a forgotten transaction must not keep the space for ever.
+  /// The maximum length in nanoseconds, so that an abandoned transaction cannot retain the space indefinitely.
   static let duration: Int64 = 600_000_000_000
 
   let lsn: LSN
@@ -36,9 +36,9 @@ package struct ReaderGrace: Sendable {
 }
 
 extension VolumeFileSystem {
-  /// Begins the grace of those who read before `lsn`.
+  /// Starts a grace period for the readers whose read point is below `lsn`.
   package func grace(after lsn: LSN) -> ReaderGrace { ReaderGrace(after: lsn, at: options.clock()) }
-  /// Whether those readers have ended, or have had their time.
+  /// Whether all readers of a grace period have finished, or its deadline has passed.
   package func isOver(_ grace: ReaderGrace) -> Bool {
     (target as? any SharedPageSpace)?.oldestReadPoint ?? .max >= grace.lsn || options.clock() >= grace.deadline
   }

@@ -2,33 +2,34 @@ import BorealisCore
 import BorealisVolume
 import Synchronization
 
-/// Sends the pages of a large commit in mini-transactions that commits of others can pass between.
+/// Sends the pages of a large commit in bounded mini-transactions (slices), between which other commits can proceed.
 ///
-/// A commit is durable only with all that is before it in the log. So while others commit, one small slice is under way
-/// at a time; else several large ones are.
+/// A commit is durable only when the whole log before it is. To limit the delay of concurrent commits, only one small
+/// slice is in flight while there are any. Otherwise, several large slices are in flight.
 struct SliceWriter {
   private static let (bytesAlone, slicesAlone) = (1 << 20, 4)
   private static let bytesShared = 128 << 10
-  /// Small slices that follow a commit of somebody else.
+  /// The number of slices that stay small after a concurrent commit was seen.
   private static let slicesShared = 256
-  /// Bytes that have to stay free on the disks at most, so that nodes can fold their logs and take discards.
+  /// The upper limit of the disk space that must stay free, so that the nodes can coalesce and accept discards.
   private static let reserveMax: UInt64 = 256 << 20
-  /// Bytes between two looks at the disks.
+  /// The number of bytes that are written between two checks of the free disk space.
   private static let lookBytes: UInt64 = 2 << 20
 
   private let files: VolumeFileSystem
   private let target: any WritablePageSpace
   private let total: UInt64
   private let progress: (_ done: UInt64, _ total: UInt64) -> Void
-  /// The slice that is gathering.
+  /// The slice that is being filled.
   private(set) var unsent: MiniTransaction
   private var underWay: [LSN] = []
   private var (done, lookedAt) = (UInt64(0), UInt64(0))
   private var othersLast: UInt64
   private var sharedLeft = 0
 
-  /// - Parameter total: bytes of all pages that will come.
-  /// - Throws: `.noSpace` where not even one copy of them fits.
+  /// - Parameter total: The total size in bytes of the pages to be written.
+  ///
+  /// ⏎ - Throws: `.tooLarge` with `isFull` if not even one copy of them fits.
   init(
     _ files: VolumeFileSystem, _ target: any WritablePageSpace, total: UInt64,
     progress: @escaping (UInt64, UInt64) -> Void
@@ -36,7 +37,7 @@ struct SliceWriter {
     (self.files, self.target, self.total, self.progress) = (files, target, total, progress)
     unsent = MiniTransaction(pageSize: files.pageSize)
     othersLast = files.lastEngineCommit.load(ordering: .relaxed)
-    // Nobody knows yet whether others are at work.
+    // The first slices are small, because it is not yet known whether there are concurrent commits.
     sharedLeft = 16
     try checkRoom(for: total)
   }
@@ -54,7 +55,7 @@ struct SliceWriter {
     if unsent.count * files.pageSize >= bytes { try send() }
   }
 
-  /// Sends what has gathered, and waits until few enough slices are under way.
+  /// Sends the current slice, and waits until the number of slices in flight is below the limit.
   mutating func send() throws(VolumeError) {
     guard !unsent.isEmpty else { return }
     underWay.append(try target.commit(unsent))
@@ -72,7 +73,7 @@ struct SliceWriter {
     try checkRoom(for: 0)
   }
 
-  /// Gives up before the disks are full: there every commit would wait, and nobody could take the pages back.
+  /// Throws before the disks are full, because full disks would block all commits, including those that free pages.
   private func checkRoom(for bytes: UInt64) throws(VolumeError) {
     guard let free = (target as? any SharedPageSpace)?.freeBytes,
       free < bytes + min(Self.reserveMax, 4 * total)

@@ -2,9 +2,9 @@ import BorealisSystem
 import BorealisVolume
 import CBorealisSystem
 
-/// Holds the pages of an overlay in a local file that has no name, so that it disappears with the process.
+/// Holds the pages of an overlay in an unlinked local file, which disappears with the process.
 ///
-/// The file is never flushed. The kernel keeps the pages in memory for as long as there is room.
+/// The file is never flushed. The kernel caches its pages for as long as it has enough memory.
 package final class SpillFile: Sendable {
   /// An immutable page in the file, whose slot is reused after its last reference is released.
   final class Page: Sendable {
@@ -53,7 +53,7 @@ package final class SpillFile: Sendable {
 
   /// The size of the pages in the file.
   package var usedBytes: UInt64 { places.withLock { $0.usedBytes } }
-  /// The space that the file can still take without endangering storage nodes on the same disk, and that reserve.
+  /// The space that the file may still use, and the reserve that it leaves for storage nodes on the same disk.
   package var room: (bytes: UInt64, reserve: UInt64) {
     var disk = statvfs()
     guard fstatvfs(descriptor, &disk) == 0 else { return (0, 0) }

@@ -1,27 +1,27 @@
 import BorealisCore
 
-/// Page 0 of the tree's object: where the tree is, and which numbers may be in use.
+/// Page 0 of the metadata tree's object, which locates the root and tracks allocated pages, inodes and objects.
 struct Superblock: Sendable, Equatable {
   static let magic: UInt64 = 0x5346_4C41_4552_4F42
   static let version: UInt32 = 1
   static let size = 88
-  /// Numbers reserved at once, so that making a file does not write the superblock.
+  /// The number of inode or object numbers reserved at once, so that creating a file rarely writes the superblock.
   static let reservation: UInt64 = 4096
 
   var pageSize: Int
   var root: UInt64
-  /// Levels above the leaves.
+  /// The level of the root, which is 0 if the root is a leaf.
   var level: Int
-  /// Pages of the object from here on were never used.
+  /// The pages of the object from this index on have never been used.
   var pageCount: UInt64
-  /// The first free page; 0 is none.
+  /// The first page of the free list, or 0 if the list is empty.
   var freeHead: UInt64 = 0
   var freeCount: UInt64 = 0
-  /// Inodes from here on were never given out.
+  /// The inode numbers from this one on have never been allocated.
   var inodesReserved: UInt64
-  /// Objects from here on were never given out.
+  /// The object numbers from this one on have never been allocated.
   var objectsReserved: UInt64
-  /// When it was formatted, in nanoseconds since 1970.
+  /// The time of formatting, in nanoseconds since 1970.
   var created: Int64
 
   func encoded() -> [UInt8] {
@@ -50,7 +50,7 @@ struct Superblock: Sendable, Equatable {
     objectsReserved = 2
     created = time
   }
-  /// Reads a superblock; nil where the page is empty, that is, nothing was ever formatted.
+  /// Decodes a superblock, and returns nil if the volume has never been formatted.
   init?(_ page: UnsafeRawBufferPointer) throws(DecodeError) {
     var r = ByteReader(page, structure: "superblock")
     let magic = try r.u64()

@@ -1,19 +1,21 @@
-/// Keys of the tree, compared byte by byte: inode u64, kind u8, and what the kind needs; big-endian.
+/// Builds and compares the keys of the metadata tree.
+///
+/// A key consists of an inode number (u64), a kind (u8) and a suffix that depends on the kind. Numbers are big-endian,
+/// so that keys can be compared bytewise.
 enum TreeKey {
-  /// What an item is.
   enum Kind: UInt8 {
-    /// Attributes of the inode.
+    /// The attributes of the inode, with no suffix.
     case attributes = 1
-    /// An entry of the directory: hash u64, name.
+    /// An entry of the directory; the suffix is the name's hash (u64) and the name.
     case entry = 2
-    /// Under inode 0: an inode without links that was open: inode u64.
+    /// An inode that was unlinked while open, stored under inode 0; the suffix is its number (u64).
     case orphan = 3
-    /// Under inode 0: an object whose pages are to be given back: object u64.
+    /// An object that is queued for deletion, stored under inode 0; the suffix is its number (u64).
     case doomed = 4
   }
-  /// Bytes of inode and kind.
+  /// The size in bytes of the inode number and the kind.
   static let prefixSize = 9
-  /// The longest key.
+  /// The maximum size of a key in bytes.
   static let sizeMax = prefixSize + 8 + FileName.lengthMax
 
   static func attributes(_ inode: InodeNumber) -> [UInt8] { prefix(inode.value, .attributes, capacity: prefixSize) }
@@ -47,7 +49,7 @@ enum TreeKey {
   static func number(_ key: some Collection<UInt8>, at offset: Int) -> UInt64 {
     key.dropFirst(offset).prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
   }
-  /// The order of two keys: below 0, 0, above 0.
+  /// Compares two keys lexicographically, and returns a negative, zero or positive number like `memcmp`.
   @inline(__always)
   static func compare(_ a: UnsafeRawBufferPointer, _ b: UnsafeRawBufferPointer) -> Int {
     let count = min(a.count, b.count)

@@ -1,20 +1,20 @@
 import BorealisCore
 
-/// A page of the tree: a header, an array of cell offsets in key order, and a heap of cells that grows downwards.
+/// A slotted B+ tree page: a header, an array of cell offsets in key order, and a heap of cells that grows downward.
 ///
-/// An insert moves two bytes a cell in the array and writes one cell, so that few bytes of the page change. The bytes
-/// are checked once, by `validate`; everything else here trusts them.
-/// The format is in Documentation/Internals/Formats-FileSystem.md.
+/// An insertion writes one cell and shifts only the 2-byte offsets, so that few bytes of the page change. `validate`
+/// checks the bytes once, and all other methods assume that they are valid.
+/// Documentation/Internals/Formats-FileSystem.md specifies the format.
 struct TreePage: Sendable, Equatable {
   static let magic: UInt32 = 0x4E53_4642
   static let headerSize = 24
-  /// Bytes of a cell besides key and value.
+  /// The size in bytes of a cell's key length and value length.
   static let cellOverhead = 4
-  /// Levels of the deepest tree that is read.
+  /// The highest valid level of a page.
   static let levelMax = 24
-  /// The smallest page in which every page holds several of the longest cells.
+  /// The minimum page size, at which a page still holds several cells of the maximum size.
   static let pageSizeMin = 2048
-  /// Bytes of the longest value.
+  /// The maximum size of a value in bytes.
   static let valueSizeMax = 128
 
   enum Kind: UInt8, Sendable {
@@ -24,7 +24,7 @@ struct TreePage: Sendable, Equatable {
   }
   var bytes: [UInt8]
 
-  /// An empty page.
+  /// Creates an empty page.
   init(_ kind: Kind, level: Int, index: UInt64, pageSize: Int) {
     bytes = [UInt8](repeating: 0, count: pageSize)
     bytes.storeInteger(TreePage.magic, at: 0)
@@ -33,12 +33,12 @@ struct TreePage: Sendable, Equatable {
     bytes.storeInteger(UInt32(pageSize), at: 8)
     bytes.storeInteger(index, at: 16)
   }
-  /// A page of the list of free pages.
+  /// Creates a page of the free list.
   init(freeAt index: UInt64, next: UInt64, pageSize: Int) {
     self.init(.free, level: 0, index: index, pageSize: pageSize)
     bytes.storeInteger(next, at: TreePage.headerSize)
   }
-  /// Bytes as they were read; to be used only after `validate`.
+  /// Wraps bytes from the volume; call `validate` before any other method.
   init(unchecked bytes: [UInt8]) { self.bytes = bytes }
 
   // MARK: Header
@@ -47,25 +47,25 @@ struct TreePage: Sendable, Equatable {
   var isLeaf: Bool { bytes[4] == Kind.leaf.rawValue }
   var level: Int { Int(bytes[5]) }
   var index: UInt64 { integer(16) }
-  /// Of a free page: the next one; 0 is none.
+  /// The successor of a page in the free list, or 0 if there is none.
   var nextFree: UInt64 { integer(TreePage.headerSize) }
   private(set) var count: Int {
     get { Int(integer(6) as UInt16) }
     set { bytes.storeInteger(UInt16(newValue), at: 6) }
   }
-  /// Where the heap begins.
+  /// The offset at which the heap begins.
   private var heapStart: Int {
     get { Int(integer(8) as UInt32) }
     set { bytes.storeInteger(UInt32(newValue), at: 8) }
   }
-  /// Bytes of the heap that belong to no cell any more.
+  /// The number of bytes in the heap that removed cells have left unused.
   private var garbage: Int {
     get { Int(integer(12) as UInt32) }
     set { bytes.storeInteger(UInt32(newValue), at: 12) }
   }
-  /// Bytes that cells and their offsets may take.
+  /// The number of bytes available for cells and their offsets.
   var capacity: Int { bytes.count - TreePage.headerSize }
-  /// Bytes that they do take.
+  /// The number of bytes that cells and their offsets occupy.
   var used: Int { capacity - (heapStart - slotsEnd) - garbage }
   private var slotsEnd: Int { TreePage.headerSize + 2 * count }
 
@@ -91,7 +91,7 @@ struct TreePage: Sendable, Equatable {
   }
   func key(_ i: Int) -> ArraySlice<UInt8> { bytes[keyRange(i)] }
   func value(_ i: Int) -> ArraySlice<UInt8> { bytes[valueRange(i)] }
-  /// Of a branch: the page below a cell.
+  /// Returns the child page of a cell in a branch.
   func child(_ i: Int) -> UInt64 { integer(valueRange(i).lowerBound) }
 
   /// The first cell whose key is not below `key`, and whether it is equal.
@@ -117,7 +117,7 @@ struct TreePage: Sendable, Equatable {
     let begin = start + cellOverhead
     return TreeKey.compare(UnsafeRawBufferPointer(rebasing: page[begin..<(begin + size)]), key)
   }
-  /// Of a branch: the cell to follow; the first one has no lower bound.
+  /// Returns the cell of a branch whose subtree covers `key`; the first cell has no lower bound.
   func branch(for key: [UInt8]) -> Int {
     let (at, found) = search(key)
     return found ? at : max(0, at - 1)
@@ -128,7 +128,7 @@ struct TreePage: Sendable, Equatable {
   /// Whether a cell of this size can be inserted.
   func hasRoom(key: Int, value: Int) -> Bool { used + TreePage.cellOverhead + key + value + 2 <= capacity }
 
-  /// Inserts a cell; there must be room, and the place must be the key's.
+  /// Inserts a cell, which must fit, at the position `i`, which must preserve the key order.
   mutating func insert(at i: Int, _ key: some Collection<UInt8>, _ value: some Collection<UInt8>) {
     let size = TreePage.cellOverhead + key.count + value.count
     precondition(i <= count && used + size + 2 <= capacity, "the cell does not fit in the page")
@@ -168,19 +168,19 @@ struct TreePage: Sendable, Equatable {
     count -= 1
     if start == heapStart { heapStart = start + size } else { garbage += size }
   }
-  /// Of a branch: makes the first key empty, as it must be: what lies below may be lower than any key that was there.
+  /// Empties the first key of a branch, because the first subtree may receive keys below its former bound.
   mutating func clearFirstKey() {
     let value = Array(value(0))
     remove(at: 0)
     insert(at: 0, [], value)
   }
-  /// Overwrites a value by one of the same length.
+  /// Replaces a value with one of the same length.
   mutating func setValue(at i: Int, _ value: [UInt8]) {
     let range = valueRange(i)
     precondition(range.count == value.count, "a value never changes its length")
     bytes.replaceSubrange(range, with: value)
   }
-  /// Moves the cells from `i` on to `other`, behind its own.
+  /// Moves the cells from `i` on to the end of `other`.
   mutating func moveCells(from i: Int, to other: inout TreePage) {
     for cell in i..<count { other.insert(at: other.count, key(cell), value(cell)) }
     while count > i { remove(at: count - 1) }
@@ -205,7 +205,7 @@ struct TreePage: Sendable, Equatable {
 
   // MARK: Checking
 
-  /// Refuses bytes that are no page of the tree: after it every access stays inside the page, and keys ascend.
+  /// Throws unless the page is well formed, which ensures that keys ascend and that no access leaves the page.
   func validate(index: UInt64) throws(DecodeError) {
     guard bytes.count >= TreePage.pageSizeMin, integer(0) == TreePage.magic else {
       throw DecodeError(.badMagic, "tree.page")
@@ -255,7 +255,7 @@ struct TreePage: Sendable, Equatable {
       cells += cellSize(start)
       places.append(UInt32(start) << 16 | UInt32(cellSize(start)))
     }
-    // Cells that overlap would destroy each other when one of them is removed.
+    // Removing one of two overlapping cells would corrupt the other.
     places.sort()
     for i in places.indices.dropFirst() where places[i - 1] >> 16 + places[i - 1] & 0xFFFF > places[i] >> 16 {
       throw DecodeError(.invalidField, "tree.cell", offset: Int(places[i] >> 16))

@@ -1,6 +1,6 @@
 import BorealisCore
 
-/// Keeps a bounded number of the tree's pages in memory, as they were committed.
+/// A bounded cache of the committed pages of the metadata tree.
 struct TreePageCache: Sendable {
   private var pages: ClockCache<UInt64, (page: TreePage, lsn: LSN)>
 

@@ -1,7 +1,7 @@
 import BorealisCore
 
 extension TreeStore {
-  /// The way from the root to a leaf: pages and the cell that was followed in each.
+  /// One element of a path from the root to a leaf: a branch page and the cell that was followed.
   struct Step: Sendable {
     var index: UInt64
     var cell: Int
@@ -9,7 +9,7 @@ extension TreeStore {
 
   // MARK: Finding
 
-  /// The leaf for `key`; `bound` is the first key beyond it, nil at the end of the tree.
+  /// Returns the leaf for `key`, and sets `bound` to the leaf's exclusive upper bound unless it is the last leaf.
   private mutating func leaf(
     for key: [UInt8], path: inout [Step], bound: inout [UInt8]?
   ) throws(FileSystemError) -> TreePage {
@@ -25,7 +25,7 @@ extension TreeStore {
     }
     return try page(index, level: 0)
   }
-  /// The value of an item.
+  /// Returns the value for `key`, or nil if there is none.
   mutating func value(of key: [UInt8]) throws(FileSystemError) -> ArraySlice<UInt8>? {
     var index = edited.root
     var level = edited.level
@@ -38,7 +38,7 @@ extension TreeStore {
     let (at, found) = leaf.search(key)
     return found ? leaf.value(at) : nil
   }
-  /// Calls `body` with the items from `key` on, in order, until it says false.
+  /// Calls `body` with each key and value from `key` on, in order, until it returns false.
   mutating func scan(
     from key: [UInt8], _ body: (ArraySlice<UInt8>, ArraySlice<UInt8>) throws(FileSystemError) -> Bool
   ) throws(FileSystemError) {
@@ -56,7 +56,7 @@ extension TreeStore {
 
   // MARK: Changing
 
-  /// Inserts an item that is not there.
+  /// Inserts an item whose key must not exist.
   mutating func insert(_ key: [UInt8], _ value: [UInt8]) throws(FileSystemError) {
     var path: [Step] = []
     var bound: [UInt8]?
@@ -69,7 +69,7 @@ extension TreeStore {
     }
     try split(leaf, at: at, key, value, path: path, isLast: bound == nil && at == leaf.count)
   }
-  /// Replaces the value of an item by one of the same length.
+  /// Replaces the value of an existing item with one of the same length.
   mutating func update(_ key: [UInt8], _ value: [UInt8]) throws(FileSystemError) {
     var path: [Step] = []
     var bound: [UInt8]?
@@ -78,7 +78,7 @@ extension TreeStore {
     guard found, leaf.valueRange(at).count == value.count else { throw damaged("missing tree item") }
     edit(leaf) { $0.setValue(at: at, value) }
   }
-  /// Removes an item.
+  /// Removes an item, which must exist.
   mutating func remove(_ key: [UInt8]) throws(FileSystemError) {
     var path: [Step] = []
     var bound: [UInt8]?
@@ -94,14 +94,14 @@ extension TreeStore {
 
   // MARK: Splitting and merging
 
-  /// Splits a full page, with a new cell at `at`, and puts the upper half into the parent, which may split in turn.
+  /// Splits a full page to insert a cell at `at`, and links the new right page into the parent, which may split too.
   private mutating func split(
     _ page: TreePage, at: Int, _ key: [UInt8], _ value: [UInt8], path: [Step], isLast: Bool
   ) throws(FileSystemError) {
     guard page.level < TreePage.levelMax else { throw damaged("the tree is too deep") }
     var left = page
     var right = try allocate(page.kind, level: page.level)
-    // Keys that only grow, such as inode numbers, fill their pages.
+    // An insertion at the end of the tree starts a new page, so that ascending keys leave full pages behind.
     let cut = isLast ? page.count : TreeStore.middle(of: page, at: at, adding: key.count + value.count)
     left.moveCells(from: cut, to: &right)
     if at < cut || (at == cut && !isLast && left.used <= right.used) {
@@ -112,7 +112,7 @@ extension TreeStore {
     let separator =
       page.isLeaf ? TreeStore.separator(left.key(left.count - 1), right.key(0)) : Array(right.key(0))
     if !page.isLeaf { right.clearFirstKey() }
-    // Where keys only grow, nothing of the full page moves.
+    // In that case the left page is unchanged and need not be written.
     if left != page { put(left) }
     put(right)
     try insertChild(right.index, separator, above: left, path: path)
@@ -144,7 +144,7 @@ extension TreeStore {
     }
     try split(parent, at: at, separator, value, path: path.dropLast(), isLast: false)
   }
-  /// Where to cut a page so that both halves, with a new cell of `size` bytes at `at`, are about equal.
+  /// Returns the split position that balances the two halves, including a new cell of `size` bytes at `at`.
   private static func middle(of page: TreePage, at: Int, adding size: Int) -> Int {
     let half = (page.used + size + TreePage.cellOverhead + 2) / 2
     var bytes = 0
@@ -165,7 +165,7 @@ extension TreeStore {
     return Array(right.prefix(common + 1))
   }
 
-  /// Frees a page that became empty, or merges it with its neighbour where both fit well into one.
+  /// Frees an empty page, or merges a page that is under a third full with a sibling if they fill at most 80 % of one.
   private mutating func shrink(
     _ index: UInt64, level: Int, used: Int, count: Int, path: [Step]
   ) throws(FileSystemError) {
@@ -188,7 +188,7 @@ extension TreeStore {
       let grown = level == 0 ? 0 : separator.count
       guard (left.used + right.used + grown) * 5 <= capacity * 4 else { continue }
       for i in 0..<right.count {
-        // The first cell of a branch has no lower bound of its own: the parent knows it.
+        // The first cell of a branch has an empty key, so its lower bound is taken from the parent.
         if level > 0, i == 0 {
           left.insert(at: left.count, separator, right.value(0))
         } else {
@@ -209,7 +209,7 @@ extension TreeStore {
     }
     try shrink(parent.index, level: parent.level, used: used, count: count, path: path.dropLast())
   }
-  /// A root with one child gives way to it; an empty one becomes a leaf.
+  /// Replaces a root that has one child with that child, and turns an empty root into a leaf.
   private mutating func collapseRoot() throws(FileSystemError) {
     while edited.level > 0 {
       let root = try page(edited.root, level: edited.level)
@@ -229,7 +229,7 @@ extension TreeStore {
 }
 
 extension TreeStore {
-  /// The page after a free page in their list.
+  /// Returns the successor of a page in the free list.
   mutating func freePage(_ index: UInt64) throws(FileSystemError) -> UInt64 {
     let page = try load(index)
     guard page.kind == .free else { throw damaged("tree page \(index) is not free") }

@@ -1,10 +1,10 @@
 import BorealisCore
 import BorealisVolume
 
-/// The tree of metadata in object 1 of a page space: cached pages, and the changes of the operation under way.
+/// The B+ tree with the file system's metadata, stored in object 1 of a page space.
 ///
-/// An operation changes copies of pages; `commit` writes them as one mini-transaction and only then makes them the
-/// cached ones, `rollback` throws them away. So a failed operation leaves nothing behind, in memory or on the volume.
+/// An operation changes copies of pages. `commit` writes them as one mini-transaction and only then puts them in the
+/// cache, and `rollback` discards them. A failed operation therefore has no effect in memory or on the volume.
 struct TreeStore: Sendable {
   /// The object that holds the tree.
   static let object = ObjectID(1)
@@ -17,25 +17,25 @@ struct TreeStore: Sendable {
     var index: UInt64
     var lsn: LSN
   }
-  /// Bytes of memory that `transaction` keeps for the next operation: one great one must not be paid for until the end.
+  /// The maximum bytes that `transaction` retains between operations, so that a large one does not pin its memory.
   private static let transactionRoomMax = 4 << 20
   let space: any PageSpace
   let isStill: Bool
   let pageSize: Int
   var cache: TreePageCache
-  /// As committed.
+  /// The committed superblock.
   private(set) var superblock: Superblock
-  /// With the changes of the operation under way.
+  /// The superblock with the changes of the current operation.
   var edited: Superblock
   private(set) var edits: [Edited] = []
-  /// Writes and discards of data that belong to the operation under way.
+  /// The current operation's writes and discards of file data.
   var transaction: MiniTransaction
-  /// What was rolled back last because the volume had no room for it then.
+  /// The last mini-transaction that was rolled back because its commit would have blocked.
   var refused: MiniTransaction?
-  /// Pages read since the last `beginSnapshot`, where the space is not still.
+  /// The pages read since the last `beginSnapshot`, recorded only if the space can change concurrently.
   private(set) var observed: [Observed] = []
   private(set) var readCount: UInt64 = 0
-  /// Named in errors.
+  /// The name of the current operation, for error messages.
   var operation: StaticString = "mount"
 
   init(_ space: any PageSpace, superblock: Superblock, cachePages: Int) {
@@ -55,7 +55,7 @@ struct TreeStore: Sendable {
   }
   func damaged(_ what: String) -> FileSystemError { FileSystemError(.corrupt, operation: operation, detail: what) }
 
-  /// The page as the operation under way sees it.
+  /// Returns a page with the current operation's changes, and checks that it has the expected level.
   mutating func page(_ index: UInt64, level: Int) throws(FileSystemError) -> TreePage {
     let page = try load(index)
     guard page.kind == (level == 0 ? .leaf : .branch), page.level == level else {
@@ -84,7 +84,7 @@ struct TreeStore: Sendable {
       return try TreeStore.read(space, PageID(object: TreeStore.object, index: index))
     } catch { throw FileSystemError(error, operation: operation) }
   }
-  /// A whole page of a space.
+  /// Reads a page into a new array, and returns it with its LSN.
   static func read(_ space: any PageSpace, _ page: PageID) throws(VolumeError) -> ([UInt8], LSN) {
     var result: Result<LSN, VolumeError> = .success(.zero)
     let bytes = [UInt8](unsafeUninitializedCapacity: space.pageSize) { buffer, count in
@@ -97,7 +97,7 @@ struct TreeStore: Sendable {
     }
     return (bytes, try result.get())
   }
-  /// Makes `page` part of the operation under way.
+  /// Records a new version of a page in the current operation.
   mutating func put(_ page: TreePage) {
     let index = page.index
     for i in edits.indices where edits[i].index == index {
@@ -106,7 +106,7 @@ struct TreeStore: Sendable {
     }
     edits.append(Edited(index: index, page: page))
   }
-  /// Changes a page in place.
+  /// Changes the current operation's copy of a page in place.
   mutating func edit<T>(_ page: consuming TreePage, _ body: (inout TreePage) -> T) -> T {
     let index = page.index
     for i in edits.indices where edits[i].index == index {
@@ -116,7 +116,7 @@ struct TreeStore: Sendable {
     edits.append(Edited(index: index, page: page))
     return body(&edits[edits.count - 1].page)
   }
-  /// A page that was free, or never used.
+  /// Allocates an empty page from the free list, or else at the end of the object.
   mutating func allocate(_ kind: TreePage.Kind, level: Int) throws(FileSystemError) -> TreePage {
     let index: UInt64
     if edited.freeHead != 0 {
@@ -144,13 +144,13 @@ struct TreeStore: Sendable {
 
   // MARK: Operations
 
-  /// Forgets the changes of the operation under way.
+  /// Discards the changes of the current operation.
   mutating func rollback() {
     edits.removeAll(keepingCapacity: true)
     transaction.removeAll(keepingAtMost: TreeStore.transactionRoomMax)
     edited = superblock
   }
-  /// Whether the operation under way has changed anything.
+  /// Whether the current operation has changed anything.
   var hasChanges: Bool { !edits.isEmpty || !transaction.isEmpty || edited != superblock }
 
   /// Adds the pages that were changed to the mini-transaction.
@@ -159,10 +159,10 @@ struct TreeStore: Sendable {
       transaction.write(PageID(object: TreeStore.object, index: edit.index), at: 0, edit.page.bytes)
     }
   }
-  /// Writes the operation under way as one mini-transaction; where that fails, nothing of it has happened.
+  /// Commits the current operation as one mini-transaction, or rolls it back on failure.
   ///
-  /// Nobody waits for it yet: a sync has it sent, together with everything else that was done before. Where the volume
-  /// has no room now it throws `.wouldBlock`, and `refused` is what has to wait.
+  /// It does not wait for durability; a later sync sends it together with all earlier changes. Under backpressure, it
+  /// throws `.wouldBlock` and leaves the mini-transaction in `refused`.
   mutating func commit(_ target: any WritablePageSpace) throws(FileSystemError) -> LSN {
     ensure(
       edited.pageCount >= superblock.pageCount && edited.inodesReserved >= superblock.inodesReserved
@@ -188,9 +188,9 @@ struct TreeStore: Sendable {
     return lsn
   }
 
-  // MARK: Snapshots of a space that moves
+  // MARK: Consistent reads of a space that changes concurrently
 
-  /// Reads the superblock again where the space moves.
+  /// Begins an optimistic read by reloading the superblock, if the space can change concurrently.
   mutating func beginSnapshot() throws(FileSystemError) {
     guard !isStill else { return }
     observed.removeAll(keepingCapacity: true)
@@ -199,13 +199,13 @@ struct TreeStore: Sendable {
     superblock = try TreeStore.superblock(bytes, operation)
     edited = superblock
   }
-  /// Whether all pages read since `beginSnapshot` are what they were: then they were all so at one moment.
+  /// Whether all pages read since `beginSnapshot` are unchanged, which proves that they belong to one state.
   mutating func isSnapshotWhole() throws(FileSystemError) -> Bool {
     guard !isStill else { return true }
     for page in observed where try readBytes(page.index).1 != page.lsn { return false }
     return true
   }
-  /// The superblock in a page.
+  /// Decodes the superblock, and throws if it is absent or corrupt.
   static func superblock(_ bytes: [UInt8], _ operation: StaticString) throws(FileSystemError) -> Superblock {
     let result: Result<Superblock?, DecodeError> = bytes.withUnsafeBytes { raw in
       Result { () throws(DecodeError) in try Superblock(raw) }

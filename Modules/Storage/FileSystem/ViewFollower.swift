@@ -2,56 +2,54 @@ package import BorealisCore
 import BorealisVolume
 import Synchronization
 
-/// Moves a copy-on-write view to newer read points while it is in use, and gives back what it need not hold itself.
+/// Moves a copy-on-write view to newer read points while it is in use, and drops private pages that become redundant.
 ///
-/// For whoever replays a writer's log into a view of the writer's files: what it has replayed is, page by page, what
-/// the writer has written or will write. The files for which that holds are *followed*; of all others the view gets
-/// copies of its own before it leaves its first read point, so that nothing of them ever changes by itself. Files that
-/// both have made since can be followed, too (`follow`).
+/// This is for a server that replays a writer's log into a view of the writer's files, so that each replayed page
+/// matches what the writer has written or will write. The files for which that holds are *followed*. All other files
+/// are copied into the overlay before the view leaves its first read point, so that a new base never changes them.
+/// Files that both sides create later can be added with `follow`.
 ///
 /// ## Contract
-/// A new base may be given to `advance` when the caller's replay has passed all that the writer had logged when that
-/// read point was opened. For each page of a followed file that the caller has not changed in the view, and will not
-/// change by a write that is under way, the page of the new base must then be as good as that of the old one. The
-/// follower sees to the rest: files that the writer has removed or replaced and the view has not, ends of files, pages
-/// that were cut away.
+/// The caller may pass a new base to `advance` once its replay has passed everything that the writer had logged when
+/// that read point was opened. The new base's version of a page of a followed file must then be a valid replacement for
+/// the old base's, unless the caller has changed that page in the view or is writing it. The follower itself handles
+/// file sizes, truncated pages, and files that the writer has removed or replaced but the view has not.
 ///
-/// Not thread-safe with itself: one thread calls it. The view may be used meanwhile.
-/// Documentation/Internals/PostgreSQL.md has the argument for PostgreSQL.
+/// Only one thread may call the follower, but other threads may use the view concurrently.
+/// Documentation/Internals/PostgreSQL.md explains why PostgreSQL meets the contract.
 public final class ViewFollower {
-  /// Pages that may be copied for one file that the writer has removed and the view has not.
+  /// The limit on the pages that are copied for one file that the writer has removed and the view has not.
   private static let keptPagesMax = 8192
 
-  /// A file as the base has it.
+  /// The inode and object of a followed file in the base.
   private struct Source {
     let inode: InodeNumber
     let object: ObjectID
-    /// The file of the view.
+    /// The corresponding inode in the view.
     let own: InodeNumber
   }
   private let files: VolumeFileSystem
   private let overlay: OverlaySpace
-  /// By the object that the view has for it.
+  /// The followed files, by their object in the view.
   private var followed: [ObjectID: Source] = [:]
   /// The page at which `trim` continues.
   private var cursor = PageID(object: ObjectID(0), index: 0)
-  /// Whether it has begun.
+  /// Whether `begin` has succeeded.
   public private(set) var isFollowing = false
 
-  /// For a file system that is mounted on an overlay; nil for another one.
+  /// Creates a follower, or returns nil if the file system is not mounted on an `OverlaySpace`.
   public init?(_ files: VolumeFileSystem) {
     guard let overlay = files.space as? OverlaySpace else { return nil }
     self.files = files
     self.overlay = overlay
   }
 
-  /// Names the files to follow, and copies all others.
+  /// Starts following the given files, and copies all others into the overlay.
   ///
   /// - Parameters:
-  ///   - inodes: the files to follow; such as are not in the base do not count.
-  ///   - forgotten: files whose contents nobody reads any more: they are not copied, and hold zeros where the view has
-  ///     changed nothing.
-  /// - Throws: `.noSpace` where the copies do not fit: what was copied stays, and it may be tried again. `.volume`.
+  ///   - inodes: The files to follow. Those that are not in the base are ignored.
+  ///   - forgotten: Files that will not be read again. They are not copied, and their unchanged pages become zeros.
+  /// - Throws: `.noSpace` if the copies do not fit, or `.volume`. Completed copies remain, and the call can be retried.
   public func begin(
     following inodes: Set<InodeNumber>, forgetting forgotten: Set<InodeNumber> = []
   ) throws(FileSystemError) {
@@ -77,10 +75,10 @@ public final class ViewFollower {
   }
   private func pages(_ size: UInt64) -> UInt64 { (size + UInt64(files.pageSize) - 1) / UInt64(files.pageSize) }
 
-  /// Puts a newer read point below the view.
+  /// Replaces the view's base with a newer read point.
   ///
-  /// - Throws: `.noSpace` where the writer has removed a file that the view still has, and it is too great to be
-  ///   copied: the view stays where it is, and a later read point may do. `.volume`, `.corrupt`.
+  /// - Throws: `.volume`, `.corrupt`, or `.noSpace` if the writer has removed a file that the view still has and that
+  ///   is too large to copy. The view then stays at its read point, and a later call may succeed.
   public func advance(to base: any PageSpace) throws(FileSystemError) {
     try keepRemovedFiles(in: base, most: ViewFollower.keptPagesMax) { true }
     overlay.rebase(on: base)
@@ -137,12 +135,12 @@ public final class ViewFollower {
     }
     return true
   }
-  /// Follows files that were made since the view began, by its writer and by the caller's replay of that.
+  /// Follows files that the writer and the caller's replay have both created since `begin`.
   ///
-  /// Nothing changes by this: of such a file the view has all pages itself, until `trim` drops some.
+  /// The view's contents do not change, because the overlay holds all pages of such a file until `trim` drops them.
   ///
-  /// - Parameter pairs: files of the view, and those of the base now below it that are the same by the writer's log.
-  ///   Such as are followed already, or have no data on either side, do not count.
+  /// - Parameter pairs: The files of the view and of the current base that correspond according to the writer's log. A
+  ///   pair is ignored if it is already followed or if either file has no data.
   public func follow(_ pairs: [(own: InodeNumber, base: InodeNumber)]) throws(FileSystemError) {
     guard isFollowing else { return }
     let base = try VolumeFileSystem.readOnly(on: overlay.base, options: files.options)
@@ -154,12 +152,12 @@ public final class ViewFollower {
     }
   }
 
-  /// Drops pages of followed files that the base has as well, in the order of the files, from where it last stopped.
+  /// Drops overlay pages of followed files that the base can replace, resuming the scan where the last call stopped.
   ///
   /// - Parameters:
-  ///   - most: pages to look at.
-  ///   - isReplaced: whether the base's page (second) does as well as the view's own (first).
-  /// - Returns: how many were looked at and how many were dropped.
+  ///   - most: The maximum number of pages to examine.
+  ///   - isReplaced: Returns whether the base's page (second argument) can replace the overlay's (first argument).
+  /// - Returns: The numbers of pages that were examined and dropped.
   @discardableResult
   public func trim(
     most: Int, _ isReplaced: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Bool
@@ -167,7 +165,7 @@ public final class ViewFollower {
     guard isFollowing else { return (0, 0) }
     let base = overlay.base
     let (changed, start) = (overlay.changedPages(from: cursor, most: most), PageID(object: ObjectID(0), index: 0))
-    // Pages that have to stay must not keep others from being looked at.
+    // The cursor always advances, so that pages that cannot be dropped do not keep others from being examined.
     let next = changed.last.map { PageID(object: $0.page.object, index: $0.page.index + 1) }
     cursor = changed.count < most ? start : next ?? start
     var dropped = 0
@@ -184,7 +182,7 @@ public final class ViewFollower {
 }
 
 extension VolumeFileSystem {
-  /// All inodes, and the pages of the tree.
+  /// Returns the attributes of all inodes, and the number of pages in the metadata tree's object.
   func everything() throws(FileSystemError) -> ([FileAttributes], treePages: UInt64) {
     try query("follow") { core throws(FileSystemError) in
       var found: [FileAttributes] = []
@@ -200,7 +198,7 @@ extension VolumeFileSystem {
       return (found, core.tree.edited.pageCount)
     }
   }
-  /// The object with the data of an inode; nil where there is no such inode, or nothing was written.
+  /// Returns an inode's data object, or nil if the inode does not exist or has none.
   func object(of inode: InodeNumber) throws(FileSystemError) -> ObjectID? {
     do throws(FileSystemError) { return try attributes(of: inode).dataObject } catch {
       guard error.code == .notFound else { throw error }

@@ -32,7 +32,7 @@ package final class ViewPreserver: @unchecked Sendable {
   /// The size of the files that are still read from the base.
   package var sharedBytes: UInt64 { shared.reduce(0) { $0 + $1.pages } * UInt64(files.pageSize) }
 
-  /// Puts a newer read point below the view.
+  /// Replaces the view's base with a newer read point.
   ///
   /// - Parameters:
   ///   - base: The new read point.

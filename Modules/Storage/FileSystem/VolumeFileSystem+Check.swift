@@ -2,27 +2,31 @@ import BorealisCore
 import BorealisVolume
 
 extension VolumeFileSystem {
-  /// What a check found.
+  /// The result of a consistency check.
   public struct CheckReport: Sendable {
-    /// What is wrong; empty when nothing is.
+    /// Descriptions of the inconsistencies that were found, if any.
     public var problems: [String] = []
-    /// Files and symbolic links.
+    /// The number of files and symbolic links.
     public var files = 0
-    /// Directories.
+    /// The number of directories.
     public var directories = 0
-    /// Files without a name, still open or waiting for the next mount.
+    /// The number of unlinked files that are still open or that the next mount will delete.
     public var orphans = 0
-    /// Objects with data, doomed ones too.
+    /// All data objects, including those that are queued for deletion.
     public var objects: Set<ObjectID> = []
-    /// Objects that wait to be given back.
+    /// The number of objects that are queued for deletion.
     public var doomed = 0
   }
 
-  /// Reads all metadata and checks it: order and reach of the tree, free pages, names against inodes, link counts,
-  /// directories reachable from the root, objects used once, no data beyond the end of a file.
+  /// Checks the consistency of all metadata, like `fsck`.
   ///
-  /// Takes the lock for as long as it runs, and memory for every inode: for tests, and for people.
-  /// - Throws: `.volume` where pages cannot be read; malformed ones are problems.
+  /// It verifies the order and reachability of the tree, the free list, the directory entries and the link counts. It
+  /// also verifies that every directory is reachable from the root, that no object is used twice, and that no file has
+  /// data beyond its end.
+  ///
+  /// It holds the file system's lock throughout and needs memory for every inode, so use it only for tests and
+  /// diagnosis.
+  /// - Throws: `.volume` if pages cannot be read. Malformed pages are reported as problems instead.
   public func check() throws(FileSystemError) -> CheckReport {
     try query("check") { core throws(FileSystemError) in
       var check = FileSystemCheck(core.tree)
@@ -30,14 +34,14 @@ extension VolumeFileSystem {
         guard error.code == .corrupt else { throw error }
         check.report.problems.append("\(error)")
       }
-      // A space that moves must find what was read unchanged.
+      // `query` needs the list of pages that were read, in order to detect concurrent changes.
       core.tree = check.tree
       return check.report
     }
   }
 }
 
-/// A check under way: one pass over the tree, then over what it gathered.
+/// The state of a consistency check, which scans the tree once and then cross-checks the items that it collected.
 struct FileSystemCheck {
   private struct Inode {
     var attributes: FileAttributes

@@ -4,11 +4,11 @@ import Synchronization
 
 /// Bytes to be written at an offset, as part of a batch.
 public struct FileWrite: Sendable {
-  /// Where in the file.
+  /// The byte offset in the file.
   public var offset: UInt64
-  /// What.
+  /// The data to write.
   public var bytes: [UInt8]
-  /// Makes a write.
+  /// Creates a write of `bytes` at `offset`.
   public init(at offset: UInt64, _ bytes: [UInt8]) {
     self.offset = offset
     self.bytes = bytes
@@ -18,10 +18,11 @@ public struct FileWrite: Sendable {
 extension VolumeFileSystem {
   // MARK: Reading
 
-  /// Reads from `offset` on into `buffer`; bytes that were never written are zeros.
+  /// Reads from `offset` into `buffer`; bytes that were never written read as zeros.
   ///
-  /// Waits for nobody's change. Each page is read as it is at one moment; a page that is written whole is seen whole.
-  /// - Returns: bytes read; fewer than asked for only at the end of the file.
+  /// It does not wait for concurrent writes, but retries if pages are removed during the read. Each page is read
+  /// atomically, so a page that was written as a whole is never seen torn.
+  /// - Returns: The number of bytes read, which is less than requested only at the end of the file.
   /// - Throws: `.badHandle`, `.isDirectory`, `.volume`.
   public func read(
     _ file: OpenFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
@@ -41,7 +42,7 @@ extension VolumeFileSystem {
       let outcome = Result { () throws(FileSystemError) in
         try readPages(of: attributes, at: offset, into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<count]))
       }
-      // A map that was given back meanwhile is no damage.
+      // The retry precedes the error check, because a shadow map that was freed during the read looks corrupt.
       guard live.state.withLock({ $0.cuts }) == cuts else { continue }
       try outcome.get()
       return count
@@ -63,7 +64,7 @@ extension VolumeFileSystem {
   private static func available(_ size: UInt64, at offset: UInt64, _ count: Int) -> Int {
     offset >= size ? 0 : Int(min(UInt64(count), size - offset))
   }
-  /// Reads where a writer moves on meanwhile: again, if the file got another size or other pages.
+  /// Reads from a space that follows a writer, and retries if the file shrank or changed objects during the read.
   private func readMoving(
     _ inode: InodeNumber, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
   ) throws(FileSystemError) -> Int {
@@ -83,7 +84,7 @@ extension VolumeFileSystem {
       before = after
     }
   }
-  /// Reads pages of a file, wherever they are.
+  /// Reads a byte range from a file's main object and its shadow pages.
   func readPages(
     of file: FileAttributes, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
   ) throws(FileSystemError) {
@@ -118,13 +119,14 @@ extension VolumeFileSystem {
 
   // MARK: Writing
 
-  /// Writes `bytes` at `offset`; the file grows where needed, and what lies between reads as zeros.
+  /// Writes `bytes` at `offset`, extending the file if necessary; any hole that this leaves reads as zeros.
   ///
-  /// One mini-transaction, or, above `FileSystemOptions.writeBytesMax`, one for each part that ends at a multiple of
-  /// it, in order. Within the file's size it touches nothing but data pages; beyond it, the inode also.
-  /// - Returns: the LSN of the last mini-transaction; nil for no bytes. Not durable before `sync`.
-  /// - Throws: `.tooLarge` beyond 16 TiB, `.isDirectory`, `.badHandle`, `.noSpace`, `.volume`; parts before the one
-  ///   that failed are written.
+  /// The write is one mini-transaction. If it is larger than `FileSystemOptions.writeBytesMax`, it is split at the
+  /// multiples of that size and written in order. A write within the file's size changes only data pages, and one
+  /// beyond it also changes the inode.
+  /// - Returns: The LSN of the last mini-transaction, or nil if `bytes` is empty. Call `sync` to make it durable.
+  /// - Throws: `.tooLarge` beyond 16 TiB, `.isDirectory`, `.badHandle`, `.noSpace`, `.volume`. The parts before the one
+  ///   that failed remain written.
   @discardableResult
   public func write(
     _ file: OpenFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer
@@ -144,7 +146,7 @@ extension VolumeFileSystem {
       let at = offset + UInt64(done)
       let part = options.writeBytesMax.value
       let rest = UInt64(bytes.count - done)
-      // A small write that crosses a multiple is one all the same: it is what its caller takes for one.
+      // A small write is not split even if it crosses a multiple, because its caller expects it to be atomic.
       let count = Int(UInt64(bytes.count) <= part ? rest : min(part - at % part, rest))
       lsn = try writePart(live, at: at, UnsafeRawBufferPointer(rebasing: bytes[done..<(done + count)]), target)
       done += count
@@ -177,12 +179,12 @@ extension VolumeFileSystem {
       }
     }
   }
-  /// Commits data within the size of a file: nothing but the pages.
+  /// Commits data pages within a file's size, without changing the tree or taking the file system's lock.
   ///
-  /// Room is waited for without the file's lock. It is sent when somebody waits for it, or with a later sync.
-  /// - Parameter stage: adds the pages to the mini-transaction, given the file's object and size; false where it goes
-  ///   beyond.
-  /// - Returns: nil where it does, or nothing was ever written.
+  /// Under backpressure, it waits without holding the file's lock. Sending may be delayed until the next sync.
+  /// - Parameter stage: Adds the pages to the mini-transaction, given the file's object and size. It returns false to
+  ///   decline, for example if the write would extend the file.
+  /// - Returns: The LSN, or nil if `stage` declined or the file has no object.
   func commitInside(
     _ live: LiveInode, _ target: any WritablePageSpace, _ operation: StaticString,
     _ stage: (inout MiniTransaction, UInt64, UInt64) -> Bool
@@ -193,7 +195,7 @@ extension VolumeFileSystem {
         return try live.order.withLock { transaction throws(VolumeError) -> LSN? in
           let (size, object) = live.state.withLock { ($0.attributes.size, $0.attributes.object) }
           guard object != 0, stage(&transaction, object, size) else { return nil }
-          // Kept for the next write, but not with the room of a great one: each open file has its own.
+          // The memory is reused for the next write, but only up to a limit, because each open file has its own.
           defer { transaction.removeAll(keepingAtMost: 128 << 10) }
           do throws(VolumeError) {
             let lsn = try target.tryCommit(transaction, isAwaited: false)
@@ -215,13 +217,14 @@ extension VolumeFileSystem {
     }
   }
 
-  /// Writes several ranges and sets the size, all in one mini-transaction: how an engine commits atomically.
+  /// Writes several ranges and sets the size in one mini-transaction, so that an engine can commit atomically.
   ///
   /// - Parameters:
-  ///   - writes: applied in order; they may overlap.
-  ///   - size: the size afterwards; nil: as the writes make it. Pages beyond it are given back.
-  /// - Returns: the LSN of the mini-transaction. - Throws: as `write`; `.tooLarge` where it exceeds what one
-  ///   mini-transaction may hold (512 MiB by default): nothing was written.
+  ///   - writes: The writes, which are applied in order and may overlap.
+  ///   - size: The final size, beyond which pages are freed, or nil for the size that results from the writes.
+  /// - Returns: The LSN of the mini-transaction.
+  /// - Throws: The errors of `write`, or `.tooLarge` if the change exceeds the limit of a mini-transaction (512 MiB by
+  ///   default). Nothing is written in that case.
   public func writeAtomically(
     _ file: OpenFile, _ writes: [FileWrite], size: UInt64? = nil
   ) throws(FileSystemError) -> LSN {

@@ -2,38 +2,38 @@ package import BorealisCore
 package import BorealisVolume
 import Synchronization
 
-/// What one file gets in a mini-transaction of an engine.
+/// The changes to one file within an engine's mini-transaction.
 package struct EngineWrite {
-  /// The file.
   package let file: OpenFile
-  /// Its size afterwards; pages beyond it are given back.
+  /// The final size in bytes, beyond which pages are freed.
   package let size: UInt64
-  /// Adds the pages of the object that holds the file's data; bytes beyond the new size must be zeros.
+  /// Adds the changed pages, given the file's data object; bytes beyond the new size must be zeros.
   package let pages: (ObjectID, inout MiniTransaction) -> Void
-  /// The pages of a large commit, which are in the volume already.
+  /// The pages of a large commit, which have already been written to the volume.
   let prepared: PreparedPages?
-  /// Makes a write.
   package init(_ file: OpenFile, size: UInt64, pages: @escaping (ObjectID, inout MiniTransaction) -> Void) {
     (self.file, self.size, self.pages, prepared) = (file, size, pages, nil)
   }
-  /// Makes the write that shows what `prepare` has written.
+  /// Creates the write that makes the pages written by `prepare` visible.
   package init(_ file: OpenFile, size: UInt64, prepared: PreparedPages) {
     (self.file, self.size, pages, self.prepared) = (file, size, { _, _ in }, prepared)
   }
 }
 
 extension FileAttributes {
-  /// The object with the file's data; nil where nothing was ever written.
+  /// The object with the file's data, or nil if it has none.
   package var dataObject: ObjectID? { object == 0 ? nil : ObjectID(object) }
 }
 
-// How an engine that works in pages commits: several files at once, page by page.
+// The commit interface for page-oriented engines, which change the pages of several files atomically.
 extension VolumeFileSystem {
   /// Writes pages of several files and sets their sizes, all in one mini-transaction.
   ///
-  /// Where one file keeps its size, it touches nothing but data pages. Nobody else may change these files meanwhile.
-  /// - Parameter writes: one for each file.
-  /// - Returns: the LSN of the mini-transaction. - Throws: as `writeAtomically`.
+  /// A commit to a single file whose size stays the same changes only data pages. The caller must prevent concurrent
+  /// changes to these files.
+  /// - Parameter writes: One entry for each file.
+  /// - Returns: The LSN of the mini-transaction.
+  /// - Throws: The errors of `writeAtomically`.
   package func commit(_ writes: [EngineWrite]) throws(FileSystemError) -> LSN {
     guard let target else { throw FileSystemError(.readOnly, operation: "commit") }
     let isShadowed = writes.contains { $0.prepared == nil && $0.file.live.isUnsettled }
@@ -44,9 +44,10 @@ extension VolumeFileSystem {
     }
     return lsn
   }
-  /// Gives back pages of a settled file that its engine has no use for; they read as zeros.
+  /// Frees pages that the engine no longer uses, which then read as zeros.
   ///
-  /// - Returns: the LSN of the one mini-transaction; nil where there was nothing to give back, or the lease has ended.
+  /// - Returns: The LSN of the mini-transaction, or nil if there was nothing to free, the lease is invalid, or the file
+  ///   still has shadow pages or stale pages.
   package func discard(_ pages: [Range<UInt64>], _ lease: EngineLease) throws(FileSystemError) -> LSN? {
     let live = try lease.file.check("discard", self)
     guard let target, pages.contains(where: { !$0.isEmpty }) else { return nil }
@@ -56,7 +57,7 @@ extension VolumeFileSystem {
       return true
     }
   }
-  /// The same write, with the pages that are in the file's shadow changed there.
+  /// Returns the write with the changes of shadowed pages redirected to the shadow object.
   private func redirected(_ write: EngineWrite) throws(FileSystemError) -> EngineWrite {
     let layout = write.file.live.attributes.layout
     guard write.prepared == nil, layout.shadow != nil, let home = layout.object,
@@ -87,14 +88,14 @@ extension VolumeFileSystem {
         throw FileSystemError(.tooLarge, operation: "commit", inode: write.file.inode)
       }
     }
-    // The locks of several files are taken in one order.
+    // File locks are always acquired in inode order.
     let ordered = writes.sorted { $0.file.inode < $1.file.inode }
     return try change("commit") { core throws(FileSystemError) in try core.commit(ordered[...]) }
   }
 }
 
 extension FileSystemCore {
-  /// Stages the first of `writes` and those behind it, each under the lock of its file, then commits all.
+  /// Stages the writes recursively, so that the locks of all files are held when they are committed.
   fileprivate mutating func commit(_ writes: ArraySlice<EngineWrite>) throws(FileSystemError) -> LSN {
     guard let write = writes.first else { return try finish() }
     let live = write.file.live
@@ -117,7 +118,7 @@ extension FileSystemCore {
     }
   }
   private func pages(in size: UInt64) -> UInt64 { (size + UInt64(tree.pageSize) - 1) / UInt64(tree.pageSize) }
-  /// Whether so few pages are cut off that the commit gives them back itself; more go in steps afterwards.
+  /// Whether a truncation is small enough for the commit to free its pages; otherwise `settleStep` frees them later.
   private func isCutAtOnce(from old: UInt64, to new: UInt64) -> Bool {
     pages(in: old) <= pages(in: new) + UInt64(options.discardPagesMax)
   }
@@ -126,7 +127,7 @@ extension FileSystemCore {
     if attributes.object == 0, write.size > 0 { attributes.object = newObject() }
     guard attributes.object != 0 else { return }
     let (object, old) = (ObjectID(attributes.object), attributes.size)
-    // What a large commit has left beyond the end must not show through.
+    // Stale pages that a large commit left beyond the old end must not become visible.
     for page in pages(in: old)..<max(pages(in: old), min(pages(in: write.size), attributes.staleEnd)) {
       tree.transaction.discard(PageID(object: object, index: page))
     }
@@ -144,7 +145,7 @@ extension FileSystemCore {
     case .addition(let shadow): attributes.shadow = shadow
     }
   }
-  /// - Parameter isCut: pages beyond the new end were given back.
+  /// - Parameter isCut: Whether the pages beyond the new end have been freed.
   private func resize(_ attributes: inout FileAttributes, to size: UInt64, isCut: Bool) {
     let end = pages(in: size)
     if !isCut, attributes.object != 0 { attributes.staleEnd = max(attributes.staleEnd, pages(in: attributes.size)) }

@@ -2,19 +2,19 @@ package import BorealisCore
 import BorealisVolume
 import Synchronization
 
-/// What a transaction that is too large for one mini-transaction has made of a file.
+/// The changes to one file by a transaction that is too large for one mini-transaction.
 package struct LargeChange {
-  /// The file's size afterwards.
+  /// The file's final size in bytes.
   package var size: UInt64
-  /// The pages that differ from what the file has now.
+  /// The pages that differ from the file's current contents.
   ///
-  /// Others beyond its present end are zeros.
+  /// All other pages beyond its current end are zeros.
   package var changed: PageSet
-  /// Gives any page of the file as it is to be afterwards.
+  /// Reads the final contents of any page of the file.
   package var read: (UInt64, UnsafeMutableRawBufferPointer) throws(VolumeError) -> Void
-  /// Hears how many bytes of how many were sent, every few MiB.
+  /// Called every few MiB with the number of bytes sent and the total.
   package var progress: (UInt64, UInt64) -> Void = { _, _ in }
-  /// Hears the LSN of each step by which the shadow of an earlier commit is moved home first.
+  /// Called with the LSN of each step that merges an earlier commit's shadow pages before this commit begins.
   package var stepped: (LSN) throws(FileSystemError) -> Void = { _ in }
 
   package init(
@@ -23,17 +23,17 @@ package struct LargeChange {
   ) { (self.size, self.changed, self.read) = (size, changed, read) }
 }
 
-/// Pages that are in the volume and that nobody sees yet: for `commit`, or else for `abandon`.
+/// Pages that are written to the volume but not visible yet, which must be passed to `commit` or `abandon`.
 package struct PreparedPages: Sendable {
   enum Kind: Sendable {
-    /// An object with all pages of the file, which takes the place of the present one.
+    /// An object with all pages of the file, which replaces the current one.
     case replacement(UInt64)
-    /// Changed pages are in a shadow, where there are any; new ones are at home, beyond the file's end.
+    /// Any changed pages are in a shadow object, and new pages are in the main object, beyond the file's end.
     case addition(ShadowPages?)
   }
   let kind: Kind
 
-  /// The object that stands in the list of doomed ones until the commit.
+  /// The new object, which stays in the deletion queue until the commit.
   var object: UInt64? {
     switch kind {
     case .replacement(let object): object
@@ -42,35 +42,35 @@ package struct PreparedPages: Sendable {
   }
 }
 
-/// Deliberate faults of large commits, switched on one at a time to prove that the simulator sees them.
+/// Deliberate defects of large commits, with which tests prove that the simulator's checkers work.
 package enum LargeCommitBug: String, CaseIterable, Sendable {
-  /// The commit is in the log before the last pages that its map names.
+  /// The commit is logged before the last pages to which its map refers.
   case mapReadTooEarly
-  /// A later commit changes a page at home, and the shadow's page is moved over it.
+  /// A later commit changes a page in the main object, and merging the shadow overwrites it.
   case movedHomeOverLaterChange
   /// The new object is not listed as garbage.
   case garbageKept
   /// Pages beyond the end of the file are not listed as garbage.
   case staleTailKept
-  /// What a commit has replaced is given back without a look at the readers.
+  /// Replaced objects are freed without waiting for readers.
   case reclaimedUnderReader
 }
 
-// Commits of any size (Documentation/Guides/SQLite.md, "Large transactions").
+// Atomic commits of any size, by shadow paging (Documentation/Guides/SQLite.md, "Large transactions").
 //
-// 1. One mini-transaction lists as garbage all that is going to be written: a new object, and pages beyond the file's
-//    end. So whatever a crash leaves is given back.
-// 2. The pages follow in slices, to places where nobody looks.
-// 3. `commit` changes the inode and takes the garbage off the list, in one mini-transaction.
-// 4. `settleStep` moves pages home and gives back what is left over.
+// 1. One mini-transaction marks everything that will be written as garbage: a new object, and pages beyond the file's
+//    end. Anything that a crash leaves behind is therefore freed.
+// 2. The pages are written in slices, to locations that are not visible to reads.
+// 3. `commit` changes the inode and removes the garbage marks, in one mini-transaction.
+// 4. `settleStep` merges the shadow pages into the file's main object and frees what is left over.
 //
-// Nobody else may change the file from the first step to the third.
+// The caller must prevent other changes to the file from step 1 through step 3.
 extension VolumeFileSystem {
-  /// Takes the first two steps; blocks for as long as it takes to write the pages.
+  /// Performs steps 1 and 2, and blocks while the pages are written.
   ///
-  /// Where half of the file or more has changed, all of it is written anew: that is less than to write the changed
+  /// If at least half of the file has changed, the whole file is rewritten, which is cheaper than writing the changed
   /// pages twice.
-  /// - Throws: `.noSpace` before the disks are full, `.tooLarge`, `.volume`. The file is as it was then.
+  /// - Throws: `.noSpace` before the disks are full, `.tooLarge`, `.volume`. The file's contents are then unchanged.
   package func prepare(_ file: OpenFile, _ change: LargeChange) throws(FileSystemError) -> PreparedPages {
     let live = try file.check("commit", self)
     guard let target else { throw FileSystemError(.readOnly, operation: "commit") }
@@ -100,7 +100,9 @@ extension VolumeFileSystem {
     }
     return prepared
   }
-  /// Has prepared pages given back that are not going to be committed; those beyond the file's end go by `settleStep`.
+  /// Lets the reclaimer free a prepared object that will not be committed.
+  ///
+  /// Prepared pages beyond the file's end are freed by `settleStep`.
   package func abandon(_ prepared: PreparedPages) {
     guard let object = prepared.object else { return }
     core.withLock { core in
@@ -110,7 +112,7 @@ extension VolumeFileSystem {
     reclaimer.wake()
   }
 
-  /// Pages that hold so many bytes.
+  /// Returns the number of pages needed for `size` bytes.
   func pages(in size: UInt64) -> UInt64 { (size + UInt64(pageSize) - 1) / UInt64(pageSize) }
   func inVolume<T>(_ live: LiveInode, _ body: () throws(VolumeError) -> T) throws(FileSystemError) -> T {
     do throws(VolumeError) { return try body() } catch {
@@ -126,7 +128,7 @@ extension VolumeFileSystem {
     return (pages, runs)
   }
 
-  /// Lists what is going to be written as garbage; gives the new object, or 0.
+  /// Performs step 1, and returns the new object, or 0 if none is needed.
   private func begin(_ live: LiveInode, needsObject: Bool, staleEnd: UInt64) throws(FileSystemError) -> UInt64 {
     guard needsObject || staleEnd > 0 else { return 0 }
     return try change("commit") { core throws(FileSystemError) in
@@ -156,13 +158,13 @@ extension VolumeFileSystem {
       home = ObjectID(object)
       for page in 0..<common {
         try change.read(page, buffer)
-        // Holes stay holes.
+        // Unchanged pages of zeros are skipped to preserve holes.
         guard change.changed.contains(page) || buffer.contains(where: { $0 != 0 }) else { continue }
         try slices.write(PageID(object: home, index: page), UnsafeRawBufferPointer(buffer))
       }
     case .addition(let shadow):
       if let shadow { try send(shadow, change, buffer, &slices) }
-      // What an earlier commit has left there must not show through.
+      // Stale pages that an earlier commit left beyond the old end must not become visible.
       for page in common..<max(common, min(end, old.staleEnd)) where !change.changed.contains(page) {
         try slices.discard(PageID(object: home, index: page))
       }

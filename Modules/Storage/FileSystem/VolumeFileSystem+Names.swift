@@ -2,9 +2,9 @@ import BorealisCore
 import BorealisVolume
 
 extension VolumeFileSystem {
-  // MARK: Looking
+  // MARK: Lookup
 
-  /// What a name in a directory stands for; `.` and `..` are known.
+  /// Returns the attributes of the inode with a name in a directory, including `.` and `..`.
   ///
   /// - Throws: `.notFound`, `.notDirectory`, `.nameTooLong`, `.invalidArgument`.
   public func lookup(_ name: FileName, in directory: InodeNumber) throws(FileSystemError) -> FileAttributes {
@@ -21,11 +21,11 @@ extension VolumeFileSystem {
   public func attributes(of inode: InodeNumber) throws(FileSystemError) -> FileAttributes {
     try query("attributes") { core throws(FileSystemError) in try core.attributes(inode) }
   }
-  /// The entries of a directory after a cookie (0: from the beginning), in the order of their cookies.
+  /// Lists the entries of a directory after `cookie`, in cookie order; pass 0 to start at the beginning.
   ///
-  /// Entries that are there all the time are listed exactly once, whatever is made or removed in between.
-  /// - Parameter limit: about how many; there are more where names share a cookie, since such are never parted.
-  /// - Returns: the entries; none at the end of the directory.
+  /// An entry that exists throughout a series of calls is listed exactly once, regardless of concurrent changes.
+  /// - Parameter limit: The maximum number of entries, exceeded only to keep entries with the same cookie together.
+  /// - Returns: The entries, or an empty array at the end of the directory.
   public func list(
     _ directory: InodeNumber, after cookie: UInt64 = 0, limit: Int = 1024
   ) throws(FileSystemError) -> [DirectoryEntry] {
@@ -54,9 +54,9 @@ extension VolumeFileSystem {
       return found
     }
   }
-  /// The target of a symbolic link.
+  /// Returns the target of a symbolic link.
   ///
-  /// - Throws: `.invalidArgument` where it is none.
+  /// - Throws: `.invalidArgument` if the inode is not a symbolic link.
   public func readLink(_ inode: InodeNumber) throws(FileSystemError) -> [UInt8] {
     let attributes = try attributes(of: inode)
     guard attributes.type == .symbolicLink else {
@@ -73,19 +73,19 @@ extension VolumeFileSystem {
     return target
   }
 
-  // MARK: Making
+  // MARK: Creating
 
-  /// Whether a file may be there already.
+  /// The behavior of `create` when the name already exists.
   public enum Creation: Sendable {
-    /// It must not be there.
+    /// The call fails, as with `O_EXCL`.
     case exclusive
-    /// If there is a file of that name, that one is given.
+    /// The call returns the existing file.
     case openExisting
   }
-  /// Makes an empty file; one mini-transaction.
+  /// Creates an empty file in one mini-transaction.
   ///
-  /// - Throws: `.exists` (exclusive), `.isDirectory` (a directory has the name), `.notFound` (no such directory),
-  ///   `.nameTooLong`, `.noSpace`.
+  /// - Throws: `.exists` (with `.exclusive`), `.isDirectory` (a directory has the name), `.notFound` (no such
+  ///   directory), `.nameTooLong`, `.noSpace`.
   @discardableResult
   public func create(
     _ name: FileName, in directory: InodeNumber, _ creation: Creation = .exclusive, owner: FileOwner = .file
@@ -94,7 +94,7 @@ extension VolumeFileSystem {
       try core.make(name, in: directory, .file, owner, isExclusive: creation == .exclusive)
     }
   }
-  /// Makes an empty directory; one mini-transaction.
+  /// Creates an empty directory in one mini-transaction.
   @discardableResult
   public func makeDirectory(
     _ name: FileName, in directory: InodeNumber, owner: FileOwner = .directory
@@ -103,9 +103,9 @@ extension VolumeFileSystem {
       try core.make(name, in: directory, .directory, owner)
     }
   }
-  /// Makes a symbolic link; one mini-transaction.
+  /// Creates a symbolic link in one mini-transaction.
   ///
-  /// - Parameter target: 1 to 4095 bytes, not looked at.
+  /// - Parameter target: 1 to 4,095 bytes other than NUL, which are stored without being resolved.
   @discardableResult
   public func makeSymbolicLink(
     _ name: FileName, in directory: InodeNumber, target: [UInt8], owner: FileOwner = FileOwner(mode: 0o777)
@@ -120,9 +120,9 @@ extension VolumeFileSystem {
       try core.make(name, in: directory, .symbolicLink, owner, target: target)
     }
   }
-  /// Gives a file or symbolic link another name; one mini-transaction.
+  /// Creates a hard link to a file or symbolic link in one mini-transaction.
   ///
-  /// - Throws: `.tooManyLinks` for a directory, `.notFound` for a file that has no name left, `.exists`.
+  /// - Throws: `.tooManyLinks` for a directory, `.notFound` for a file that has no link left, `.exists`.
   public func link(_ inode: InodeNumber, as name: FileName, in directory: InodeNumber) throws(FileSystemError) {
     try change("link") { core throws(FileSystemError) in
       try name.check("link")
@@ -141,10 +141,10 @@ extension VolumeFileSystem {
 
   // MARK: Removing
 
-  /// Removes a name of a file or symbolic link; one mini-transaction.
+  /// Removes a name of a file or symbolic link in one mini-transaction.
   ///
-  /// With its last name a file goes, or, while it is open, with its last close (or the next mount). Its pages are given
-  /// back afterwards.
+  /// Removing the last name deletes the file. If the file is open, the deletion is deferred until its last close or the
+  /// next mount. Its pages are freed later.
   public func unlink(_ name: FileName, in directory: InodeNumber) throws(FileSystemError) {
     try change("unlink") { core throws(FileSystemError) in
       try name.check("unlink")
@@ -156,7 +156,7 @@ extension VolumeFileSystem {
       try core.finish(touching: [parent])
     }
   }
-  /// Removes an empty directory; one mini-transaction.
+  /// Removes an empty directory in one mini-transaction.
   ///
   /// - Throws: `.notEmpty`, `.notDirectory`, `.notFound`.
   public func removeDirectory(_ name: FileName, in directory: InodeNumber) throws(FileSystemError) {
@@ -174,7 +174,7 @@ extension VolumeFileSystem {
 }
 
 extension FileSystemCore {
-  /// Makes an inode and its name.
+  /// Creates an inode and its directory entry, and commits them.
   mutating func make(
     _ name: FileName, in directory: InodeNumber, _ type: FileType, _ owner: FileOwner, isExclusive: Bool = true,
     target: [UInt8] = []

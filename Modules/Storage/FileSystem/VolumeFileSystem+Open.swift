@@ -3,12 +3,13 @@ import BorealisVolume
 import Synchronization
 
 extension VolumeFileSystem {
-  /// Opens an inode: it stays, even without a name, until it is closed as often as it was opened.
+  /// Opens an inode without writing to the volume.
   ///
-  /// Costs no write. - Throws: `.notFound`.
+  /// A file continues to exist, even if it is unlinked, until all its handles are closed.
+  /// - Throws: `.notFound`.
   public func open(_ inode: InodeNumber) throws(FileSystemError) -> OpenFile {
     let live = try query("open") { core throws(FileSystemError) in
-      // Attributes of a space that moves are not kept: they are looked up at each call.
+      // If the space can change concurrently, the inode is not cached, and every call reads its attributes again.
       guard core.tree.isStill else {
         return LiveInode(try core.attributes(inode), pageSize: self.pageSize, waiting: core.waiting)
       }
@@ -16,9 +17,9 @@ extension VolumeFileSystem {
     }
     return OpenFile(live, of: self)
   }
-  /// Closes a file; the last close writes times that are only in memory, and deletes a file that has no name left.
+  /// Closes a file; the last close writes its in-memory timestamps, or deletes the file if it has no link left.
   ///
-  /// - Throws: `.badHandle` where it is closed already; what the writes threw: the file is closed all the same.
+  /// - Throws: `.badHandle` if it is already closed, or an error from those writes, after which it is still closed.
   public func close(_ file: OpenFile) throws(FileSystemError) {
     guard file.fileSystem === self, file.markClosed() else {
       throw FileSystemError(.badHandle, operation: "close", inode: file.inode)
@@ -31,7 +32,7 @@ extension VolumeFileSystem {
         if core.live[live.inode] === live, live.state.withLock({ $0.closed() }) == 0 { core.forget(live.inode) }
       }
     }
-    // Once, however often the rest is tried.
+    // The count is decremented outside `change`, whose body may run more than once.
     guard live.state.withLock({ $0.closed() }) == 0 else { return }
     try change("close") { core throws(FileSystemError) in try core.retire(live) }
   }
@@ -56,7 +57,7 @@ extension VolumeFileSystem {
 }
 
 extension LiveInode.State {
-  /// One opener less; how many are left.
+  /// Decrements the number of open handles, and returns the new value.
   mutating func closed() -> Int {
     precondition(opens > 0, "closed more often than opened")
     opens -= 1
@@ -71,8 +72,7 @@ extension FileSystemCore {
     live.state.withLock { $0.opens += 1 }
     return live
   }
-  /// Takes an inode out of memory whose last opener has gone; nothing where somebody has opened it since, or done this
-  /// before.
+  /// Evicts an inode after its last close, unless it has since been reopened or evicted.
   mutating func retire(_ live: LiveInode) throws(FileSystemError) {
     let (opens, arePending) = live.state.withLock { ($0.opens, $0.arePending) }
     guard opens == 0, self.live[live.inode] === live, !quiet.contains(live.inode) else { return }
@@ -92,13 +92,13 @@ extension FileSystemCore {
       }
     } catch {
       if error.isForWantOfRoom {
-        // A file without a name waits for room. Times alone do not: they stay in memory, as those of directories.
+        // Deleting an orphan waits for the volume. Timestamps stay in memory instead, like those of directories.
         guard attributes.links > 0 else { throw error }
         tree.refused = nil
         quiet.append(live.inode)
         return
       }
-      // Whatever has failed, nobody uses the inode any more.
+      // The inode has no handle left, so it is evicted despite the error.
       forget(live.inode)
       throw error
     }

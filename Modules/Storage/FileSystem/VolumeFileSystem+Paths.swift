@@ -1,10 +1,11 @@
 extension VolumeFileSystem {
-  /// Symbolic links followed in one path.
+  /// The maximum number of symbolic links that are followed in one path.
   private static let linksMax = 40
 
-  /// What a path stands for, from the root; symbolic links are followed, except (if asked) the last one.
+  /// Resolves a path from the root, following symbolic links, and returns the attributes of its inode.
   ///
-  /// Not one step: what is renamed meanwhile may be found or not.
+  /// A link in the last component is followed only if `followingLastLink` is true. Resolution is not atomic, so it may
+  /// or may not see a concurrent rename.
   /// - Throws: `.notFound`, `.notDirectory`, `.linkLoop`.
   public func attributes(
     at path: String, followingLastLink: Bool = true
@@ -31,13 +32,13 @@ extension VolumeFileSystem {
     }
     return at
   }
-  /// The parts of a path, the last one first.
+  /// Returns the components of a path in reverse order.
   private static func parts(_ path: some Sequence<UInt8>) -> [[UInt8]] {
     Array(path).split(separator: 47).reversed().map { Array($0) }
   }
   private static func parts(_ path: Substring) -> [[UInt8]] { parts(path.utf8) }
 
-  /// The directory and the last name of a path.
+  /// Returns the parent directory and the last component of a path.
   ///
   /// - Throws: `.invalidArgument` for the root, which has no name.
   public func parent(of path: String) throws(FileSystemError) -> (directory: InodeNumber, name: FileName) {
@@ -50,16 +51,17 @@ extension VolumeFileSystem {
   /// Opens the file at a path.
   public func file(at path: String) throws(FileSystemError) -> OpenFile { try open(try attributes(at: path).inode) }
 
-  /// Opens the file at a path, and makes it where there is none.
+  /// Opens the file at a path, creating it if it does not exist.
   public func file(
     at path: String, _ creation: Creation, owner: FileOwner = .file
   ) throws(FileSystemError) -> OpenFile {
     let (directory, name) = try parent(of: path)
     return try open(try create(name, in: directory, creation, owner: owner))
   }
-  /// Makes every directory of a path that is not there; each is one mini-transaction.
+  /// Creates the missing directories of a path, each in its own mini-transaction.
   ///
-  /// - Returns: the last one. - Throws: `.notDirectory` where a name is taken by something else.
+  /// - Returns: The last directory of the path.
+  /// - Throws: `.notDirectory` if a component exists and is not a directory.
   @discardableResult
   public func makeDirectories(
     at path: String, owner: FileOwner = .directory

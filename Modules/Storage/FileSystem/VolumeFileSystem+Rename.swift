@@ -1,19 +1,19 @@
-/// What `rename` does about a name that is taken.
+/// The behavior of `rename` when the new name already exists.
 public enum RenameMode: Sendable, Hashable {
-  /// A file takes the place of a file, a directory that of an empty directory.
+  /// A file replaces a file, and a directory replaces an empty directory.
   case replace
-  /// The name must be free.
+  /// The new name must not exist.
   case noReplace
-  /// Both names must be there, and change places.
+  /// Both names must exist, and their inodes are swapped.
   case exchange
 }
 
 extension VolumeFileSystem {
-  /// Moves a name to another directory, another name, or both; one mini-transaction.
+  /// Renames an entry, possibly into another directory, in one mini-transaction.
   ///
-  /// Where both names stand for the same file, nothing happens.
-  /// - Throws: `.notFound`, `.exists` (`noReplace`), `.notEmpty`, `.isDirectory`, `.notDirectory`,
-  ///   `.invalidArgument` (a directory into itself), `.nameTooLong`.
+  /// If both names refer to the same inode, nothing changes.
+  /// - Throws: `.notFound`, `.exists` (`noReplace`), `.notEmpty`, `.isDirectory`, `.notDirectory`, `.invalidArgument`
+  ///   (moving a directory into itself), `.nameTooLong`.
   public func rename(
     _ name: FileName, in directory: InodeNumber, to newName: FileName, in newDirectory: InodeNumber,
     _ mode: RenameMode = .replace
@@ -56,7 +56,7 @@ extension VolumeFileSystem {
 }
 
 extension FileSystemCore {
-  /// Removes what has the name that another takes.
+  /// Checks that `source` may replace `found`, and unlinks the inode of `found`.
   fileprivate mutating func replace(
     _ found: (inode: InodeNumber, type: FileType), by source: (inode: InodeNumber, type: FileType),
     in directory: InodeNumber, _ name: FileName
@@ -69,7 +69,7 @@ extension FileSystemCore {
     }
     try unlinked(try attributes(found.inode))
   }
-  /// Notes a new name, and the new directory, at what was moved.
+  /// Updates the ctime of a renamed inode and, for a directory, its parent.
   fileprivate mutating func moved(
     _ entry: (inode: InodeNumber, type: FileType), to directory: InodeNumber
   ) throws(FileSystemError) {

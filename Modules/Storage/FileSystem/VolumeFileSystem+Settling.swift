@@ -2,9 +2,10 @@ package import BorealisCore
 import BorealisVolume
 import Synchronization
 
-/// An engine's claim that it knows what a file holds; it ends when anybody else begins to change the file.
+/// A token that stays valid until a file is changed through the byte-oriented API instead of by its engine.
 ///
-/// Work in the background may outlast the engine's last user, after whom the file is everybody's.
+/// An engine's background work can outlast its last connection, after which any caller may change the file. The work
+/// uses the lease to detect that its knowledge of the contents is out of date.
 package struct EngineLease: Sendable {
   package let file: OpenFile
   private let byteChanges: UInt64
@@ -13,21 +14,21 @@ package struct EngineLease: Sendable {
   package var isValid: Bool { file.live.state.withLock { $0.byteChanges == byteChanges } }
 }
 
-// What a large commit leaves to be done: pages of its shadow go home, and pages beyond the file's end are given back.
-// Each step is one mini-transaction that changes no byte of the file.
+// Settling is the cleanup after a large commit: shadow pages are merged into the file's main object, and stale pages
+// beyond the file's end are freed. Each step is one mini-transaction that leaves the file's contents unchanged.
 extension VolumeFileSystem {
-  /// Bytes that one step moves.
+  /// The maximum number of bytes that one step merges.
   private static let moveBytes = 256 << 10
-  /// Pages that one step gives back.
+  /// The maximum number of pages that one step frees.
   private static let discardPages = 1024
 
-  /// Takes one step; gives its LSN, or nil where the file is settled.
+  /// Performs one step and returns its LSN, or returns nil if the file is settled or the lease is invalid.
   ///
-  /// No engine may commit to the file meanwhile. Nothing is done where the lease has ended.
+  /// No engine may commit to the file concurrently.
   package func settleStep(_ lease: EngineLease) throws(FileSystemError) -> LSN? {
     try settleStep(try lease.file.check("settle", self), lease)
   }
-  /// Takes all steps that are left: who changes a file by bytes knows nothing of shadows.
+  /// Invalidates all leases and performs all remaining steps, because byte-oriented changes do not handle shadows.
   func settle(_ live: LiveInode) throws(FileSystemError) {
     let isUnsettled = live.state.withLock { state in
       state.byteChanges += 1
@@ -47,7 +48,7 @@ extension VolumeFileSystem {
           if before.shadow != nil { try moveHome(&after, into: &pages) } else { try dropStale(&after, into: &pages) }
         }
       } catch {
-        // Somebody else may have taken the last step meanwhile, and the shadow be gone.
+        // Another thread may have completed the merge in the meantime, so that the shadow has been freed.
         if live.attributes.shadow == before.shadow { throw error }
         continue
       }
@@ -88,7 +89,7 @@ extension VolumeFileSystem {
     for page in used.lowerBound..<attributes.staleEnd { discards.discard(PageID(object: object, index: page)) }
     attributes.staleEnd = first > end ? first : 0
   }
-  /// The end of the last pages of a range that may hold data, found by halving; 0 where there are none.
+  /// Finds the end of the last pages in `range` that may contain data by binary search; returns 0 if there are none.
   private func lastInUse(of object: ObjectID, in range: Range<UInt64>) throws(VolumeError) -> UInt64 {
     var (low, high) = (range.lowerBound, range.upperBound)
     while low < high {
@@ -101,14 +102,14 @@ extension VolumeFileSystem {
     }
     return low > range.lowerBound ? low : 0
   }
-  /// Reads a page at the head.
+  /// Reads the latest version of a page.
   func readPage(_ page: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     _ = try space.read(page, into: buffer)
   }
 }
 
 extension FileSystemCore {
-  /// Commits a step; nil where somebody else has taken it meanwhile.
+  /// Commits a step, or returns nil if another thread has changed the file's layout in the meantime.
   fileprivate mutating func commitStep(
     _ pages: MiniTransaction, of live: LiveInode, from before: FileAttributes, to after: FileAttributes
   ) throws(FileSystemError) -> LSN? {
@@ -122,7 +123,7 @@ extension FileSystemCore {
       return try live.cut { () throws(FileSystemError) in try finish() }
     }
   }
-  /// `stage` for attributes whose record may change its length.
+  /// Like `stage`, but for attributes whose record may change its length.
   mutating func stageLayout(_ attributes: FileAttributes, of live: LiveInode) throws(FileSystemError) {
     guard attributes.isUnsettled != live.isUnsettled else { return try stage(attributes) }
     try tree.remove(TreeKey.attributes(attributes.inode))
@@ -131,7 +132,7 @@ extension FileSystemCore {
 }
 
 extension MiniTransaction {
-  /// Adds the writes and discards of another one, each for the page that `place` gives.
+  /// Appends the writes and discards of `other`, with each page translated by `place`.
   mutating func append<E: Error>(_ other: MiniTransaction, to place: (PageID) throws(E) -> PageID) throws(E) {
     try other.forEach { page, offset, bytes throws(E) in
       if let bytes { write(try place(page), at: offset, bytes) } else { discard(try place(page)) }

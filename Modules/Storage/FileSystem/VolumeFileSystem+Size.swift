@@ -3,11 +3,11 @@ import BorealisVolume
 import Synchronization
 
 extension VolumeFileSystem {
-  /// Cuts or grows a file; bytes beyond the old end read as zeros.
+  /// Truncates or extends a file; bytes beyond the old end read as zeros.
   ///
-  /// One mini-transaction for growing, for cutting to nothing, and for cutting off up to
-  /// `FileSystemOptions.discardPagesMax` pages. Where more are cut off, several, from the end: after a crash in between
-  /// the file has a size between the old and the new one, and the data up to there. Where the size stays, none.
+  /// Extending, truncating to zero, and removing up to `FileSystemOptions.discardPagesMax` pages each take one
+  /// mini-transaction. A larger truncation takes several, starting at the end, so a crash can leave an intermediate
+  /// size with intact data up to it. Nothing is written if the size is unchanged.
   /// - Throws: `.tooLarge` beyond 16 TiB, `.isDirectory`, `.badHandle`, `.readOnly`, `.volume`.
   public func truncate(_ file: OpenFile, to size: UInt64) throws(FileSystemError) {
     let live = try check(file, mayBe: size, "truncate")
@@ -26,7 +26,7 @@ extension VolumeFileSystem {
     try settle(live)
     return live
   }
-  /// One step towards another size; whether it was the last.
+  /// Performs one step of a size change, and returns whether it was the last.
   private func resize(
     _ live: LiveInode, to size: UInt64, _ operation: StaticString, onlyGrowing: Bool = false
   ) throws(FileSystemError) -> Bool {
@@ -37,17 +37,17 @@ extension VolumeFileSystem {
       }
     }
   }
-  /// Makes a file at least `size` bytes long; one mini-transaction, or none where it is.
+  /// Extends a file to `size` bytes in one mini-transaction, unless it is already that long.
   ///
-  /// Reserves nothing: a volume has no blocks to reserve.
+  /// No space is reserved, because a volume has no blocks to reserve.
   public func allocate(_ file: OpenFile, to size: UInt64) throws(FileSystemError) {
     let live = try check(file, mayBe: size, "allocate")
-    // Looked at again under the file's lock: a write beyond `size` may come first.
+    // The size is compared under the file's lock, because a concurrent write may extend the file beyond `size`.
     while try !resize(live, to: size, "allocate", onlyGrowing: true) {}
   }
-  /// Makes a range of a file read as zeros and gives its whole pages back; the size stays.
+  /// Zeroes a range of a file and frees the whole pages in it, without changing the file's size.
   ///
-  /// One mini-transaction for each `FileSystemOptions.discardPagesMax` pages in use, in order.
+  /// It proceeds in ascending order, with one mini-transaction per `FileSystemOptions.discardPagesMax` pages in use.
   public func punchHole(_ file: OpenFile, at offset: UInt64, count: UInt64) throws(FileSystemError) {
     let live = try file.check("punchHole", self)
     guard live.attributes.type == .file else {
@@ -64,9 +64,9 @@ extension VolumeFileSystem {
     }
   }
 
-  /// The first offset from `offset` on where there may be data; found by whole extents of the volume.
+  /// Returns the first offset at or after `offset` that may contain data, with the granularity of extents.
   ///
-  /// - Throws: `.noSuchOffset` where only a hole is left, or nothing.
+  /// - Throws: `.noSuchOffset` if only a hole follows, or `offset` is at or beyond the end of the file.
   public func seekData(_ file: OpenFile, from offset: UInt64) throws(FileSystemError) -> UInt64 {
     let attributes = try attributes(of: file)
     guard attributes.type == .file else {
@@ -80,7 +80,7 @@ extension VolumeFileSystem {
     }
     return found
   }
-  /// The first offset from `offset` on where there is certainly no data; the end of the file counts as a hole.
+  /// Returns the first offset at or after `offset` that is in a hole; the end of the file counts as a hole.
   public func seekHole(_ file: OpenFile, from offset: UInt64) throws(FileSystemError) -> UInt64 {
     let attributes = try attributes(of: file)
     guard attributes.type == .file, offset < attributes.size else {
@@ -95,7 +95,7 @@ extension VolumeFileSystem {
     }
     return attributes.size
   }
-  /// Bytes of pages that a file may have on the volume, by whole extents.
+  /// Returns an upper bound on the size of a file's stored pages, with the granularity of extents.
   public func bytesInUse(of file: OpenFile) throws(FileSystemError) -> ByteCount {
     let attributes = try attributes(of: file)
     let end = (attributes.size + UInt64(pageSize) - 1) / UInt64(pageSize)
@@ -108,16 +108,16 @@ extension VolumeFileSystem {
   }
   private func pagesInUse(_ attributes: FileAttributes, from index: UInt64) throws(FileSystemError) -> Range<UInt64>? {
     guard attributes.object != 0 else { return nil }
-    // Pages of a shadow may lie over holes.
+    // Shadow pages may cover holes of the main object, so the whole file counts as in use.
     if attributes.shadow != nil { return index..<max(index + 1, pages(in: attributes.size)) }
     do throws(VolumeError) { return try space.pagesInUse(of: ObjectID(attributes.object), from: index) } catch {
       throw FileSystemError(error, operation: "seek", inode: attributes.inode)
     }
   }
 
-  /// Changes attributes; what is nil stays.
+  /// Changes the attributes that are not nil in `new`.
   ///
-  /// One mini-transaction, and those of `truncate` before it where a size is set.
+  /// A new size is applied first, as by `truncate`, and all other attributes then change in one mini-transaction.
   public func setAttributes(of inode: InodeNumber, _ new: AttributeChange) throws(FileSystemError) {
     guard target != nil else { throw FileSystemError(.readOnly, operation: "setAttributes", inode: inode) }
     guard new.mode ?? 0 <= 0o7777 else {
@@ -137,7 +137,7 @@ extension VolumeFileSystem {
           attributes.accessed = new.accessed ?? attributes.accessed
           attributes.changed = core.time
           if let modified = new.modified {
-            // May go back in time, which nothing else does.
+            // An explicit mtime may be earlier than the in-memory one, which `LiveInode.applied` would keep.
             attributes.modified = modified
             file.live.state.withLock { $0.attributes.modified = modified }
           }
@@ -155,7 +155,7 @@ extension FileSystemCore {
       throw FileSystemError(error, operation: tree.operation)
     }
   }
-  /// Ranges of pages in use from `first` up to `end`, side by side ones as one.
+  /// Returns the ranges of pages in use within `first..<end`, with adjacent ranges merged.
   private func ranges(_ object: UInt64, from first: UInt64, to end: UInt64) throws(FileSystemError) -> [Range<UInt64>] {
     var found: [Range<UInt64>] = []
     var at = first
@@ -170,7 +170,7 @@ extension FileSystemCore {
     return found
   }
 
-  /// One step of a truncate; whether it was the last.
+  /// Performs one step of a truncation, and returns whether it was the last.
   mutating func truncate(_ live: LiveInode, to size: UInt64) throws(FileSystemError) -> Bool {
     var attributes = live.attributes
     let old = attributes.size
@@ -185,7 +185,7 @@ extension FileSystemCore {
         try doom(object)
         attributes.object = 0
       } else {
-        // From the end, as many pages as one mini-transaction may give back.
+        // Pages are freed from the end, up to the limit of one mini-transaction.
         var left = options.discardPagesMax
         for range in found.reversed() where left > 0 {
           let first = max(range.lowerBound, range.upperBound - min(UInt64(left), range.upperBound))
@@ -210,7 +210,7 @@ extension FileSystemCore {
     }
     return next == size
   }
-  /// Zeroes a range within one page, where that page may hold data.
+  /// Zeroes a byte range within one page, if that page may contain data.
   private mutating func zeroTail(_ object: UInt64, from begin: UInt64, to end: UInt64) throws(FileSystemError) {
     guard begin < end else { return }
     let page = UInt64(tree.pageSize)
@@ -220,7 +220,7 @@ extension FileSystemCore {
       PageID(object: ObjectID(object), index: index), at: Int(begin % page),
       [UInt8](repeating: 0, count: Int(end - begin)))
   }
-  /// Stages the cut of an atomic write, whose writes are staged before.
+  /// Stages the truncation that ends an atomic write; its writes must already be staged.
   mutating func stageCut(
     _ object: UInt64, from size: UInt64, to old: UInt64, _ most: Int, written: [FileWrite]
   ) throws(FileSystemError) {
@@ -244,18 +244,18 @@ extension FileSystemCore {
       [UInt8](repeating: 0, count: Int(first * page - size)))
   }
 
-  /// One step of a hole; where the next one begins.
+  /// Performs one step of punching a hole, and returns the offset at which the next step begins.
   mutating func punchHole(_ live: LiveInode, from begin: UInt64, to end: UInt64) throws(FileSystemError) -> UInt64 {
     var attributes = live.attributes
     let page = UInt64(tree.pageSize)
     let object = attributes.object
     let stop = min(end, attributes.size)
     guard begin < stop, object != 0 else { return end }
-    // The last page may go whole where the hole reaches the end of the file: nothing is behind it.
+    // If the hole reaches the end of the file, the partial last page can be freed too.
     let lastWhole = stop == attributes.size ? (stop + page - 1) / page : stop / page
     let firstWhole = (begin + page - 1) / page
     guard firstWhole < lastWhole else {
-      // Within one page, or the edges of two.
+      // The hole covers no whole page, only parts of one or two.
       try zeroTail(object, from: begin, to: min(stop, firstWhole * page))
       if stop > firstWhole * page { try zeroTail(object, from: max(begin, firstWhole * page), to: stop) }
       return try endHole(&attributes, end)

@@ -3,31 +3,32 @@ import BorealisVolume
 import Synchronization
 
 extension VolumeFileSystem {
-  /// What a sync makes durable.
+  /// The scope of a sync.
   public enum SyncKind: Sendable {
-    /// Data, size, and everything else that was written: all but times that are only in memory (as `fdatasync`).
+    /// Everything except in-memory timestamps, like `fdatasync`.
     case data
-    /// Times too (as `fsync`).
+    /// Everything including timestamps, like `fsync`.
     case all
   }
 
-  /// Blocks until every change of the file, and everything before it, is durable.
+  /// Blocks until every change of the file, and everything before it in the log, is durable.
   ///
-  /// - Throws: `.volume` where the volume was taken over: whether the last changes are kept is unknown.
+  /// - Throws: `.volume` if another writer has fenced the volume, in which case the last changes may or may not
+  ///   persist.
   public func sync(_ file: OpenFile, _ kind: SyncKind = .all) throws(FileSystemError) {
     guard let live = try beginSync(file, kind) else { return }
     try wait(live.state.withLock { $0.last }, "sync", live.inode)
   }
-  /// `sync` that does not wait for others: has `body`, which must not block, called once at its end.
+  /// Starts a sync of a file, and calls `body`, which must not block, once when it completes.
   ///
-  /// - Throws: what is known at once; `body` is not called then.
+  /// - Throws: An error that occurs before the wait begins, in which case `body` is not called.
   public func sync(
     _ file: OpenFile, _ kind: SyncKind = .all, then body: @escaping @Sendable (FileSystemError?) -> Void
   ) throws(FileSystemError) {
     guard let live = try beginSync(file, kind) else { return body(nil) }
     whenDurable(live.state.withLock { $0.last }, "sync", live.inode, body)
   }
-  /// Writes times where they are to be durable too; nil where nothing ever is to be made so.
+  /// Writes the timestamps if `kind` requires it; returns the inode, or nil if the file system is read-only.
   private func beginSync(_ file: OpenFile, _ kind: SyncKind) throws(FileSystemError) -> LiveInode? {
     let live = try file.check("sync", self)
     guard target != nil else { return nil }
@@ -45,14 +46,14 @@ extension VolumeFileSystem {
     guard target != nil else { return }
     try wait(try writeTimes(of: inode), "sync", inode)
   }
-  /// `sync` of an inode that does not wait for others: as that of a file.
+  /// Starts a sync of an inode, and calls `body` under the same rules as the sync of a file.
   public func sync(
     _ inode: InodeNumber, then body: @escaping @Sendable (FileSystemError?) -> Void
   ) throws(FileSystemError) {
     guard target != nil else { return body(nil) }
     whenDurable(try writeTimes(of: inode), "sync", inode, body)
   }
-  /// Writes an inode's times; the LSN of its last change.
+  /// Writes an inode's timestamps, and returns the LSN of its last change.
   private func writeTimes(of inode: InodeNumber) throws(FileSystemError) -> LSN {
     try change("sync") { core throws(FileSystemError) -> LSN in
       _ = try core.attributes(inode)
@@ -60,20 +61,20 @@ extension VolumeFileSystem {
       return core.live[inode].map { live in live.state.withLock { $0.last } } ?? core.lastForgotten
     }
   }
-  /// Blocks until everything that was done is durable, times included.
+  /// Blocks until all completed operations are durable, including their timestamps.
   public func syncAll() throws(FileSystemError) {
     guard target != nil else { return }
     try wait(try writeAllTimes(), "syncAll", nil)
   }
-  /// `syncAll` that does not wait for others: as `sync` of a file.
+  /// Starts a sync of the whole file system, and calls `body` under the same rules as the sync of a file.
   public func syncAll(then body: @escaping @Sendable (FileSystemError?) -> Void) throws(FileSystemError) {
     guard target != nil else { return body(nil) }
     whenDurable(try writeAllTimes(), "syncAll", nil, body)
   }
-  /// Writes all times; the LSN of the last change.
+  /// Writes all in-memory timestamps, and returns the LSN of the file system's last change.
   private func writeAllTimes() throws(FileSystemError) -> LSN {
     let last = try change("syncAll") { core throws(FileSystemError) -> LSN in
-      // In order of number, and not all at once: a mini-transaction has a limit.
+      // The inodes are written in key order, and in batches because the size of a mini-transaction is limited.
       let inodes = core.live.keys.sorted()
       for first in stride(from: 0, to: inodes.count, by: FileSystemCore.quietMax) {
         try core.writeTimes(of: Array(inodes[first..<min(first + FileSystemCore.quietMax, inodes.count)]))
@@ -82,7 +83,7 @@ extension VolumeFileSystem {
     }
     return max(last, LSN(lastDirect.load(ordering: .relaxed)))
   }
-  /// The LSN of the last change of an open file: what `sync` waits for.
+  /// Returns the LSN of the last change of an open file, for which `sync` waits.
   public func lastChange(of file: OpenFile) throws(FileSystemError) -> LSN {
     try file.check("lastChange", self).state.withLock { $0.last }
   }
@@ -102,28 +103,28 @@ extension VolumeFileSystem {
     }
   }
 
-  // MARK: Numbers
+  // MARK: Statistics
 
-  /// What `statistics` tells.
+  /// The sizes and counters of a file system.
   public struct Statistics: Sendable, Hashable {
-    /// Bytes of a page, the unit of everything.
+    /// The page size in bytes.
     public var pageSize: Int
-    /// Inode numbers that were given out, or reserved: an upper bound of files that were ever made.
+    /// The count of allocated or reserved inode numbers, which is an upper bound on the files ever created.
     public var inodesReserved: UInt64
-    /// Pages of metadata in use.
+    /// The number of metadata pages in use.
     public var treePages: UInt64
-    /// Pages of metadata that were used and are free.
+    /// The number of metadata pages on the free list.
     public var freeTreePages: UInt64
-    /// Levels of the tree.
+    /// The height of the metadata tree.
     public var treeLevels: Int
-    /// Pages of metadata in memory.
+    /// The number of metadata pages in the cache.
     public var cachedTreePages: Int
-    /// Inodes in memory.
+    /// The number of inodes in memory.
     public var inodesInMemory: Int
-    /// Pages of metadata that were read from the volume.
+    /// The number of metadata pages that have been read from the volume.
     public var treePagesRead: UInt64
   }
-  /// Numbers of the file system, as for `statfs`; costs no read.
+  /// The current statistics, for example for `statfs`, which are computed without reading any page.
   public var statistics: Statistics {
     core.withLock { core in
       let s = core.tree.superblock

@@ -2,38 +2,38 @@ import BorealisCore
 import BorealisVolume
 import Synchronization
 
-/// Directories, files and symbolic links on the objects of a volume.
+/// A file system with directories, files and symbolic links, stored in the objects of a volume.
 ///
-/// Each operation is one mini-transaction, so that the volume at any LSN holds a consistent file system and a prefix of
-/// what was done; `write`, `truncate` and `punchHole` of great ranges take several, each consistent. An operation has
-/// happened for everybody when its call returns, and is durable when a later `sync` has returned. All methods may be
-/// called from any thread and block it: they are for threads of an engine.
+/// Each operation is one mini-transaction, so at any LSN the volume holds a consistent file system that reflects a
+/// prefix of the operations. `write`, `truncate` and `punchHole` use several for large ranges, each of which leaves a
+/// consistent state. An operation is visible to all threads when it returns, and durable when a later `sync` returns.
+/// All methods are thread-safe and blocking, and are intended for an engine's threads.
 /// Documentation/Internals/FileSystem.md describes the semantics.
 ///
 ///     let files = try VolumeFileSystem.format(on: volume)
 ///     let log = try files.open(try files.create("log", in: .root))
 ///     try files.write(log, at: 0, bytes)
-///     try files.sync(log)                        // survives the loss of a zone and one copy more
+///     try files.sync(log)  // The data now survives the loss of a zone and one more copy.
 public final class VolumeFileSystem: Sendable {
-  /// The most bytes of a file: 16 TiB.
+  /// The maximum size of a file in bytes: 16 TiB.
   public static let fileSizeMax: UInt64 = 1 << 44
-  /// The most bytes of a symbolic link's target.
+  /// The maximum length of a symbolic link's target in bytes.
   public static let linkTargetMax = 4095
-  /// Tries to see a space that moves at one moment.
+  /// The maximum number of attempts at a consistent read of a space that changes concurrently.
   private static let snapshotTries = 100
 
-  /// Where the pages are.
+  /// The page space that stores the file system.
   public let space: any PageSpace
-  /// Bytes of a page.
+  /// The page size in bytes.
   public let pageSize: Int
   let options: FileSystemOptions
   let target: (any WritablePageSpace)?
   let core: Mutex<FileSystemCore>
   /// The highest LSN of a write that did not need `core`.
   let lastDirect = Atomic<UInt64>(0)
-  /// The LSN of the last commit of an engine, by which a large one sees that others are at work.
+  /// The LSN of the last engine commit, from which a large commit detects concurrent ones.
   let lastEngineCommit = Atomic<UInt64>(0)
-  /// What `LargeCommitBug.mapReadTooEarly` keeps back.
+  /// The slice that `LargeCommitBug.mapReadTooEarly` delays.
   let lateSlices = Mutex<MiniTransaction?>(nil)
   let reclaimer: Reclaimer
 
@@ -54,9 +54,9 @@ public final class VolumeFileSystem: Sendable {
 
   // MARK: Mounting
 
-  /// Makes an empty file system on a volume that has none, and mounts it.
+  /// Creates an empty file system on a volume, and mounts it.
   ///
-  /// - Throws: `.exists` where there is one, `.invalidArgument` for pages below 2 KiB, `.volume`.
+  /// - Throws: `.exists` if the volume already has one, `.invalidArgument` for pages below 2 KiB, `.volume`.
   public static func format(
     on space: any WritablePageSpace, options: FileSystemOptions = FileSystemOptions()
   ) throws(FileSystemError) -> VolumeFileSystem {
@@ -86,10 +86,10 @@ public final class VolumeFileSystem: Sendable {
     return try mount(space, options: options)
   }
 
-  /// Mounts the file system of a volume for reading and writing; deletes what was unlinked while open.
+  /// Mounts a volume's file system for reading and writing, and deletes files that were unlinked while open.
   ///
-  /// Takes a few page reads, however many files there are. The caller must be the volume's one writer.
-  /// - Throws: `.notFound` where there is none, `.corrupt`, `.volume`.
+  /// It reads only a few pages, regardless of the number of files. The caller must be the volume's only writer.
+  /// - Throws: `.notFound` if the volume has no file system, `.corrupt`, `.volume`.
   public static func mount(
     _ space: any WritablePageSpace, options: FileSystemOptions = FileSystemOptions()
   ) throws(FileSystemError) -> VolumeFileSystem {
@@ -103,9 +103,9 @@ public final class VolumeFileSystem: Sendable {
 
   /// Mounts the file system of a reader instance, a read point or any other space for reading.
   ///
-  /// Where the space follows a writer, so does what is seen: attributes and data are read at each call. Changes are
-  /// refused with `.readOnly`. Nothing is written, nor deleted.
-  /// - Throws: `.notFound` where there is none (yet), `.corrupt`, `.volume`.
+  /// If the space follows a writer, every call reads the current attributes and data. Changes fail with `.readOnly`,
+  /// and the mount itself writes and deletes nothing.
+  /// - Throws: `.notFound` if the space has no file system yet, `.corrupt`, `.volume`.
   public static func readOnly(
     on space: any PageSpace, options: FileSystemOptions = FileSystemOptions()
   ) throws(FileSystemError) -> VolumeFileSystem {
@@ -149,9 +149,9 @@ public final class VolumeFileSystem: Sendable {
     }
   }
 
-  /// Ends the use: writes times that are only in memory, waits until all is durable, stops giving back.
+  /// Stops freeing deleted files, writes the in-memory timestamps, and waits until all changes are durable.
   ///
-  /// Files that are open and have no name stay until the next mount deletes them.
+  /// Unlinked files that are still open remain until the next mount deletes them.
   public func unmount() throws(FileSystemError) {
     reclaimer.stop()
     if target != nil { try syncAll() }
@@ -162,11 +162,13 @@ public final class VolumeFileSystem: Sendable {
   /// Whether changes are refused.
   public var isReadOnly: Bool { target == nil }
 
-  /// Runs a change under the lock; where it throws, nothing of it remains.
+  /// Runs a change under the lock, and rolls it back if it throws.
   ///
-  /// Nobody waits for room with the lock held: that may take until a write quorum is back. So where the volume has
-  /// none, `body` has done nothing, and runs again when there is some. What it does besides staging must bear that.
-  /// - Parameter isReclaiming: it takes objects off the list of those to be given back.
+  /// The lock is never held while waiting for the volume, which can take until a write quorum is available again. If
+  /// the commit would block, the change is rolled back, and `body` runs again when the volume can accept it. Any effect
+  /// of `body` other than staging must therefore be safe to repeat.
+  /// - Parameter isReclaiming: Whether the change removes objects from the deletion queue, and so must not wake the
+  ///   reclaimer.
   func change<T: Sendable>(
     _ operation: StaticString, isReclaiming: Bool = false,
     _ body: (inout FileSystemCore) throws(FileSystemError) -> T
@@ -195,7 +197,7 @@ public final class VolumeFileSystem: Sendable {
       }
     }
   }
-  /// Blocks until the volume takes what it has refused; no lock may be held.
+  /// Blocks until the volume can accept a refused mini-transaction; the caller must hold no lock.
   func waitForRoom(
     for refused: MiniTransaction, on target: any WritablePageSpace, _ operation: StaticString
   ) throws(FileSystemError) {
@@ -203,7 +205,7 @@ public final class VolumeFileSystem: Sendable {
       throw FileSystemError(error, operation: operation)
     }
   }
-  /// Runs a query under the lock, at one moment of a space that moves.
+  /// Runs a query under the lock, and retries it if the pages that it read have changed concurrently.
   func query<T: Sendable>(
     _ operation: StaticString, _ body: (inout FileSystemCore) throws(FileSystemError) -> T
   ) throws(FileSystemError) -> T {
@@ -216,7 +218,7 @@ public final class VolumeFileSystem: Sendable {
           let result = try body(&core)
           if try core.tree.isSnapshotWhole() { return result }
         } catch {
-          // What looked malformed may have been of two moments.
+          // The error may result from reading pages of two different states.
           guard error.code != .volume else { throw error }
           if try core.tree.isSnapshotWhole() { throw error }
         }

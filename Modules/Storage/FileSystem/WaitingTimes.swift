@@ -1,26 +1,26 @@
 import Synchronization
 
-/// The inodes whose times are newer in memory than on the volume, in the order in which they came to be so.
+/// A FIFO queue of the inodes whose timestamps are newer in memory than on the volume.
 ///
-/// Whoever writes the times of one takes some of the others along. Each inode enters itself once, without the file
-/// system's lock.
+/// An operation that writes the timestamps of one inode includes some others from this queue. Each inode is queued at
+/// most once, which does not require the file system's lock.
 final class WaitingTimes: Sendable {
   private struct State: Sendable {
     var inodes: [InodeNumber] = []
-    /// Those in `inodes` that are not in memory any more.
+    /// The entries of `inodes` that have been evicted from memory, which are removed lazily.
     var gone: Set<InodeNumber> = []
   }
-  /// As many may be gone before the list is cleaned.
+  /// The number of evicted entries up to which the queue is never compacted.
   private static let goneMin = 64
   private let state = Mutex(State())
 
   func add(_ inode: InodeNumber) {
     state.withLock { state in
-      // It was forgotten, and has its place still.
+      // An evicted inode whose entry has not been removed yet keeps its position.
       if state.gone.remove(inode) == nil { state.inodes.append(inode) }
     }
   }
-  /// Forgets an inode that was added and not taken.
+  /// Removes an inode, which must be in the queue.
   func remove(_ inode: InodeNumber) {
     state.withLock { state in
       state.gone.insert(inode)
@@ -29,7 +29,7 @@ final class WaitingTimes: Sendable {
       state.gone = []
     }
   }
-  /// Takes out those that have waited for the longest time.
+  /// Dequeues up to `most` of the oldest inodes.
   func take(most: Int) -> [InodeNumber] {
     state.withLock { state in
       let first = state.inodes.prefix(most)
@@ -37,8 +37,8 @@ final class WaitingTimes: Sendable {
       return first.filter { state.gone.remove($0) == nil }
     }
   }
-  /// How many there are.
+  /// The number of queued inodes.
   var count: Int { state.withLock { $0.inodes.count - $0.gone.count } }
-  /// Places that are taken, those of inodes that are gone, too.
+  /// The number of entries, including those of evicted inodes.
   var places: Int { state.withLock { $0.inodes.count } }
 }

@@ -1,20 +1,20 @@
-/// Which files of a mount are only ever written in whole blocks, at multiples of their size.
+/// Selects the files of a mount that are only ever written in whole, aligned blocks.
 ///
-/// Linux may hand one `write` to a mount in several requests: it copies from the caller's buffer without waiting, and
-/// stops where a page of that is not mapped in the calling process, which is so for memory that another process has
-/// filled. Of a file that is named here, a mount puts such parts together again, so that a crash never leaves a block
-/// half written.
+/// Linux may split one `write` into several requests to a mount. It copies from the caller's buffer without handling
+/// page faults, and stops at a page that is not mapped in the calling process, as happens with shared memory that
+/// another process has filled. For the selected files, the mount reassembles such parts, so that a crash never leaves a
+/// torn block.
 public struct WholeBlocks: Sendable {
-  /// Bytes of a block.
+  /// The block size in bytes.
   public var size: Int
-  /// The directories with the files, name by name from the top; `*` is any name.
+  /// The directories that contain the files, as path components from the root; `*` matches any name.
   public var directories: [[FileName]]
-  /// Which files in them.
+  /// Returns whether a file in those directories is selected.
   public var isIncluded: @Sendable (FileName) -> Bool
 
-  /// Names the files.
+  /// Creates a selection of files.
   ///
-  /// Whatever else is written to them may be lost: the beginning of a block is kept back until the rest has come.
+  /// Writes of partial blocks to them may be lost, because the start of a block is buffered until the rest arrives.
   public init(size: Int, in directories: [[FileName]], _ isIncluded: @escaping @Sendable (FileName) -> Bool) {
     precondition(size > 0, "the block size must be positive")
     self.size = size
