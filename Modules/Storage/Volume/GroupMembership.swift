@@ -47,7 +47,7 @@ struct GroupMembership: Sendable {
     /// Nodes that hold it durably.
     var holders: [NodeID] = []
   }
-  private struct Heard: Sendable {
+  private struct MemberProgress: Sendable {
     var node: NodeID
     var scl: LSN
     var truncationEpoch: VolumeEpoch
@@ -66,7 +66,7 @@ struct GroupMembership: Sendable {
   /// Nodes known to hold `decided`.
   private var holders: [NodeID] = []
   /// The progress that each member has reported during the transition.
-  private var heard: [Heard] = []
+  private var reports: [MemberProgress] = []
   /// The highest LSN that was counted as durable by the rule in force alone.
   var countedAlone = LSN.zero
   /// The SCL that the new members must reach before both rules count.
@@ -168,7 +168,7 @@ struct GroupMembership: Sendable {
     counted = mine
     holders = proposal?.holders ?? []
     proposal = nil
-    goOn(envelope: envelope, now: now, into: &out)
+    advanceTransition(envelope: envelope, now: now, into: &out)
     return true
   }
 
@@ -182,13 +182,13 @@ struct GroupMembership: Sendable {
     guard phase == .hydrating, let index = decided.index(of: node) else { return false }
     // A status from before the node joined describes an earlier segment, which the node may have dropped since.
     guard membershipEpoch >= decided.epoch || !newMembers.contains(MemberSet(member: index)) else { return false }
-    if let i = heard.firstIndex(where: { $0.node == node }) {
-      heard[i].scl = max(heard[i].scl, status.scl)
-      heard[i].truncationEpoch = max(heard[i].truncationEpoch, status.truncationEpoch)
+    if let i = reports.firstIndex(where: { $0.node == node }) {
+      reports[i].scl = max(reports[i].scl, status.scl)
+      reports[i].truncationEpoch = max(reports[i].truncationEpoch, status.truncationEpoch)
     } else {
-      heard.append(Heard(node: node, scl: status.scl, truncationEpoch: status.truncationEpoch))
+      reports.append(MemberProgress(node: node, scl: status.scl, truncationEpoch: status.truncationEpoch))
     }
-    goOn(envelope: envelope, now: now, into: &out)
+    advanceTransition(envelope: envelope, now: now, into: &out)
     return phase != .hydrating || jointUntil != nil
   }
 
@@ -201,7 +201,7 @@ struct GroupMembership: Sendable {
     case .stable: return
     case .proposing: sendProposal(envelope: envelope, into: &out)
     case .hydrating:
-      goOn(envelope: envelope, now: now, into: &out)
+      advanceTransition(envelope: envelope, now: now, into: &out)
       guard self.phase == .hydrating else { return }
       let (request, configure) = (
         Message.statusRequest.encoded(header(envelope)), Message.configure(decided).encoded(header(envelope))
@@ -214,7 +214,7 @@ struct GroupMembership: Sendable {
         }
         out.append(Outgoing(to: .node(member.node), bytes: request))
       }
-    case .handedOver: goOn(envelope: envelope, now: now, into: &out)
+    case .handedOver: advanceTransition(envelope: envelope, now: now, into: &out)
     }
   }
 
@@ -227,8 +227,9 @@ struct GroupMembership: Sendable {
     guard let pending = decided.pending, decided.isHydrating else { return false }
     if plantedBug == .countUnhydratedMember { return true }
     var complete = MemberSet()
-    for said in heard where said.scl >= max(lsn, decided.hydrationTarget) && said.truncationEpoch >= truncationEpoch {
-      if let index = decided.index(of: said.node) { complete.insert(MemberSet(member: index)) }
+    for report in reports
+    where report.scl >= max(lsn, decided.hydrationTarget) && report.truncationEpoch >= truncationEpoch {
+      if let index = decided.index(of: report.node) { complete.insert(MemberSet(member: index)) }
     }
     return pending.isWriteQuorum(complete) && newMembers.isSubset(of: complete)
   }
@@ -257,7 +258,7 @@ struct GroupMembership: Sendable {
     return next
   }
   /// Performs the automatic steps: the handover after hydration, and then the end of the transition.
-  private mutating func goOn(envelope: MessageHeader, now: Instant, into out: inout [Outgoing]) {
+  private mutating func advanceTransition(envelope: MessageHeader, now: Instant, into out: inout [Outgoing]) {
     switch phase {
     case .stable, .proposing: return
     case .hydrating:
@@ -283,7 +284,7 @@ struct GroupMembership: Sendable {
     // M2: A proposal that ends a transition leaves the counting unchanged for now. This is safe because the rules that
     // are still counted include the one that will remain.
     if next.pending != nil || counted.pending == nil { counted = next }
-    if next.isHydrating { heard.removeAll(keepingCapacity: true) }
+    if next.isHydrating { reports.removeAll(keepingCapacity: true) }
     nextResend = now.advanced(byNanoseconds: GroupMembership.resendInterval)
     sendProposal(envelope: envelope, into: &out)
   }

@@ -52,7 +52,7 @@ struct NodeHealthTracker: Sendable, Equatable {
   }
 
   /// Whether any message has been received from the node.
-  func wasHeard(_ node: NodeID) -> Bool { index(of: node).map { nodes[$0].upSince != nil } ?? false }
+  func hasResponded(_ node: NodeID) -> Bool { index(of: node).map { nodes[$0].upSince != nil } ?? false }
 
   /// Returns the state of every node for the planner, sorted by ID.
   func health(now: Instant) -> [RepairPlanner.NodeHealth] {

@@ -27,7 +27,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   private var hand = 0
   private var freeFrames: [Int32]
   /// The VDL at which a full sweep found no evictable page; further sweeps are skipped until the VDL changes.
-  private var fruitlessAt: LSN?
+  private var failedSweepVDL: LSN?
 
   let pageSize: Int
   private(set) var capacity: Int
@@ -136,14 +136,14 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     freeFrames.removeAll(keepingCapacity: true)
     count = 0
     hand = 0
-    fruitlessAt = nil
+    failedSweepVDL = nil
   }
 
   /// Removes the pages that were changed after `lsn`.
   mutating func removeAll(after lsn: LSN) {
     for frame in frames.indices where frames[frame].isUsed && frames[frame].lsn > lsn { free(frame) }
     evictions = 0
-    fruitlessAt = nil
+    failedSweepVDL = nil
   }
 
   // MARK: Changing the size
@@ -158,7 +158,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
       for frame in old..<min(capacity, frames.count) where !frames[frame].isUsed { freeFrames.append(Int32(frame)) }
     }
     if hand >= capacity { hand = 0 }
-    fruitlessAt = nil
+    failedSweepVDL = nil
   }
   /// Frees a bounded number of the frames beyond the capacity, starting with the last.
   ///
@@ -192,7 +192,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   }
 
   private mutating func evict(vdl: LSN) -> Int? {
-    if let fruitlessAt, fruitlessAt == vdl { return nil }
+    if let failedSweepVDL, failedSweepVDL == vdl { return nil }
     var looked = 0
     // Two full sweeps suffice, because the first one clears all reference bits.
     while looked < min(2 * capacity, PageCache.scanMax) {
@@ -208,7 +208,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
       evictions += 1
       return frame
     }
-    if looked >= 2 * capacity { fruitlessAt = vdl }
+    if looked >= 2 * capacity { failedSweepVDL = vdl }
     return nil
   }
   private mutating func unlink(_ frame: Int) {

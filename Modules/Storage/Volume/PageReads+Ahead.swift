@@ -60,7 +60,7 @@ extension PageReads {
       guard let waiting = takeAwaited(run.page(number), at: run.readPoint) else { return }
       // Do not spend a frame on a prefetched page that was never written.
       if lsn == .zero, waiting.ids.isEmpty { return }
-      land(waiting, lsn: lsn, image, at: run.readPoint, head: storage.head, into: &e)
+      install(waiting, lsn: lsn, image, at: run.readPoint, head: storage.head, into: &e)
     }
     for number in (run.pages?.count ?? 0)..<run.count {
       let page = run.page(number)

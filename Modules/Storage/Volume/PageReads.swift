@@ -190,7 +190,7 @@ struct PageReads: ~Copyable, Sendable {
       for id in takeAwaited(read.page, at: read.readPoint)?.ids ?? [] { e.fail(id, with: error) }
     case (.head, .success(let (lsn, image))):
       guard let waiting = takeAwaited(read.page, at: read.readPoint) else { break }
-      image.withUnsafeBytes { land(waiting, lsn: lsn, $0, at: read.readPoint, head: head, into: &e) }
+      image.withUnsafeBytes { install(waiting, lsn: lsn, $0, at: read.readPoint, head: head, into: &e) }
     }
     return nil
   }
@@ -202,7 +202,7 @@ struct PageReads: ~Copyable, Sendable {
     pending.isAwaited(page, at: readPoint) ? pending.take(page) : nil
   }
   /// Applies the queued changes to a fetched image, caches it if a frame is available, and completes the waiting reads.
-  mutating func land(
+  mutating func install(
     _ waiting: PendingPages.Page, lsn: LSN, _ image: UnsafeRawBufferPointer, at readPoint: LSN, head: LSN,
     into e: inout VolumeEffects
   ) {
@@ -243,8 +243,8 @@ struct PageReads: ~Copyable, Sendable {
   var isReading: Bool { segments.count > 0 || !segments.runs.isEmpty || !pending.isEmpty }
   /// Fails the reads that timed out before a request could be sent, with `reason` as the error detail.
   mutating func failUnasked(_ reason: String, now: Instant, into e: inout VolumeEffects) {
-    let patience = min(now.nanoseconds, segments.timeout)
-    while let waiting = pending.takeExpired(begunBefore: Instant(nanoseconds: now.nanoseconds - patience)) {
+    let waitMax = min(now.nanoseconds, segments.timeout)
+    while let waiting = pending.takeExpired(begunBefore: Instant(nanoseconds: now.nanoseconds - waitMax)) {
       let error = VolumeError(.unavailable, operation: "read", page: waiting.page, detail: reason)
       for id in waiting.ids { e.fail(id, with: error) }
     }

@@ -2,10 +2,10 @@ import BorealisCore
 
 /// Detects sequential scans and determines which pages to prefetch for them.
 ///
-/// It tracks a few access streams and replaces the least recently used one. A stream counts as sequential after `proof`
-/// accesses in ascending order. Small gaps, such as the inner pages of a B-tree, are ignored. The next `window` pages
-/// are then requested in runs, and the window is refilled when half of it has been consumed. If read latency is high,
-/// the window of a long scan grows so that the pages in flight cover a round trip.
+/// It tracks a few access streams and replaces the least recently used one. A stream counts as sequential after
+/// `threshold` accesses in ascending order. Small gaps, such as the inner pages of a B-tree, are ignored. The next
+/// `window` pages are then requested in runs, and the window is refilled when half of it has been consumed. If read
+/// latency is high, the window of a long scan grows so that the pages in flight cover a round trip.
 ///
 /// Sequential overwrites of uncached pages are tracked in the same way, so that their old versions are available for
 /// computing deltas. This helps a scan that is served from the kernel's cache and changes a few bytes of each page, as
@@ -26,7 +26,7 @@ struct ReadAhead: Sendable {
     var unlike = 0
   }
   /// The number of ascending accesses after which a stream counts as sequential.
-  private static let proof: Int = 4
+  private static let threshold: Int = 4
   /// The maximum number of pages that a sequential access may skip.
   private static let gapMax: UInt64 = 4
   private static let streamsMax = 8
@@ -45,9 +45,9 @@ struct ReadAhead: Sendable {
   private var streams: [Stream] = []
   private var clock: UInt64 = 0
   /// The index of the stream whose window needs refilling.
-  private var wanting: Int?
+  private var dueStream: Int?
   /// Whether the driver has been notified that a prefetch is due.
-  private var isTold = false
+  private var isNotified = false
 
   init(window: Int, capacity: Int) {
     windowMax = window
@@ -81,7 +81,7 @@ struct ReadAhead: Sendable {
       streams[i].usedAt = clock
       if overwrite == .unlike { streams[i].unlike += 1 }
       if overwrite == .similar { streams[i].unlike = max(0, streams[i].unlike - 1) }
-      if wants(i, half: true) { wanting = i }
+      if wants(i, half: true) { dueStream = i }
       return
     }
     guard overwrite == nil || overwrite == .uncached else { return }
@@ -91,30 +91,31 @@ struct ReadAhead: Sendable {
     guard streams.count == ReadAhead.streamsMax else { return streams.append(new) }
     var oldest = 0
     for i in streams.indices where streams[i].usedAt < streams[oldest].usedAt { oldest = i }
-    if wanting == oldest { wanting = nil }
+    if dueStream == oldest { dueStream = nil }
     streams[oldest] = new
   }
   private func wants(_ i: Int, half: Bool) -> Bool {
     let (stream, window) = (streams[i], window(of: streams[i]))
-    guard stream.inOrder >= ReadAhead.proof, stream.unlike < ReadAhead.runMax, stream.next < .max - UInt64(2 * window)
+    guard stream.inOrder >= ReadAhead.threshold, stream.unlike < ReadAhead.runMax,
+      stream.next < .max - UInt64(2 * window)
     else { return false }
     return max(stream.asked, stream.next) < stream.next + UInt64(half ? (window + 1) / 2 : window)
   }
 
   /// Returns true once each time a prefetch becomes due; the caller must then arrange for `next` to be called.
-  mutating func takeWish() -> Bool {
-    guard wanting != nil, !isTold else { return false }
-    isTold = true
+  mutating func takePrefetchDue() -> Bool {
+    guard dueStream != nil, !isNotified else { return false }
+    isNotified = true
     return true
   }
   /// Rearms the notification after a prefetch could not be sent, so that the next page access triggers it again.
-  mutating func postpone() { isTold = false }
+  mutating func postpone() { isNotified = false }
 
   /// Returns up to `runMax` pages to prefetch and marks them as requested, or returns nil if none are due.
   mutating func next() -> Range<PageID>? {
-    guard let i = wanting, wants(i, half: false) else {
-      wanting = nil
-      isTold = false
+    guard let i = dueStream, wants(i, half: false) else {
+      dueStream = nil
+      isNotified = false
       return nil
     }
     let start = max(streams[i].asked, streams[i].next)
@@ -125,7 +126,7 @@ struct ReadAhead: Sendable {
   }
   /// Marks the pages from `index` on as unrequested, when the caller has requested only part of a range from `next`.
   mutating func giveBack(_ object: ObjectID, from index: UInt64) {
-    guard let i = wanting, streams[i].object == object else { return }
+    guard let i = dueStream, streams[i].object == object else { return }
     streams[i].asked = min(streams[i].asked, max(index, streams[i].next))
   }
   /// Returns the run to fetch for a cache miss in a sequential scan, or nil if no prefetch is due.

@@ -114,7 +114,7 @@ extension VolumeWriter {
   /// Begins the moves that drain machines and balance their disks.
   mutating func rebalance(now: Instant, into e: inout VolumeEffects) {
     guard !machines.isEmpty, let nodes = repair?.nodes, let settings = configuration.repair else { return }
-    func isUp(_ node: NodeID) -> Bool { nodes.wasHeard(node) && nodes.isUp(node, now: now) }
+    func isUp(_ node: NodeID) -> Bool { nodes.hasResponded(node) && nodes.isUp(node, now: now) }
     let moves = Rebalancer.plan(
       groups.map(\.configuration), over: machines,
       isHealthy: { index in

@@ -55,7 +55,7 @@ struct RecoveryGroup: Sendable {
   ///
   /// Such a recovery would need a write quorum of `predecessor`, and every one of those then includes a member that
   /// reports the new configuration.
-  var isPredecessorTold: Bool {
+  var isPredecessorSuperseded: Bool {
     guard let predecessor else { return true }
     return predecessor.isOpeningQuorum(predecessor.set { configured.contains($0) })
   }

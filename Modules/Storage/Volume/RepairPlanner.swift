@@ -173,7 +173,7 @@ public struct RepairPlanner: Sendable {
     if configuration.isHandedOver { return nil }
     let up = view.upMembers(of: group)
     if let pending = configuration.pending {
-      if let taken = takeBack(group, pending, up: up, view) { return (.revert, taken) }
+      if let taken = reasonToRevert(group, pending, up: up, view) { return (.revert, taken) }
     }
     if group.isProposing { return nil }
     // Nothing can be decided without a write quorum of the rule in force.
@@ -216,7 +216,7 @@ public struct RepairPlanner: Sendable {
   }
 
   /// Returns a reason to revert a transition if its outgoing members have recovered or its new members are down.
-  private func takeBack(_ group: GroupHealth, _ pending: QuorumRule, up: MemberSet, _ view: View) -> String? {
+  private func reasonToRevert(_ group: GroupHealth, _ pending: QuorumRule, up: MemberSet, _ view: View) -> String? {
     let configuration = group.configuration
     let leaving = configuration.rule.members.subtracting(pending.members)
     let coming = pending.members.subtracting(configuration.rule.members)

@@ -24,7 +24,7 @@ extension VolumeEvent: CustomStringConvertible {
     case .repair(let action): action.sentence
     case .repairRefused(let action, let reason):
       "\(action.sentence): this is not possible yet and will be retried (\(reason))"
-    case .nodeTrouble(let node, let reason): reason.trouble(of: node)
+    case .nodeTrouble(let node, let reason): reason.problem(of: node)
     case .nodeTroubleEnded(let node): "the disk of \(node) accepts writes again"
     }
   }
@@ -61,7 +61,7 @@ extension RepairPlanner.Action {
 }
 
 extension RejectReason {
-  fileprivate func trouble(of node: NodeID) -> String {
+  fileprivate func problem(of node: NodeID) -> String {
     switch self {
     case .diskFull: "the disk of \(node) is full; the node rejects writes until space is freed"
     case .diskFailed: "a write to the disk of \(node) failed; the node rejects writes until it is restarted"

@@ -304,13 +304,13 @@ extension VolumeReader {
     pages.failUnasked("the reader is not attached to a log stream", now: now, into: &e)
   }
 
-  private var hasNewsToReport: Bool { lowestReadPoint != lastReport.lowest || appliedVDL != lastReport.applied }
+  private var isReportOutdated: Bool { lowestReadPoint != lastReport.lowest || appliedVDL != lastReport.applied }
   /// The time of the next read point report.
   ///
   /// The reader counts as idle only after three identical reports. Each makes the writer resend its VDL if the reader
   /// is behind, which reveals a loss at the end of the stream.
   private var nextReport: Instant {
-    let isIdle = lastReport.repeats >= 2 && !hasNewsToReport
+    let isIdle = lastReport.repeats >= 2 && !isReportOutdated
     return reportedAt.advanced(
       byNanoseconds: max(configuration.reportInterval, isIdle ? configuration.idleReportInterval : 0))
   }
@@ -319,7 +319,7 @@ extension VolumeReader {
   /// Every step of the reader can change the value.
   package var restsUntil: Instant? {
     guard phase != .fenced else { return Instant(nanoseconds: .max) }
-    return phase == .attached && holeSince == nil && !pages.isReading && !hasNewsToReport ? nextReport : nil
+    return phase == .attached && holeSince == nil && !pages.isReading && !isReportOutdated ? nextReport : nil
   }
 
   /// Performs the work that depends on time: reports, deadlines and attempts to attach again.
@@ -337,7 +337,7 @@ extension VolumeReader {
         lose("records are missing from the log stream", now: now, into: &e)
       } else if now >= nextReport {
         reportedAt = now
-        lastReport = (lowestReadPoint, appliedVDL, hasNewsToReport ? 0 : lastReport.repeats + 1)
+        lastReport = (lowestReadPoint, appliedVDL, isReportOutdated ? 0 : lastReport.repeats + 1)
         send(.readPoint(lowest: lowestReadPoint, applied: appliedVDL), into: &e)
         if configuration.reportsLapsedReadPoints, let lapsed = pages.readPoints.lowestLapsed {
           send(.readPoint(lowest: lapsed, applied: .zero), into: &e)

@@ -201,7 +201,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   /// Returns true once each time a sequential scan needs more pages prefetched.
   ///
   /// The driver then calls `readAhead` on a thread other than that of the scan.
-  public mutating func takeReadAheadWish() -> Bool { pages.ahead.takeWish() }
+  public mutating func takeReadAheadWish() -> Bool { pages.ahead.takePrefetchDue() }
 
   /// Requests the next run of pages to prefetch, and returns whether more may be due.
   public mutating func readAhead(now: Instant, into e: inout VolumeEffects) -> Bool {

@@ -36,7 +36,7 @@ extension VolumeRecovery {
   func successor(of id: Int) -> GroupConfiguration? {
     guard let rebuild, let configuration = groups[id].configuration, !configuration.isHandedOver else { return nil }
     let answered = groups[id].answered
-    guard !configuration.rule.isWriteQuorum(answered), isSilenceExplained(id, rebuild) else { return nil }
+    guard !configuration.rule.isWriteQuorum(answered), haveSurvivorsResponded(id, rebuild) else { return nil }
     let members = configuration.rule.members
     for (index, member) in configuration.members.enumerated() where members.contains(MemberSet(member: index)) {
       let inZone = members.filter(configuration.members) { $0.zone == member.zone }
@@ -50,7 +50,7 @@ extension VolumeRecovery {
   }
 
   /// Whether every node that was not declared lost has responded.
-  private func isSilenceExplained(_ id: Int, _ rebuild: Rebuild) -> Bool {
+  private func haveSurvivorsResponded(_ id: Int, _ rebuild: Rebuild) -> Bool {
     guard let configuration = groups[id].configuration else { return false }
     return nodes.allSatisfy { node in
       if rebuild.lost.contains(node) { return true }

@@ -28,7 +28,7 @@ extension VolumeRecovery {
     case .repairing:
       askToPrepare(id, configuration, into: &out)
       giveMissingSegments(id, configuration, into: &out)
-      bringFoundList(id, into: &out)
+      sendFoundList(id, into: &out)
       askToCatchUp(id, configuration, into: &out)
     case .truncating:
       guard let chain, id < geometry else { return }
@@ -74,7 +74,7 @@ extension VolumeRecovery {
   /// would never link to it. Gossip must not deliver the list after a member has responded to `prepare`. Recovery may
   /// deliver it, because its own list will include all ranges of the one that it found. The message carries the
   /// member's own known VDL, lowered to the start of any range that contains it.
-  private func bringFoundList(_ id: Int, into out: inout [Outgoing]) {
+  private func sendFoundList(_ id: Int, into out: inout [Outgoing]) {
     guard id < geometry, let chain else { return }
     for answer in groups[id].answers where answer.truncation.epoch < found.epoch {
       var vdl = answer.status.knownVDL

@@ -211,7 +211,7 @@ extension VolumeRecovery {
       return group.isRepaired(completeTo: chain.tails[id])
     case .truncating:
       guard let chain else { return false }
-      if !group.isPredecessorTold { return false }
+      if !group.isPredecessorSuperseded { return false }
       if !configuration.isCommitQuorum(group.members { group.configured.contains($0) }) { return false }
       if plantedBug == .skipTruncation { return true }
       guard configuration.isCommitQuorum(group.members { group.truncated.contains($0) }) else { return false }

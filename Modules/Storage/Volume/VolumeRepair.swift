@@ -75,7 +75,7 @@ struct VolumeRepair: Sendable {
     var known: [RepairPlanner.GroupHealth] = []
     known.reserveCapacity(groups.count)
     for i in groups.indices {
-      groups[i].noteAiling(lagMax: planner.settings.lagMax, now: now) { nodes.isUp($0, now: now) }
+      groups[i].noteUnhealthyMembers(lagMax: planner.settings.lagMax, now: now) { nodes.isUp($0, now: now) }
       var health = groups[i].health(now: now)
       if postponed.contains(where: { $0.group == health.configuration.group }) { health.isProposing = true }
       known.append(health)
@@ -117,14 +117,14 @@ extension WriterGroup {
   /// Records since when each member has been damaged or lagging.
   ///
   /// The time is reset while a member is down, so that it gets the full period to repair itself after it returns.
-  mutating func noteAiling(lagMax: UInt64, now: Instant, isUp: (NodeID) -> Bool) {
+  mutating func noteUnhealthyMembers(lagMax: UInt64, now: Instant, isUp: (NodeID) -> Bool) {
     if membership.phase == .stable { isRepair = false }
     for i in members.indices {
-      let isAiling = members[i].isDamaged || lag(of: i) > lagMax
-      if !isAiling || !isUp(configuration.members[i].node) {
-        members[i].ailingSince = nil
-      } else if members[i].ailingSince == nil {
-        members[i].ailingSince = now
+      let isUnhealthy = members[i].isDamaged || lag(of: i) > lagMax
+      if !isUnhealthy || !isUp(configuration.members[i].node) {
+        members[i].unhealthySince = nil
+      } else if members[i].unhealthySince == nil {
+        members[i].unhealthySince = now
       }
     }
   }
@@ -138,7 +138,7 @@ extension WriterGroup {
       members: members.indices.map { i in
         RepairPlanner.MemberHealth(
           lag: lag(of: i), isDamaged: members[i].isDamaged,
-          ailingFor: members[i].ailingSince.map { now.nanoseconds(since: $0) } ?? 0)
+          ailingFor: members[i].unhealthySince.map { now.nanoseconds(since: $0) } ?? 0)
       })
   }
   fileprivate func lag(of member: Int) -> UInt64 {

@@ -63,7 +63,7 @@ extension VolumeWriter {
   ///
   /// The hold ends under the same conditions as that of `holdLog`.
   package mutating func holdLogForRegions(after lsns: [LSN]) {
-    tap.regions.hold = troubles.isEmpty ? lsns.filter { $0 >= max(minReadPoint, expiredBelow) }.min() : nil
+    tap.regions.hold = diskProblems.isEmpty ? lsns.filter { $0 >= max(minReadPoint, expiredBelow) }.min() : nil
     updateMinReadPoint()
   }
   /// The pages of the extent that holds a page.

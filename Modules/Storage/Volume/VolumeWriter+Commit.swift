@@ -46,7 +46,7 @@ extension VolumeWriter {
     }
     newEntries.removeAll(keepingCapacity: true)
     finishTransaction(isAwaited: isAwaited, timestamp: timestamp, now: now, into: &e)
-    completeLanded(now: now, into: &e)
+    completeOverwrittenReads(now: now, into: &e)
     counters.commits += 1
     considerGrowth(now: now, into: &e)
   }
@@ -67,7 +67,7 @@ extension VolumeWriter {
     }
     let bound = try plan(mtr)
     do throws(VolumeError) {
-      if bound.records > VolumeWriter.recordsMax { try checkNames() }
+      if bound.records > VolumeWriter.recordsMax { try checkRecordsPerGroup() }
       try checkRoom(records: bound.records + Int(max(wanted, gap(before: mtr, isNewSecond: true))), bytes: bound.bytes)
     } catch {
       unplan()
@@ -145,7 +145,7 @@ extension VolumeWriter {
   /// any were missing from it, the volume could not be opened.
   package static var recordsMax: Int { 1_500_000 }
 
-  private func checkNames() throws(VolumeError) {
+  private func checkRecordsPerGroup() throws(VolumeError) {
     var counts = [Int](repeating: 0, count: groups.count)
     for number in planned where number >= 0 { counts[Int(catalog.entries[Int(number)].group)] += 1 }
     guard let most = counts.max(), most > VolumeWriter.recordsMax else { return }
@@ -366,7 +366,7 @@ extension VolumeWriter {
     pages.forgetBlindWrites(of: page)
     // Reads that were waiting for this page can now use the cache, but only after the whole mini-transaction is
     // applied.
-    if let waiting = pages.pending.take(page) { landed.append(waiting) }
+    if let waiting = pages.pending.take(page) { overwrittenPending.append(waiting) }
   }
 
   /// Records a blind write, which is a change to an uncached page.

@@ -26,7 +26,7 @@ struct Growth: Sendable {
   var begun = Instant.zero
   var lastSent = Instant.zero
   /// Whether the event about unresponsive members has been reported.
-  var isLateTold = false
+  var isDelayReported = false
   /// Whether the new group could not be placed, which is reported once.
   var isStalled = false
 
@@ -74,7 +74,7 @@ extension VolumeWriter {
     let (topology, policy) = (configuration.topology, configuration.policy)
     if let nodes = repair?.nodes {
       func isMember(_ node: NodeID) -> Bool { memberNodes.group(of: node, from: 0) != nil }
-      let known = topology.filter { isMember($0.node) || nodes.wasHeard($0.node) && nodes.isUp($0.node, now: now) }
+      let known = topology.filter { isMember($0.node) || nodes.hasResponded($0.node) && nodes.isUp($0.node, now: now) }
       let up = known.filter { nodes.isUp($0.node, now: now) }
       // Machines that are full or being drained are the last choice.
       let avoided = machines.filter { !$0.acceptsSegments }.flatMap(\.nodes)
@@ -106,17 +106,17 @@ extension VolumeWriter {
     case .idle: return
     case .configuring:
       sendGrowth(now: now, into: &e)
-      tellOfSilence(now: now, into: &e)
+      reportUnresponsiveMembers(now: now, into: &e)
     case .configured: recordGeometry(now: now, into: &e)
     // The `GroupMembership` of group 0 resends the proposal.
     case .recording: return
     }
   }
-  private mutating func tellOfSilence(now: Instant, into e: inout VolumeEffects) {
-    guard let proposal = growth.proposal, !growth.isLateTold,
-      now.nanoseconds(since: growth.begun) >= VolumeWriter.growthPatience
+  private mutating func reportUnresponsiveMembers(now: Instant, into e: inout VolumeEffects) {
+    guard let proposal = growth.proposal, !growth.isDelayReported,
+      now.nanoseconds(since: growth.begun) >= VolumeWriter.growthWarningAfter
     else { return }
-    growth.isLateTold = true
+    growth.isDelayReported = true
     let silent = proposal.members.map(\.node).filter { !growth.answered.contains($0) }
     let names = silent.map(\.description).joined(separator: ", ")
     // Only a new volume epoch can safely place the group elsewhere: a recovery could otherwise find either placement.
@@ -124,7 +124,7 @@ extension VolumeWriter {
     e.events.append(.growthStalled(proposal.group, reason: reason))
   }
   /// The time in nanoseconds after which unresponsive members of a new group are reported.
-  private static var growthPatience: UInt64 { 10_000_000_000 }
+  private static var growthWarningAfter: UInt64 { 10_000_000_000 }
   /// Records that a member of the new group holds its configuration durably.
   mutating func receiveGrowth(
     _ configured: GroupConfiguration, from node: NodeID, now: Instant, into e: inout VolumeEffects
@@ -163,7 +163,7 @@ extension VolumeWriter {
     repair?.reviewAllGroups()
     if !machines.isEmpty { repair?.reviewAllGroups() }
     e.events.append(.grown(proposal.group))
-    tellReaders([groups[0].configuration, proposal], into: &e)
+    notifyReaders([groups[0].configuration, proposal], into: &e)
     if isBlocked {
       isBlocked = false
       e.hasRoom = true

@@ -25,17 +25,17 @@ extension VolumeWriter {
   package var restsUntil: Instant? {
     guard !fenced else { return Instant(nanoseconds: .max) }
     guard loader.phase == .done, outstanding.isEmpty, !isBlocked, !pages.isReading, growth.phase == .idle,
-      !activeGroups.contains(where: { isInFlux($0) || hasNews($0) })
+      !activeGroups.contains(where: { hasPendingWork($0) || hasUnsentPositions($0) })
     else { return nil }
     return repair.map { min(nextRound, $0.nextTick) } ?? nextRound
   }
-  private func isInFlux(_ group: Int) -> Bool {
+  private func hasPendingWork(_ group: Int) -> Bool {
     !groups[group].open.isEmpty || !groups[group].batches.isEmpty || groups[group].membership.phase != .stable
   }
   /// Whether the VDL or the PGMRPL has passed records of the group since they were last sent to its members.
-  private func hasNews(_ group: Int) -> Bool {
+  private func hasUnsentPositions(_ group: Int) -> Bool {
     let last = groups[group].lastIssued
-    return groups[group].toldVDL < min(vdl, last) || groups[group].toldReadPoint < min(minReadPoint, last)
+    return groups[group].sentVDL < min(vdl, last) || groups[group].sentReadPoint < min(minReadPoint, last)
   }
 
   /// Makes ticks visit a group until it is idle again.
@@ -69,12 +69,12 @@ extension VolumeWriter {
   /// All members get them after a relevant change and while batches are outstanding. Members that have not confirmed
   /// the group's last record get them once per round.
   mutating func heartbeat(_ group: Int, isRound: Bool, now: Instant, into e: inout VolumeEffects) {
-    guard now.nanoseconds(since: groups[group].lastToldAt) >= configuration.heartbeatInterval else { return }
+    guard now.nanoseconds(since: groups[group].positionsSentAt) >= configuration.heartbeatInterval else { return }
     // While commits wait for a quorum, a member that restarts must soon learn which writer to acknowledge.
-    let isForAll = hasNews(group) || !groups[group].batches.isEmpty
+    let isForAll = hasUnsentPositions(group) || !groups[group].batches.isEmpty
     guard isForAll || isRound else { return }
     let bytes = heartbeatMessage(group)
-    if isForAll { noteTold(group, now: now) }
+    if isForAll { notePositionsSent(group, now: now) }
     for member in groups[group].members.indices where isForAll || !hasConfirmed(member, of: group) {
       groups[group].members[member].unanswered += 1
       send(bytes, to: groups[group].configuration.members[member].node, into: &e)
@@ -102,7 +102,7 @@ extension VolumeWriter {
     activeGroups.removeLast(activeGroups.count - kept)
   }
   private func isIdle(_ group: Int) -> Bool {
-    guard !isInFlux(group), groups[group].toldReadPoint >= groups[group].lastIssued else { return false }
+    guard !hasPendingWork(group), groups[group].sentReadPoint >= groups[group].lastIssued else { return false }
     return groups[group].members.indices.allSatisfy {
       hasConfirmed($0, of: group) || groups[group].members[$0].unanswered >= Self.unansweredMax
     }

@@ -52,9 +52,9 @@ extension VolumeWriter {
       return
     }
     let before = groups[number].membership.decided
-    let isNews = groups[number].membership.configured(
+    let hasChanged = groups[number].membership.configured(
       configured, by: node, envelope: envelope(number), now: now, into: &e.sends)
-    guard isNews else { return }
+    guard hasChanged else { return }
     let decided = groups[number].membership.decided
     if decided != before { e.events.append(.configured(decided)) }
     adoptCounted(number, now: now, into: &e)
@@ -72,9 +72,9 @@ extension VolumeWriter {
       groups[number].members[member].isDamaged = status.isDamaged
       if status.isDamaged { repair?.reviewAllGroups() }
     }
-    let isNews = groups[number].membership.heard(
+    let hasChanged = groups[number].membership.heard(
       status, from: node, at: header.membershipEpoch, envelope: envelope(number), now: now, into: &e.sends)
-    if isNews { adoptCounted(number, now: now, into: &e) }
+    if hasChanged { adoptCounted(number, now: now, into: &e) }
   }
   mutating func tickMembership(_ number: Int, now: Instant, into e: inout VolumeEffects) {
     groups[number].membership.tick(envelope: envelope(number), now: now, into: &e.sends)
@@ -93,7 +93,7 @@ extension VolumeWriter {
     memberNodes.update(number, from: groups[number].configuration, to: counted)
     repair?.reviewAllGroups()
     let hasAdvanced = groups[number].adopt(counted)
-    tellReaders([counted], into: &e)
+    notifyReaders([counted], into: &e)
     for member in groups[number].members.indices
     where groups[number].scls[member] < groups[number].lastSent {
       resend(number, to: member, now: now, into: &e)

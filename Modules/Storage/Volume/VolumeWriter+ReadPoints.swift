@@ -62,8 +62,8 @@ extension VolumeWriter {
       if marks[1].last > vdl { break }
       marks.removeFirst()
     }
-    if let hold = tap.archive.hold, hold < bound || !troubles.isEmpty { tap.archive.hold = nil }
-    if let hold = tap.regions.hold, hold < bound || !troubles.isEmpty { tap.regions.hold = nil }
+    if let hold = tap.archive.hold, hold < bound || !diskProblems.isEmpty { tap.archive.hold = nil }
+    if let hold = tap.regions.hold, hold < bound || !diskProblems.isEmpty { tap.regions.hold = nil }
     expiredBelow = max(expiredBelow, bound)
     guard minReadPoint < bound else { return }
     if pages.readPoints.removeAll(below: bound) { e.events.append(.readPointsExpired(below: bound)) }

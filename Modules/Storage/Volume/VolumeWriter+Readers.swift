@@ -78,7 +78,7 @@ extension VolumeWriter {
     streamedVDL = vdl
     for reader in readers { e.sends.append(Outgoing(to: reader.peer, bytes: bytes)) }
   }
-  func tellReaders(_ configurations: [GroupConfiguration], into e: inout VolumeEffects) {
+  func notifyReaders(_ configurations: [GroupConfiguration], into e: inout VolumeEffects) {
     guard !readers.isEmpty else { return }
     let bytes = Message.configurations(configurations).encoded(envelope(0))
     for reader in readers { e.sends.append(Outgoing(to: reader.peer, bytes: bytes)) }

@@ -74,7 +74,7 @@ extension VolumeWriter {
   /// Returns true once each time a sequential scan needs more pages prefetched.
   ///
   /// The driver then calls `readAhead` on a thread other than that of the scan.
-  public mutating func takeReadAheadWish() -> Bool { pages.ahead.takeWish() }
+  public mutating func takeReadAheadWish() -> Bool { pages.ahead.takePrefetchDue() }
 
   /// Requests the next run of pages to prefetch, and returns whether more may be due.
   public mutating func readAhead(now: Instant, into e: inout VolumeEffects) -> Bool {
@@ -109,13 +109,13 @@ extension VolumeWriter {
     let leftover = pages.complete(answer, of: storage, now: now, into: &e)
     switch leftover {
     case .catalog(let read): completeCatalog(read, now: now, into: &e)
-    case .headTooOld(let page, let readPoint): readAnew(page, askedAt: readPoint, now: now, into: &e)
+    case .headTooOld(let page, let readPoint): retryRead(page, askedAt: readPoint, now: now, into: &e)
     case nil: break
     }
     updateMinReadPoint()
   }
   /// Retries a read at the current VDL after storage has rejected its read point as too old.
-  private mutating func readAnew(_ page: PageID, askedAt readPoint: LSN, now: Instant, into e: inout VolumeEffects) {
+  private mutating func retryRead(_ page: PageID, askedAt readPoint: LSN, now: Instant, into e: inout VolumeEffects) {
     guard pages.pending.isAwaited(page, at: readPoint) else { return }
     if let group = catalog.group(of: page) {
       pages.askAgain(page, group: group, of: storage, now: now, into: &e)
@@ -125,10 +125,10 @@ extension VolumeWriter {
     }
   }
   /// Completes the waiting reads of the pages that the last mini-transaction has put in the cache.
-  mutating func completeLanded(now: Instant, into e: inout VolumeEffects) {
-    guard !landed.isEmpty else { return }
-    let waiting = landed
-    landed.removeAll()
+  mutating func completeOverwrittenReads(now: Instant, into e: inout VolumeEffects) {
+    guard !overwrittenPending.isEmpty else { return }
+    let waiting = overwrittenPending
+    overwrittenPending.removeAll()
     for page in waiting {
       for id in page.ids { read(page.page, at: nil, id: id, now: now, into: &e) }
     }

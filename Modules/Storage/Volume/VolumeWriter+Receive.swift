@@ -29,7 +29,7 @@ extension VolumeWriter {
     switch message {
     case .appendAck(let scl): acknowledge(scl, from: node, header, now: now, into: &e)
     case .reject(_, let reason, let offered):
-      if takeRefusal(reason, offered, from: node, header, now: now, into: &e) { fallthrough }
+      if handleRejection(reason, offered, from: node, header, now: now, into: &e) { fallthrough }
     case .pageImage, .pageRun:
       if let answer = pages.receive(message, from: node, groups: groups, now: now, into: &e) {
         complete(answer, now: now, into: &e)
@@ -61,7 +61,7 @@ extension VolumeWriter {
     counters.acks += 1
     groups[number].timeAcknowledgement(member: member, scl: scl, now: now)
     if scl > groups[number].scls[member] {
-      if !troubles.isEmpty { noteProgress(of: node) }
+      if !diskProblems.isEmpty { noteProgress(of: node) }
       if groups[number].scls[member] < groups[number].lastSent { groups[number].noteProgress(member: member, now: now) }
     }
     if groups[number].acknowledge(member: member, scl: scl) {
@@ -131,7 +131,7 @@ extension VolumeWriter {
   // MARK: Rejections
 
   /// Handles the effect of a rejection on the volume or the node, and returns whether to pass it on to the read path.
-  private mutating func takeRefusal(
+  private mutating func handleRejection(
     _ reason: RejectReason, _ offered: GroupConfiguration?, from node: NodeID, _ header: MessageHeader, now: Instant,
     into e: inout VolumeEffects
   ) -> Bool {
@@ -153,20 +153,20 @@ extension VolumeWriter {
       }
     case .staleMembershipEpoch:
       if let offered, number < groups.count, offered.group == groups[number].configuration.group {
-        settle(number, offered: offered, from: node, now: now, into: &e)
+        updateStaleNode(number, offered: offered, from: node, now: now, into: &e)
       }
     case .noSuchSegment:
       // The member may have missed the configuration that creates its segment.
       if number < groups.count, groups[number].configuration.index(of: node) != nil, header.volumeEpoch <= epoch {
         sendConfiguration(number, to: node, into: &e)
       }
-    case .diskFull, .diskFailed: noteTrouble(reason, of: node, now: now, into: &e)
+    case .diskFull, .diskFailed: noteDiskProblem(reason, of: node, now: now, into: &e)
     case .busy, .readPointTooOld, .notComplete, .tailSegment, .damaged, .belowGCPoint: break
     }
     return true
   }
   /// Sends the current configuration and any missing batches to a node that has an older configuration.
-  private mutating func settle(
+  private mutating func updateStaleNode(
     _ number: Int, offered: GroupConfiguration, from node: NodeID, now: Instant, into e: inout VolumeEffects
   ) {
     guard groups[number].configuration.supersedes(offered) else { return }

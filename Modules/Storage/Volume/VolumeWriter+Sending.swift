@@ -25,7 +25,7 @@ extension VolumeWriter {
     if groups[group].queued > 0 { sendQueued(group, now: now, into: &e) }
     guard !groups[group].open.isEmpty else { return }
     if groups[group].open.count < configuration.batchBytesMax {
-      if groups[group].isUnderWay(now: now, timeout: configuration.resendAfter) { return }
+      if groups[group].hasBatchInFlight(now: now, timeout: configuration.resendAfter) { return }
       if isDeferred(group, now: now) { return }
       if isHolding(now: now) {
         // Without waiters no timer is needed, because the next wait or regular tick sends the batch.
@@ -68,7 +68,7 @@ extension VolumeWriter {
         Message.sealAppend(&bytes, epoch: epoch, vdl: vdl, minReadPoint: minReadPoint)
       }
       groups[group].noteSent(now: now)
-      noteTold(group, now: now)
+      notePositionsSent(group, now: now)
       let bytes = groups[group].batches[next].bytes
       for i in groups[group].configuration.members.indices { send(bytes, to: i, of: group, into: &e) }
       counters.batches += 1
@@ -76,10 +76,10 @@ extension VolumeWriter {
       stream(bytes, into: &e)
     }
   }
-  mutating func noteTold(_ group: Int, now: Instant) {
-    groups[group].toldVDL = vdl
-    groups[group].toldReadPoint = minReadPoint
-    groups[group].lastToldAt = now
+  mutating func notePositionsSent(_ group: Int, now: Instant) {
+    groups[group].sentVDL = vdl
+    groups[group].sentReadPoint = minReadPoint
+    groups[group].positionsSentAt = now
   }
   private mutating func send(_ bytes: [UInt8], to member: Int, of group: Int, into e: inout VolumeEffects) {
     send(bytes, to: groups[group].configuration.members[member].node, into: &e)
@@ -110,7 +110,7 @@ extension VolumeWriter {
     tickReaders(now: now, into: &e)
     tickGrowth(now: now, into: &e)
     tickRepair(now: now, into: &e)
-    if !troubles.isEmpty { tickTroubles(now: now, into: &e) }
+    if !diskProblems.isEmpty { tickDiskProblems(now: now, into: &e) }
     expireReadPoints(into: &e)
     updateMinReadPoint()
     finishStep(into: &e)

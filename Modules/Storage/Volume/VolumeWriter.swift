@@ -90,7 +90,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var isBlocked = false
   var growth = Growth()
   /// The nodes that have reported a full or failed disk.
-  var troubles: [NodeTrouble] = []
+  var diskProblems: [DiskProblem] = []
   /// The state of automatic repair, or nil if it is disabled.
   var repair: VolumeRepair?
   /// The machines between which segments are balanced; empty if the segments stay where they were placed.
@@ -108,7 +108,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   // Pages
   var pages: PageReads
   /// The pending pages that the current mini-transaction has overwritten completely, whose reads complete after it.
-  var landed: [PendingPages.Page] = []
+  var overwrittenPending: [PendingPages.Page] = []
   /// Samples of the log size for expiring read points, oldest first and at least `readPointBytesMax / 16` apart.
   var marks: [LogMark] = []
   /// An upper bound on the space that this writer's records have used in the log of one node, in bytes.

@@ -32,7 +32,7 @@ struct WriterMember: Sendable {
   /// Whether the member's last status reported corruption.
   var isDamaged = false
   /// The time since which health checks have found the member damaged or lagging.
-  var ailingSince: Instant?
+  var unhealthySince: Instant?
 }
 
 /// The writer's state for one protection group: its members, their progress, and the batches that are not yet durable.
@@ -60,15 +60,15 @@ struct WriterGroup: ReadableGroup, Sendable {
   /// The number of batches at the end of `batches` that are unsent because the send window is full.
   private(set) var queued = 0
   /// The total size of the batches in flight.
-  private var bytesUnderWay = 0
+  private var inFlightBytes = 0
   /// Last LSN sent.
   private(set) var lastSent: LSN
   var lastSentAt: Instant
   /// Size that the next batch is likely to reach.
   var batchSizeHint = 1024
-  var toldVDL = LSN.zero
-  var toldReadPoint = LSN.zero
-  var lastToldAt: Instant
+  var sentVDL = LSN.zero
+  var sentReadPoint = LSN.zero
+  var positionsSentAt: Instant
   /// Whether automatic repair started the membership change in progress.
   var isRepair = false
   /// Whether the group is in `VolumeWriter.activeGroups`.
@@ -91,7 +91,7 @@ struct WriterGroup: ReadableGroup, Sendable {
     lastSent = opened.tail
     tail = TailHistory(opened.tail)
     lastSentAt = now
-    lastToldAt = now
+    positionsSentAt = now
   }
 
   func mayServe(member: Int, upTo lsn: LSN) -> Bool { scls[member] >= lsn }
@@ -177,11 +177,11 @@ struct WriterGroup: ReadableGroup, Sendable {
   mutating func nextToSend(window: Int) -> Int? {
     guard queued > 0 else { return nil }
     while covered < sentCount, batches[covered].last <= pgcl {
-      bytesUnderWay -= batches[covered].bytes.count
+      inFlightBytes -= batches[covered].bytes.count
       covered += 1
     }
     let next = sentCount
-    return bytesUnderWay == 0 || bytesUnderWay + batches[next].bytes.count <= window ? next : nil
+    return inFlightBytes == 0 || inFlightBytes + batches[next].bytes.count <= window ? next : nil
   }
   /// Sets the membership epoch of a batch, and lets `body` update and seal its bytes in place.
   mutating func restamp(_ index: Int, epoch: MembershipEpoch, _ body: (inout [UInt8]) -> Void) {
@@ -197,7 +197,7 @@ struct WriterGroup: ReadableGroup, Sendable {
     let index = sentCount
     ensure(batches[index].first > lastSent, "the batches of a protection group would be sent out of order")
     batches[index].sentAt = now
-    bytesUnderWay += batches[index].bytes.count
+    inFlightBytes += batches[index].bytes.count
     lastSent = batches[index].last
     lastSentAt = now
     queued -= 1
@@ -215,20 +215,20 @@ struct WriterGroup: ReadableGroup, Sendable {
       ensure(first.last <= pgcl, "a batch would be forgotten before it has a write quorum")
       batches.popFirst()
       tap.keep(first.bytes)
-      if covered > 0 { covered -= 1 } else { bytesUnderWay -= first.bytes.count }
+      if covered > 0 { covered -= 1 } else { inFlightBytes -= first.bytes.count }
     }
   }
   /// Returns a description of any inconsistency in the accounting of the batches.
   func checkBatches() -> [String] {
     var bytes = 0
     for i in covered..<max(covered, sentCount) { bytes += batches[i].bytes.count }
-    if covered > sentCount || bytes != bytesUnderWay {
-      return ["\(configuration.group): \(bytes) bytes of batches in flight, not \(bytesUnderWay)"]
+    if covered > sentCount || bytes != inFlightBytes {
+      return ["\(configuration.group): \(bytes) bytes of batches in flight, not \(inFlightBytes)"]
     }
     return []
   }
   /// Whether the last batch was sent less than `timeout` ago and has no write quorum yet.
-  func isUnderWay(now: Instant, timeout: UInt64) -> Bool {
+  func hasBatchInFlight(now: Instant, timeout: UInt64) -> Bool {
     lastSent > pgcl && now.nanoseconds(since: lastSentAt) < timeout
   }
 }
