@@ -129,7 +129,7 @@ package final class FilteredReads {
 extension VolumeWriterHost {
   /// Returns the requests of a scan at an open read point, or nil if the nodes cannot filter its pages.
   package func filteredReads(at readPoint: LSN, _ filter: some PageFilter, evenIfCached: Bool) -> FilteredReads? {
-    guard heirs.active(at: readPoint) == nil else { return nil }
+    guard baseSlot.active(at: readPoint) == nil else { return nil }
     return FilteredReads(access, at: readPoint, filter) { [self] first, count in
       writer.withLock { $0.route(from: first, count: count, at: readPoint, evenIfCached: evenIfCached) }
     }

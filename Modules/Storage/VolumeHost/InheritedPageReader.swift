@@ -15,7 +15,7 @@ package final class InheritedPageReader: Sendable {
   /// It is signed because `Atomic.min` of Swift 6.3 compares unsigned numbers as signed ones.
   private let endedAt = Atomic<Int64>(.max)
   /// The lock that serializes commits, so that no ownership bit changes between its check and the commit.
-  let turn = Guarded(())
+  let commitLock = Guarded(())
 
   init(_ inheritance: Inheritance, pages: any InheritedPages, since: LSN) {
     (self.inheritance, self.pages, self.since) = (inheritance, pages, since)
@@ -76,17 +76,17 @@ package final class InheritedPageReader: Sendable {
 }
 
 /// Holds a driver's optional `InheritedPageReader`, so that a volume without one needs an atomic load and no lock.
-final class HeirSlot: Sendable {
+final class InheritedReaderSlot: Sendable {
   private let isSet = Atomic(false)
-  private let heir = Guarded<InheritedPageReader?>(nil)
+  private let base = Guarded<InheritedPageReader?>(nil)
 
   /// Sets the reader, which must happen before any concurrent read or write.
   func set(_ new: InheritedPageReader?) {
-    heir.withLock { $0 = new }
+    base.withLock { $0 = new }
     isSet.store(new != nil, ordering: .releasing)
   }
   /// The reader even if the inheritance has ended, because older read points still see inherited pages.
-  var any: InheritedPageReader? { isSet.load(ordering: .acquiring) ? heir.withLock { $0 } : nil }
+  var any: InheritedPageReader? { isSet.load(ordering: .acquiring) ? base.withLock { $0 } : nil }
   /// Returns the reader if pages may be inherited at a read point, or in the latest state if `readPoint` is nil.
   func active(at readPoint: LSN? = nil) -> InheritedPageReader? {
     any.flatMap { $0.isActive(at: readPoint) ? $0 : nil }

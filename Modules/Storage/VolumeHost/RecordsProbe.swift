@@ -8,7 +8,7 @@ import BorealisWire
 /// Checks whether storage nodes hold records of a volume that, according to the metadata store, does not exist yet.
 final class RecordsProbe: MessageReceiver {
   /// The time in milliseconds after which a majority of responses suffices, so that a hung disk cannot block creation.
-  private static let patience: UInt64 = 2000
+  private static let majorityAfter: UInt64 = 2000
   private let answers = Guarded<[NodeID: Bool]>([:])
   private let answered = ThreadSignal()
 
@@ -32,14 +32,14 @@ final class RecordsProbe: MessageReceiver {
     access.transport.register(peer, probe)
     defer { access.transport.unregister(peer) }
     let question = Message.statusRequest.encoded(MessageHeader(volume: access.volume, sender: peer, volumeEpoch: .zero))
-    let impatient = min(deadline, SystemClock.now.advanced(byMilliseconds: patience))
+    let majorityDeadline = min(deadline, SystemClock.now.advanced(byMilliseconds: majorityAfter))
     var nextQuestion = Instant.zero
     while true {
       let nodes = access.topology.map(\.node).filter { access.transport.isListening(.node($0)) }
       let (answers, now) = (probe.answers.withLock { $0 }, SystemClock.now)
       if let holder = nodes.first(where: { answers[$0] == true }) { return holder }
       let silent = nodes.filter { answers[$0] == nil }
-      if silent.isEmpty || now >= impatient && 2 * silent.count < nodes.count { return nil }
+      if silent.isEmpty || now >= majorityDeadline && 2 * silent.count < nodes.count { return nil }
       guard now < deadline else {
         let names = silent.map(\.description).joined(separator: ", ")
         throw MetadataStoreError(

@@ -19,7 +19,7 @@ package final class ReplicatedVolume: RegionVolume {
   private let onStopReaders: (VolumeEpoch) -> Bool
   /// Whether the volume must be reopened before the next commit, so that no reader in another process sees it.
   private var hasOtherReaders = false
-  private let onOpenAnew: () throws(VolumeError) -> Volume
+  private let onReopen: () throws(VolumeError) -> Volume
   /// The reader, and when it was used last.
   private var reader: (host: VolumeReaderHost, usedAt: Instant)?
   private var logs: [() -> Log?] = []
@@ -30,7 +30,7 @@ package final class ReplicatedVolume: RegionVolume {
     _ volume: Volume, stoppingReadersBy stop: @escaping (VolumeEpoch) -> Bool,
     openingAnewBy open: @escaping () throws(VolumeError) -> Volume
   ) {
-    (self.volume, onStopReaders, onOpenAnew) = (volume, stop, open)
+    (self.volume, onStopReaders, onReopen) = (volume, stop, open)
   }
 
   package var pageSize: Int { volume.pageSize }
@@ -122,7 +122,7 @@ package final class ReplicatedVolume: RegionVolume {
   package func openAnew() throws(VolumeError) {
     volume.gate?.voidsAll = true
     (reader, logs) = (nil, [])
-    volume = try onOpenAnew()
+    volume = try onReopen()
     hasOtherReaders = false
   }
 

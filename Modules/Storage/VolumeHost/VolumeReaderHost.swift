@@ -18,7 +18,7 @@ public final class VolumeReaderHost: MessageReceiver {
   private let access: VolumeAccess
   private let instance: PeerID
   private let writer: PeerID
-  private let heirs = HeirSlot()
+  private let baseSlot = InheritedReaderSlot()
   private let reads = PendingReads()
   private let readAhead = ReadAheadThread()
   private let trimmer = CacheTrimmer()
@@ -62,7 +62,7 @@ public final class VolumeReaderHost: MessageReceiver {
       rawOn: access, following: epoch, cacheBytes: cacheBytes, timeoutMilliseconds: timeoutMilliseconds,
       isWanted: isWanted)
     guard try pagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
-    heirs.set(
+    baseSlot.set(
       try InheritedPageReader.find(on: access) { page, buffer throws(VolumeError) in
         try readRaw(page, at: nil, into: buffer)
       })
@@ -125,7 +125,7 @@ public final class VolumeReaderHost: MessageReceiver {
   ///
   /// A file system can use it to stop its client processes before they see what looks like a disk failure.
   package func whenLost(_ body: @escaping @Sendable () -> Void) { onLoss.current = body }
-  private func told(_ error: VolumeError) -> VolumeError {
+  private func notifyingLoss(_ error: VolumeError) -> VolumeError {
     if hasEnded || isFenced { onLoss.current?() }
     return error
   }
@@ -160,8 +160,8 @@ public final class VolumeReaderHost: MessageReceiver {
   public func read(
     _ page: PageID, at readPoint: LSN? = nil, into buffer: UnsafeMutableRawBufferPointer
   ) throws(VolumeError) -> LSN {
-    guard let heir = heirs.active(at: readPoint) else { return try readRaw(page, at: readPoint, into: buffer) }
-    return try heir.read(page, into: buffer) { page, buffer throws(VolumeError) in
+    guard let base = baseSlot.active(at: readPoint) else { return try readRaw(page, at: readPoint, into: buffer) }
+    return try base.read(page, into: buffer) { page, buffer throws(VolumeError) in
       try readRaw(page, at: readPoint, into: buffer)
     }
   }
@@ -186,7 +186,7 @@ public final class VolumeReaderHost: MessageReceiver {
       } else {
         image = try reads.wait { begin(page, nil, $0) }
       }
-    } catch { throw told(error) }
+    } catch { throw notifyingLoss(error) }
     buffer.copyBytes(from: image.bytes)
     return image.lsn
   }
@@ -234,8 +234,8 @@ public final class VolumeReaderHost: MessageReceiver {
 
   /// Reads a page like the blocking `read`, but suspends on a cache miss.
   public func read(_ page: PageID, at readPoint: LSN? = nil) async throws(VolumeError) -> PageImage {
-    if let heir = heirs.active(at: readPoint) {
-      return try await heir.image(page) { [self] page, buffer throws(VolumeError) in
+    if let base = baseSlot.active(at: readPoint) {
+      return try await base.image(page) { [self] page, buffer throws(VolumeError) in
         try readRaw(page, at: readPoint, into: buffer)
       }
     }
@@ -271,7 +271,7 @@ public final class VolumeReaderHost: MessageReceiver {
 
   /// Returns the requests of a scan at an open read point, or nil if the nodes cannot filter its pages.
   package func filteredReads(at readPoint: LSN, _ filter: some PageFilter, evenIfCached: Bool) -> FilteredReads? {
-    guard heirs.active(at: readPoint) == nil else { return nil }
+    guard baseSlot.active(at: readPoint) == nil else { return nil }
     return FilteredReads(access, at: readPoint, filter) { [self] first, count in
       reader.withLock { $0.route(from: first, count: count, at: readPoint, evenIfCached: evenIfCached) }
     }
@@ -288,7 +288,7 @@ public final class VolumeReaderHost: MessageReceiver {
   /// The result is nil if the stream has had a gap since then, or if the volume has stopped inheriting pages. Blocks.
   package func pagesChanged(after readPoint: LSN) -> [PageID]? {
     guard let changed = reader.withLock({ $0.pagesChanged(after: readPoint) }) else { return nil }
-    guard let heir = heirs.active(at: readPoint) else { return changed }
+    guard let base = baseSlot.active(at: readPoint) else { return changed }
     func raw(_ page: PageID, at point: LSN?) throws(VolumeError) -> [UInt8] {
       try Inheritance.whole(page, size: pageSize) { page, buffer throws(VolumeError) in
         try readRaw(page, at: point, into: buffer)
@@ -298,7 +298,7 @@ public final class VolumeReaderHost: MessageReceiver {
       // Discarding an inherited page only sets its bit in a map.
       var owned: [PageID] = []
       for map in changed where map.object > Inheritance.firstReserved {
-        owned += heir.inheritance.pagesOwned(in: map, old: try raw(map, at: readPoint), new: try raw(map, at: nil))
+        owned += base.inheritance.pagesOwned(in: map, old: try raw(map, at: readPoint), new: try raw(map, at: nil))
       }
       // The header is read last, because the maps are removed after it has changed.
       let isSame = try raw(Inheritance.headerPage, at: readPoint) == raw(Inheritance.headerPage, at: nil)
@@ -319,10 +319,10 @@ public final class VolumeReaderHost: MessageReceiver {
       $0.isAttached ? (true, false, $0.pagesInUse(of: object, from: index)) : (false, $0.isFenced, nil)
     }
     if isKnown {
-      guard let heir = heirs.active(at: heirs.any.map { _ in lowestReadPoint }) else { return found }
-      return try heir.pagesInUse(of: object, from: index, own: found)
+      guard let base = baseSlot.active(at: baseSlot.any.map { _ in lowestReadPoint }) else { return found }
+      return try base.pagesInUse(of: object, from: index, own: found)
     }
-    throw told(
+    throw notifyingLoss(
       VolumeError(
         isFenced ? .fenced : .unavailable, operation: "pagesInUse", detail: "the reader is not attached to a log stream"
       ))

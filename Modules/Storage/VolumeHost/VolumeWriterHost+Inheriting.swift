@@ -7,16 +7,16 @@ import BorealisVolume
 // The write path of a cloned, restored or backtracked volume, which inherits pages from a backup. All methods block.
 extension VolumeWriterHost {
   /// The reader of the inherited pages, or nil if the volume no longer depends on a backup.
-  package var heir: InheritedPageReader? { heirs.active() }
+  package var heir: InheritedPageReader? { baseSlot.active() }
   /// Identifies the restore, clone or backtrack from which the volume has inherited pages since it was opened.
-  package var inheritanceGeneration: UInt64? { heirs.any?.inheritance.generation }
+  package var inheritanceGeneration: UInt64? { baseSlot.any?.inheritance.generation }
   private func readHead(_ page: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     try readRaw(page, at: nil, into: buffer)
   }
   /// Loads the inheritance header, if there is one; called once when the volume is opened.
-  func findHeir() throws(VolumeError) {
+  func loadInheritance() throws(VolumeError) {
     guard rawPagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
-    heirs.set(try InheritedPageReader.find(on: access, readHead))
+    baseSlot.set(try InheritedPageReader.find(on: access, readHead))
   }
 
   /// Replaces the volume's contents with the backup state `origin`, and waits until the change is durable.
@@ -31,20 +31,20 @@ extension VolumeWriterHost {
     let pages = try open(origin)
     var transaction = MiniTransaction(pageSize: pageSize)
     transaction.write(Inheritance.headerPage, at: 0, inheritance.header)
-    heirs.set(nil)
+    baseSlot.set(nil)
     let lsn = try commit(transaction)
     try waitUntilStored(lsn)
-    heirs.set(InheritedPageReader(inheritance, pages: pages, since: lsn))
+    baseSlot.set(InheritedPageReader(inheritance, pages: pages, since: lsn))
   }
 
   /// Commits like `tryCommit`, and also marks the changed pages as owned by the volume.
   ///
   /// It blocks to fetch each inherited page that is only partly overwritten.
-  func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool, as heir: InheritedPageReader)
+  func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool, as base: InheritedPageReader)
     throws(VolumeError) -> LSN
   {
-    try heir.turn.withLock { _ throws(VolumeError) in
-      guard heir.isActive(), let owning = try heir.inheritance.owning(transaction, readHead, inherited: heir.pages.page)
+    try base.commitLock.withLock { _ throws(VolumeError) in
+      guard base.isActive(), let owning = try base.inheritance.owning(transaction, readHead, inherited: base.pages.page)
       else {
         return try tryCommitRaw(transaction, isAwaited: isAwaited)
       }
@@ -52,21 +52,21 @@ extension VolumeWriterHost {
     }
   }
   /// Discards all pages of an object, including the inherited ones.
-  func discard(_ object: ObjectID, as heir: InheritedPageReader) throws(VolumeError) -> LSN? {
+  func discard(_ object: ObjectID, as base: InheritedPageReader) throws(VolumeError) -> LSN? {
     // Discard the stored pages first. Otherwise a crash could expose pages from before a backtrack.
     _ = try discardRaw(object)
-    let lsn = try commitInTurn(of: heir) { transaction throws(VolumeError) in
-      try heir.inheritance.ownAll(of: object, into: &transaction, readHead)
+    let lsn = try commitLocked(of: base) { transaction throws(VolumeError) in
+      try base.inheritance.ownAll(of: object, into: &transaction, readHead)
     }
     // The background copy may have written pages in the meantime.
     return try discardRaw(object) ?? lsn
   }
-  private func commitInTurn(of heir: InheritedPageReader, _ fill: (inout MiniTransaction) throws(VolumeError) -> Void)
+  private func commitLocked(of base: InheritedPageReader, _ fill: (inout MiniTransaction) throws(VolumeError) -> Void)
     throws(VolumeError) -> LSN
   {
     while true {
       do throws(VolumeError) {
-        return try heir.turn.withLock { _ throws(VolumeError) in
+        return try base.commitLock.withLock { _ throws(VolumeError) in
           var transaction = MiniTransaction(pageSize: pageSize)
           try fill(&transaction)
           return try tryCommitRaw(transaction, isAwaited: true)
@@ -81,17 +81,17 @@ extension VolumeWriterHost {
   // MARK: Copying
 
   /// Returns the page at which copying resumes.
-  package func copyCursor(of heir: InheritedPageReader) throws(VolumeError) -> PageID {
-    try heir.inheritance.cursor(readHead)
+  package func copyCursor(of base: InheritedPageReader) throws(VolumeError) -> PageID {
+    try base.inheritance.cursor(readHead)
   }
   /// Whether the inherited pages are being copied.
-  package func hasBegunCopy(as heir: InheritedPageReader) throws(VolumeError) -> Bool {
-    try heir.inheritance.hasCursor(readHead)
+  package func hasBegunCopy(as base: InheritedPageReader) throws(VolumeError) -> Bool {
+    try base.inheritance.hasCursor(readHead)
   }
   /// Records that the inherited pages are to be copied, without moving a copy in progress; durable on return.
-  package func beginCopy(as heir: InheritedPageReader) throws(VolumeError) {
-    let lsn = try commitInTurn(of: heir) { transaction throws(VolumeError) in
-      try heir.inheritance.copy([], goingOnAt: heir.inheritance.cursor(readHead), into: &transaction, readHead)
+  package func beginCopy(as base: InheritedPageReader) throws(VolumeError) {
+    let lsn = try commitLocked(of: base) { transaction throws(VolumeError) in
+      try base.inheritance.copy([], goingOnAt: base.inheritance.cursor(readHead), into: &transaction, readHead)
     }
     try waitUntilStored(lsn)
   }
@@ -99,17 +99,17 @@ extension VolumeWriterHost {
   ///
   /// A page whose `bytes` is nil is absent from the backup. No ownership bit is set, so reads do not use the copies
   /// until `endInheriting`.
-  package func copy(_ pages: [(page: PageID, bytes: [UInt8]?)], goingOnAt next: PageID, as heir: InheritedPageReader)
+  package func copy(_ pages: [(page: PageID, bytes: [UInt8]?)], goingOnAt next: PageID, as base: InheritedPageReader)
     throws(VolumeError) -> LSN
   {
-    try commitInTurn(of: heir) { transaction throws(VolumeError) in
-      try heir.inheritance.copy(pages, goingOnAt: next, into: &transaction, readHead)
+    try commitLocked(of: base) { transaction throws(VolumeError) in
+      try base.inheritance.copy(pages, goingOnAt: next, into: &transaction, readHead)
     }
   }
   /// Durably ends the inheritance, which requires that every page that differs from the backup has been copied.
-  package func endInheriting(_ heir: InheritedPageReader) throws(VolumeError) {
-    let lsn = try commitInTurn(of: heir) { heir.inheritance.end(into: &$0) }
-    heir.end(at: lsn)
+  package func endInheriting(_ base: InheritedPageReader) throws(VolumeError) {
+    let lsn = try commitLocked(of: base) { base.inheritance.end(into: &$0) }
+    base.end(at: lsn)
     try waitUntilStored(lsn)
     for object in objects where object > Inheritance.firstReserved && object < MirrorMark.page.object {
       _ = try discardRaw(object)

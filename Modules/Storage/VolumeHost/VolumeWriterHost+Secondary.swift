@@ -8,7 +8,7 @@ import BorealisVolume
 // Operations on the volume of a secondary Region. All methods block.
 extension VolumeWriterHost {
   /// The time for which a local write waits for an LSN gap, in milliseconds.
-  private static let gapPatience: UInt64 = 2000
+  private static let gapTimeout: UInt64 = 2000
 
   private func ownPage(_ page: PageID) throws(VolumeError) -> [UInt8] {
     try Inheritance.whole(page, size: pageSize) { page, buffer throws(VolumeError) in
@@ -55,7 +55,7 @@ extension VolumeWriterHost {
       return try waitUntilStored(writer.withLock { $0.lastRecord })
     }
     waitingWrite.withLock { $0 = PageWrite(page, bytes) }
-    let (deadline, pause) = (SystemClock.now.advanced(byMilliseconds: Self.gapPatience), ThreadSignal())
+    let (deadline, pause) = (SystemClock.now.advanced(byMilliseconds: Self.gapTimeout), ThreadSignal())
     while waitingWrite.withLock({ $0 != nil }) {
       guard !hasEnded, !isFenced else { throw VolumeError(.closed, operation: "commit", outcome: .unknown) }
       guard SystemClock.now < deadline else {

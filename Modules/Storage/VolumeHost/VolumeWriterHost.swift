@@ -30,15 +30,15 @@ public final class VolumeWriterHost: MessageReceiver {
   package let access: VolumeAccess
   /// The volume's truncation ranges as of this writer's recovery.
   package let truncation: TruncationList
-  let heirs = HeirSlot()
+  let baseSlot = InheritedReaderSlot()
   let instance: PeerID
   let writer: Guarded<VolumeWriter>
   private let reads = PendingReads()
   private let readAhead = ReadAheadThread()
   private let trimmer = CacheTrimmer()
   private let waiters = CommitWaiters()
-  private let room = CommitWaiters()
-  private let roomQueue = Mutex<[WaiterID]>([])
+  private let blockedCommits = CommitWaiters()
+  private let blockedIDs = Mutex<[WaiterID]>([])
   private let isClosed = Atomic<Bool>(false)
   private let isOpen = ThreadSignal()
   private let ticker = Ticker()
@@ -86,7 +86,7 @@ public final class VolumeWriterHost: MessageReceiver {
       isOpen.wait(milliseconds: 2)
     }
     if former != nil { trimCache() }
-    try findHeir()
+    try loadInheritance()
     try refuseSecondary()
   }
 
@@ -144,28 +144,28 @@ public final class VolumeWriterHost: MessageReceiver {
   }
   /// Blocks until back-pressure may have ended, or until the next tick at the latest.
   func waitForRoom() throws(VolumeError) {
-    try room.wait { id throws(VolumeError) in
-      queueForRoom(id)
+    try blockedCommits.wait { id throws(VolumeError) in
+      queueBlockedCommit(id)
       return false
     }
   }
 
-  private func queueForRoom(_ id: WaiterID) {
-    roomQueue.withLock { $0.append(id) }
+  private func queueBlockedCommit(_ id: WaiterID) {
+    blockedIDs.withLock { $0.append(id) }
     if ticker.isResting { ticker.request(at: SystemClock.now.advanced(byMilliseconds: 5)) }
   }
 
   /// Applies a mini-transaction like the blocking `commit`, but suspends under back-pressure.
   public func commit(_ transaction: MiniTransaction) async throws(VolumeError) -> LSN {
-    if heirs.active() != nil {
+    if baseSlot.active() != nil {
       return try await onThread(throwing: { [self] () throws(VolumeError) in try commit(transaction, isAwaited: true) })
     }
     while true {
       do throws(VolumeError) { return try tryCommit(transaction) } catch {
         guard error.code == .wouldBlock else { throw error }
       }
-      try await room.value { id in
-        self.queueForRoom(id)
+      try await blockedCommits.value { id in
+        self.queueBlockedCommit(id)
         return .success(false)
       }
     }
@@ -181,7 +181,7 @@ public final class VolumeWriterHost: MessageReceiver {
   public func tryCommit(
     _ transaction: borrowing MiniTransaction, isAwaited: Bool = true
   ) throws(VolumeError) -> LSN {
-    if let heir = heirs.active() { return try tryCommit(transaction, isAwaited: isAwaited, as: heir) }
+    if let base = baseSlot.active() { return try tryCommit(transaction, isAwaited: isAwaited, as: base) }
     return try tryCommitRaw(transaction, isAwaited: isAwaited)
   }
   func tryCommitRaw(_ transaction: borrowing MiniTransaction, isAwaited: Bool) throws(VolumeError) -> LSN {
@@ -207,7 +207,7 @@ public final class VolumeWriterHost: MessageReceiver {
   /// - Throws: The same errors as `commit`.
   @discardableResult
   public func discard(_ object: ObjectID) throws(VolumeError) -> LSN? {
-    if let heir = heirs.active() { return try discard(object, as: heir) }
+    if let base = baseSlot.active() { return try discard(object, as: base) }
     return try discardRaw(object)
   }
   package func discardRaw(_ object: ObjectID, within pages: Range<UInt64> = 0..<UInt64.max) throws(VolumeError) -> LSN?
@@ -320,8 +320,8 @@ public final class VolumeWriterHost: MessageReceiver {
   public func read(
     _ page: PageID, at readPoint: LSN? = nil, into buffer: UnsafeMutableRawBufferPointer
   ) throws(VolumeError) -> LSN {
-    guard let heir = heirs.active(at: readPoint) else { return try readRaw(page, at: readPoint, into: buffer) }
-    return try heir.read(page, into: buffer) { page, buffer throws(VolumeError) in
+    guard let base = baseSlot.active(at: readPoint) else { return try readRaw(page, at: readPoint, into: buffer) }
+    return try base.read(page, into: buffer) { page, buffer throws(VolumeError) in
       try readRaw(page, at: readPoint, into: buffer)
     }
   }
@@ -345,8 +345,8 @@ public final class VolumeWriterHost: MessageReceiver {
   package func read(
     _ page: PageID, atOrAfter readPoint: LSN, into buffer: UnsafeMutableRawBufferPointer
   ) throws(VolumeError) -> LSN {
-    if let heir = heirs.active(at: readPoint) {
-      let needed = [page, heir.inheritance.bit(of: page).map]
+    if let base = baseSlot.active(at: readPoint) {
+      let needed = [page, base.inheritance.bit(of: page).map]
       let isOutOfReach = writer.withLock { writer in needed.contains { writer.isHeadOutOfReach($0) } }
       return try read(page, at: isOutOfReach ? readPoint : nil, into: buffer)
     }
@@ -363,8 +363,8 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Reads a page like the blocking `read`, but suspends on a cache miss.
   public func read(_ page: PageID, at readPoint: LSN? = nil) async throws(VolumeError) -> PageImage {
-    if let heir = heirs.active(at: readPoint) {
-      return try await heir.image(page) { [self] page, buffer throws(VolumeError) in
+    if let base = baseSlot.active(at: readPoint) {
+      return try await base.image(page) { [self] page, buffer throws(VolumeError) in
         try readRaw(page, at: readPoint, into: buffer)
       }
     }
@@ -397,8 +397,9 @@ public final class VolumeWriterHost: MessageReceiver {
   /// none.
   public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     let own = rawPagesInUse(of: object, from: index)
-    guard let heir = heirs.active(at: heirs.any.map { _ in writer.withLock { $0.minReadPoint } }) else { return own }
-    return try heir.pagesInUse(of: object, from: index, own: own)
+    guard let base = baseSlot.active(at: baseSlot.any.map { _ in writer.withLock { $0.minReadPoint } })
+    else { return own }
+    return try base.pagesInUse(of: object, from: index, own: own)
   }
   /// Returns the first page range that may hold data on the storage nodes, ignoring inherited pages.
   package func rawPagesInUse(of object: ObjectID, from index: UInt64) -> Range<UInt64>? {
@@ -507,7 +508,7 @@ public final class VolumeWriterHost: MessageReceiver {
     readAhead.end()
     let error = VolumeError(.closed, operation: "commit", outcome: .unknown)
     waiters.close(error)
-    room.close(VolumeError(.closed, operation: "commit"))
+    blockedCommits.close(VolumeError(.closed, operation: "commit"))
     reads.close(VolumeError(.closed, operation: "read"))
     writer.withLock { $0.close(keepsCache: cacheSurvives) }
   }
@@ -549,22 +550,22 @@ public final class VolumeWriterHost: MessageReceiver {
       onLoss.current?()
       let error = VolumeError(.fenced, operation: "commit", outcome: .unknown)
       for id in effects.failedWaiters { waiters.finish(id, .failed(error)) }
-      wakeRoom()
+      wakeBlockedCommits()
       ticker.resume()
     }
-    if effects.hasRoom { wakeRoom() }
+    if effects.hasRoom { wakeBlockedCommits() }
     if !effects.events.isEmpty, let handler = eventHandler.current {
       for event in effects.events { handler(event) }
     }
     if ticker.isResting, writer.withLock({ $0.restsUntil == nil }) { ticker.resume() }
   }
 
-  private func wakeRoom() {
-    let ids = roomQueue.withLock { queue in
+  private func wakeBlockedCommits() {
+    let ids = blockedIDs.withLock { queue in
       defer { queue.removeAll(keepingCapacity: true) }
       return queue
     }
-    for id in ids { room.finish(id, .durable) }
+    for id in ids { blockedCommits.finish(id, .durable) }
   }
 
   /// Ticks the writer, and returns the time until which it needs no tick, or nil once the volume is closed.
@@ -580,7 +581,7 @@ public final class VolumeWriterHost: MessageReceiver {
     }
     let (rest, vdl) = writer.withLock { (ticker.rest(until: $0.restsUntil), $0.isFenced ? LSN.max : $0.vdl) }
     // A blocked commit may have been queued just after its wake-up, so every tick lets all of them retry.
-    wakeRoom()
+    wakeBlockedCommits()
     let due = observers.withLock { observers in
       observers.filter { $0.value.lsn < vdl }.keys.compactMap { observers.removeValue(forKey: $0)?.body }
     }
