@@ -2,23 +2,23 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// Reads the flush blocks of one chunk from its start: at opening, and where a sealed index is damaged.
+/// Scans the flush blocks of one log chunk, at node startup or when the index of a sealed chunk is corrupt.
 ///
-/// A block is written only after the one before it is durable. So the first invalid block is the torn tail if nothing
-/// valid of this chunk follows, and bit rot if something does. Headers of an earlier use of the slot have another
-/// sequence, copies of blocks inside page contents another offset.
+/// A block is written only after the previous block is durable. The first invalid block is therefore a torn write if no
+/// valid block of this chunk follows it, and corruption otherwise. Stale data cannot be mistaken for a block: a header
+/// from an earlier use of the slot has a different sequence number, and a copy of a block inside a page image has a
+/// different offset.
 struct ChunkScan {
-  /// What was found.
   struct Result {
-    /// End of the last valid block.
+    /// The offset in the chunk at which the last valid block ends.
     var used = 0
-    /// Blocks up to there, damaged ones included.
+    /// The number of blocks before `used`, including corrupt ones.
     var flushes: UInt32 = 0
-    /// Records in those blocks, as their headers say.
+    /// The number of records in those blocks, according to their headers.
     var written = 0
-    /// Certainly damaged parts, as offsets into the chunk.
+    /// The byte ranges of the chunk that are corrupt, excluding a torn last block.
     var damaged: [Range<Int>] = []
-    /// Whether a block at the end was begun and not completed.
+    /// Whether the last block was only partly written.
     var isTorn = false
     var knownVDL = LSN.zero
     var previousFlushes: UInt32 = 0
@@ -34,10 +34,10 @@ struct ChunkScan {
   private var buffer: [UInt8] = []
   private var bufferStart = 0
 
-  /// Scans `size` bytes at `base`.
+  /// Scans `size` bytes at `base`, and calls `visit` with each record and its position in the log file.
   ///
-  /// With a `sequence` only its blocks count, without one those of the first header whose sequence is above `floor`.
-  /// Calls `visit` with each record and its position in the file.
+  /// Only blocks with the given `sequence` are accepted. If it is nil, the sequence number is taken from the first
+  /// header in which it is above `floor`.
   static func run(
     _ backend: any StorageBackend, base: UInt64, size: Int, sequence: UInt64?, above floor: UInt64 = 0,
     identity: StoreIdentity, bug: PlantedBug?, visit: (RecordHeader, UInt64) -> Void
@@ -53,7 +53,7 @@ struct ChunkScan {
     self.identity = identity
   }
 
-  /// Makes `count` bytes at `offset` of the chunk available; fewer at the chunk's end.
+  /// Reads up to `count` bytes at `offset` of the chunk, and returns their range in `buffer`.
   private mutating func window(_ offset: Int, _ count: Int) throws(StorageBackendError) -> Range<Int> {
     let end = min(size, offset + count)
     if offset < bufferStart || end > bufferStart + buffer.count {
@@ -83,7 +83,8 @@ struct ChunkScan {
     result.sequence = wanted ?? 0
     var offset = 0
     var invalidFrom: Int?
-    // Blocks with a good header and bad records: worth a second look once it is certain that they are not the tail.
+    // These blocks have a valid header but a bad records checksum. Their intact records are salvaged once a later block
+    // proves that they are not a torn write.
     var suspects: [(offset: Int, block: FlushBlock)] = []
     while size - offset >= FlushBlock.headerSize {
       guard let (block, checksum) = try header(at: offset), isOurs(block, wanted, floor, &result) else {
@@ -115,7 +116,7 @@ struct ChunkScan {
     if let last = suspects.popLast() {
       result.isTorn = true
       if let start = invalidFrom, start < last.offset {
-        // The last block is torn, but its header says that those before it were durable.
+        // The last block is torn, but its valid header proves that the blocks before it were durable.
         result.damaged.append(start..<last.offset)
         for suspect in suspects {
           try salvage(suspect.offset, suspect.block, isStrict: true, visit)
@@ -163,7 +164,7 @@ struct ChunkScan {
     }
   }
 
-  /// Gives those records of a damaged block that are good by their own checksums (strict), or all that look like one.
+  /// Visits the records of a corrupt block: those with a valid checksum if `isStrict`, otherwise all that decode.
   private mutating func salvage(
     _ offset: Int, _ block: FlushBlock, isStrict: Bool, _ visit: (RecordHeader, UInt64) -> Void
   ) throws(StorageBackendError) {
@@ -181,7 +182,7 @@ struct ChunkScan {
           visit(header, base + UInt64(start + at))
           at += header.encodedSize
         } else {
-          // Its length may be right; if not, what follows fails its checksum too.
+          // The length field may be intact. If it is not, the bytes at the next position also fail their checksum.
           let length = Int(UInt32(littleEndian: part.loadUnaligned(fromByteOffset: at + 4, as: UInt32.self)))
           guard length >= RecordHeader.encodedSize, length <= part.count - at else { return }
           at += length

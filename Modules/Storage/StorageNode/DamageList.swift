@@ -1,21 +1,21 @@
 import BorealisCore
 
-/// A record or a page version here whose bytes are wrong.
+/// A corrupt record or page version on this node, and the progress of its repair from a peer.
 struct Damage: Sendable, Equatable {
   enum Kind: Sendable, Equatable { case record, page }
   var kind: Kind
   var group: ProtectionGroupID
   var page: PageID
   var lsn: LSN
-  /// The page request under way.
+  /// The ID of the outstanding page request, or 0 if there is none.
   var request: UInt64 = 0
-  /// What it asked for.
+  /// The read point of that request.
   var readPoint = LSN.zero
-  /// Whom to ask next, as an index of member.
+  /// The index of the group member that was asked last; members are asked in turn.
   var member = 0
-  /// When to ask (again).
+  /// The time at which the next request is sent.
   var deadline = Instant.zero
-  /// The page that came, on its way to the page store.
+  /// The page that a peer has sent, until it is installed in the page store.
   var fetched: (lsn: LSN, image: [UInt8])?
   var isStaged = false
 
@@ -24,14 +24,14 @@ struct Damage: Sendable, Equatable {
   }
 }
 
-/// What is damaged on a node's disk, from when it is found until a good copy is durable.
+/// Tracks the corrupt records and pages of a node from their detection until an intact copy is durable.
 struct DamageList: Sendable {
   var all: [Damage] = []
-  /// How many damaged places were found, and repaired, since the node was opened.
+  /// The numbers of corrupt items found and repaired since the node started.
   var counts: (found: UInt64, repaired: UInt64) = (0, 0)
 
   var isEmpty: Bool { all.isEmpty }
-  /// Whether a peer's page waits to be staged, or is on its way to the page store.
+  /// Whether a page from a peer has not been installed yet.
   var hasFetched: Bool { all.contains { $0.fetched != nil } }
 
   func contains(_ group: ProtectionGroupID) -> Bool { all.contains { $0.group == group } }
@@ -39,27 +39,27 @@ struct DamageList: Sendable {
     all.contains { $0.kind == .record && $0.lsn == lsn && $0.group == group }
   }
 
-  /// Notes a damage once.
+  /// Adds an item unless it is already listed.
   ///
-  /// Where the list is full, a later scrub finds it again.
+  /// If the list is full, the item is dropped, and the scrubber finds it again later.
   mutating func add(_ damage: Damage) {
     guard all.count < StorageNodeLimits.damagesMax, !all.contains(damage) else { return }
     counts.found += 1
     all.append(damage)
   }
 
-  /// Takes damages off the list, and counts them as repaired.
+  /// Removes the matching items and counts them as repaired.
   mutating func repaired(where isRepaired: (Damage) -> Bool) {
     let before = all.count
     all.removeAll(where: isRepaired)
     counts.repaired += UInt64(before - all.count)
   }
-  /// Takes in that a record was written anew.
+  /// Removes the item for a record that has been written to the log again.
   mutating func repaired(record lsn: LSN, group: ProtectionGroupID) {
     repaired { $0.kind == .record && $0.lsn == lsn && $0.group == group }
   }
 
-  /// A copy of all pages begins: pages of before, on their way here, could bring back what it drops.
+  /// Cancels a group's page requests when a page copy begins, because their replies could restore pages that it drops.
   mutating func forgetFetches(of group: ProtectionGroupID) {
     for k in all.indices where all[k].group == group && !all[k].isStaged {
       all[k].request = 0
@@ -67,7 +67,7 @@ struct DamageList: Sendable {
     }
   }
 
-  /// Stages the pages that peers sent in place of damaged ones.
+  /// Stages the pages that peers have sent to replace corrupt ones.
   mutating func stageFetched(into store: inout NodeStore, pins: [LSN]) {
     for k in all.indices where !all[k].isStaged {
       guard let fetched = all[k].fetched else { continue }
@@ -83,7 +83,7 @@ struct DamageList: Sendable {
     }
   }
 
-  /// Takes in that a job with pages has ended.
+  /// Completes the staged repairs when their job has succeeded, or marks them to be staged again.
   mutating func jobEnded(succeeded: Bool) {
     if succeeded { return repaired(where: \.isStaged) }
     for k in all.indices { all[k].isStaged = false }

@@ -1,48 +1,53 @@
 import BorealisCore
 import BorealisStorageBackend
 
-/// What read jobs have brought for one operation of a node, and which places it still lacks.
+/// The data that read jobs have fetched for one operation of a node, and the disk ranges that it still needs.
 ///
-/// The stores take records, page slots and the answers of indexes from here. They verify records and slots as if they
-/// came from the disk.
+/// The log store and the page store take records, page slots and index results from here, and verify records and slots
+/// as if they had read them from the disk. `StorageNode+ReadJobs` describes how an operation is run again until nothing
+/// is missing.
 package struct FetchedBytes: Sendable {
-  /// What an operation finds for a place.
+  /// The result of looking up a disk range.
   enum Found {
-    /// Its bytes stand in this range of `bytes`.
+    /// The data is in this range of `bytes`.
     case bytes(Range<Int>)
-    /// The disk could not read it.
+    /// Reading the range has failed.
     case failure(StorageBackendError)
-    /// It is not here. The next job reads it, and the operation is run again.
+    /// The range has not been fetched.
+    ///
+    /// The next job reads it, and the operation is run again.
     case lacking
-    /// It is not here, and no job may bring more: the store reads it from the disk at once.
+    /// The range has not been fetched and the memory budget is exhausted, so the store must read it synchronously.
     case noRoom
   }
 
-  /// The places that jobs were asked for, ascending, and where each begins in `bytes`.
+  /// The requested disk ranges in ascending order, each with its offset in `bytes`.
   private var pieces: [(place: DiskRange, at: Int)] = []
   private(set) var bytes: [UInt8] = []
-  /// Why pieces could not be read, by where they begin in `bytes`; only looked up in, never iterated.
+  /// Read errors by offset in `bytes`.
+  ///
+  /// The dictionary is never iterated, because its order is not deterministic.
   private var failures: [Int: StorageBackendError] = [:]
-  /// The places that this run of the operation has not found.
+  /// The disk ranges that were missing in the current run of the operation.
   private var lacking: [DiskRange] = []
-  /// How many more bytes may be named.
+  /// The remaining memory budget, in bytes.
   private var room: Int
   var indexes: IndexAnswers
 
-  /// With no `room` nothing is ever lacking: the stores read the disk themselves.
+  /// Creates an empty buffer with a budget of `room` bytes; with a budget of 0, the stores read synchronously.
   package init(room: Int) {
     self.room = room
     indexes = IndexAnswers(from: room > 0 ? .jobs : .disk)
   }
 
-  /// Whether this run of the operation has missed a place, or the answer of an index.
+  /// Whether a disk range or an index result was missing in the current run of the operation.
   ///
-  /// Then it only names places, and nothing that it makes counts.
+  /// Such a run only collects the ranges that it needs, and its results must be discarded.
   var isLacking: Bool { !lacking.isEmpty || !indexes.lacking.isEmpty }
-  /// Whether the operation has named as many bytes as it may hold in memory.
+  /// Whether the memory budget is exhausted.
   var isFull: Bool { room <= 0 }
 
-  /// Looks a place up, and names it for the next job where it is not here.
+  /// Looks up a disk range, and adds it to the next job if it has not been fetched.
   mutating func find(_ place: DiskRange) -> Found {
     var (low, high) = (0, pieces.count)
     while low < high {
@@ -59,9 +64,9 @@ package struct FetchedBytes: Sendable {
     return .lacking
   }
 
-  /// Returns the questions to indexes that are lacking, for a job.
+  /// Returns the index queries for the next job.
   ///
-  /// Places that were named beside them are forgotten, since the answers may show that others are needed.
+  /// If there are any, the missing disk ranges are discarded, because the results may show that others are needed.
   mutating func takeQuestions() -> [IndexAnswers.Key] {
     guard !indexes.lacking.isEmpty else { return [] }
     for place in lacking { room += place.length }
@@ -70,9 +75,9 @@ package struct FetchedBytes: Sendable {
     return indexes.lacking
   }
 
-  /// Returns the places that are lacking, for a job.
+  /// Returns the missing disk ranges for the next job, sorted and without duplicates.
   ///
-  /// The operation must not run before `take` has that job.
+  /// The operation must not run again until that job has been passed to `take`.
   mutating func beginJob() -> [DiskRange] {
     var places: [DiskRange] = []
     swap(&places, &lacking)
@@ -92,12 +97,12 @@ package struct FetchedBytes: Sendable {
     return places
   }
 
-  /// Takes in what the job for the places of `beginJob` has read.
+  /// Stores the result of the job that has read the ranges from `beginJob`.
   mutating func take(_ job: ReadJob) {
     for failure in job.failures { failures[bytes.count + failure.at] = failure.error }
     if bytes.isEmpty { bytes = job.bytes } else { bytes += job.bytes }
   }
 
-  /// Forgets the places that were given up, whether their job has come back or not.
+  /// Discards the disk ranges that have been freed, whether or not their job has completed.
   mutating func forget(where isGivenUp: (DiskRange) -> Bool) { pieces.removeAll { isGivenUp($0.place) } }
 }

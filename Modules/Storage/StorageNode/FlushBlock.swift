@@ -2,34 +2,33 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// The header of a flush block: what one flush of the log adds.
+/// The header of a flush block, which is the unit that one flush appends to the log.
 ///
-/// The byte table is in `Documentation/Internals/Formats-Node.md`.
+/// `Documentation/Internals/Formats-Node.md` specifies the layout.
 struct FlushBlock: Hashable, Sendable {
   static let magic: UInt32 = 0x4246_4C42  // "BLFB"
   static let version: UInt16 = 1
   static let headerSize = 64
 
-  /// The chunk's number: bytes of an earlier use of the slot have a lower one.
+  /// The sequence number of the chunk; blocks left by an earlier use of its slot have a lower one.
   var sequence: UInt64
-  /// Counted from 0 in each chunk.
+  /// The number of the block in its chunk, starting at 0.
   var number: UInt32
-  /// Where in the chunk the block begins: so that a copy elsewhere (in a page's contents) is never taken for a block.
+  /// The offset of the block in its chunk, which keeps a copy inside a page image from being accepted as a block.
   var offset: UInt32
-  /// Bytes of records after the header.
+  /// The total size of the records that follow the header.
   var recordBytes: UInt32
-  /// Number of records.
   var recordCount: UInt32
-  /// Highest VDL that the node had heard of.
+  /// The highest VDL that the node knew when it wrote the block.
   var knownVDL: LSN
-  /// Flush blocks of the chunk before this one: tells when that one's end is damaged.
+  /// The number of blocks in the previous chunk, which reveals corruption at the end of that chunk.
   var previousFlushes: UInt32
 
-  /// Bytes of a block with that many bytes of records: whole sectors.
+  /// Returns the size of a block with `recordBytes` bytes of records, rounded up to whole sectors.
   static func size(_ recordBytes: Int) -> Int { (headerSize + recordBytes + 511) & ~511 }
   var size: Int { Self.size(Int(recordBytes)) }
 
-  /// Fills in the header of a block whose records stand in `bytes` from byte 64 on.
+  /// Writes the header to the first 64 bytes of `bytes`, which must already contain the records after them.
   func store(to bytes: inout [UInt8], identity: StoreIdentity) {
     bytes.withUnsafeMutableBytes { raw in
       func put<T: FixedWidthInteger>(_ value: T, _ at: Int) {
@@ -53,7 +52,7 @@ struct FlushBlock: Hashable, Sendable {
     }
   }
 
-  /// Reads and checks a header; the records' checksum comes with it.
+  /// Decodes and verifies a header, and returns it with the expected checksum of the records.
   static func decode(
     _ bytes: UnsafeRawBufferPointer, identity: StoreIdentity
   ) throws(DecodeError) -> (FlushBlock, recordsChecksum: UInt32) {
@@ -96,7 +95,7 @@ extension StorageBackend {
 }
 
 extension [UInt8] {
-  /// Appends zeros; unlike a repeated element, at the speed of memory in debug builds too.
+  /// Appends zeros; unlike `repeatElement`, this is also fast in debug builds.
   mutating func appendZeros(_ count: Int) {
     withUnsafeTemporaryAllocation(byteCount: count, alignment: 8) { raw in
       raw.initializeMemory(as: UInt8.self, repeating: 0)

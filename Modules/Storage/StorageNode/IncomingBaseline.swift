@@ -1,39 +1,40 @@
 import BorealisCore
 import BorealisWire
 
-/// Pages of a baseline on their way into the page store.
+/// One reply of a page copy from a peer (see `StorageNode+Baseline`), and the progress of installing its pages.
 struct IncomingBaseline: Sendable {
   var group: ProtectionGroupID
   var pages: [PageVersion]
   /// Pages of the source whose images were omitted, because the request said that this node has them.
   var unchanged: [PageList.Entry]
-  /// The range of pages that the message covers begins after this one; nil: with the first.
+  /// The reply covers the pages after this one, or starts at the first page if this is nil.
   var cursor: PageID?
-  /// Pages of this segment, in that range, that the source does not have (any more).
+  /// The local pages in the covered range that the source does not have, and that must therefore be removed.
   var drops: [PageID] = []
-  /// Whether `drops` is known: only when no page of a fold is on its way to the page store any more.
+  /// Whether `drops` has been computed, which has to wait until all pages staged by coalescing are installed.
   var hasDrops = false
-  /// Where the copy goes on; nil at the end.
+  /// The cursor for the next request, or nil if this is the last reply.
   var next: PageID?
   /// How many pages and drops are staged.
   var position = 0
-  /// Whether anything was staged for the job to come.
+  /// Whether anything has been staged for the next job.
   var hasStaged = false
-  /// Whether all of it is durable.
+  /// Whether the reply needs no more work, because its contents are durable or it is outdated.
   var isDone = false
   /// Whether an omitted page is missing here after all, so that the range must be requested again.
   var isOutdated = false
 
-  /// Stages as many pages and drops as the store has room for.
+  /// Stages as many pages and removals as fit in the next job.
   ///
   /// - Parameters:
-  ///   - store: the node's store.
-  ///   - baseline: the LSN as of which the source has its pages.
-  ///   - pins: the read points whose versions must stay.
-  ///   - listed: how many of the store's pages are listed at a time.
+  ///   - store: The node's store.
+  ///   - baseline: The LSN up to which the source's pages include all records.
+  ///   - pins: The read points whose page versions must be kept.
+  ///   - listed: The number of local pages to list at a time.
   mutating func stage(into store: inout NodeStore, baseline: LSN, pins: [LSN], listed: Int) {
     if !hasDrops {
-      // Pages that a fold staged before the copy began would come back after they have been dropped: let them land.
+      // Pages that coalescing staged before the copy began must be installed first. Otherwise they could reappear after
+      // they have been dropped.
       guard !store.pages.hasStaged, store.pages.flight == nil else { return }
       for entry in unchanged where store.pages.version(group, entry.page) ?? .zero < entry.lsn {
         (isOutdated, isDone) = (true, true)
@@ -44,7 +45,7 @@ struct IncomingBaseline: Sendable {
     }
     while position < pages.count {
       let version = pages[position]
-      // The page here may be as new as the one that came.
+      // The local version may already be at least as new as the received one.
       let isStaged =
         (store.pages.version(group, version.page) ?? .zero) >= version.lsn
         || withPadded(version.image, store.pages.pageSize) {
@@ -63,11 +64,11 @@ struct IncomingBaseline: Sendable {
       hasStaged = true
       position += 1
     }
-    // Where all of it was held already nothing was staged, and no job will come to say that it is done.
+    // If the store already had everything, nothing was staged, and no job will end to mark the reply as done.
     if !hasStaged || (!store.pages.hasStaged && store.pages.flight == nil) { isDone = true }
   }
 
-  /// Takes in that a job with pages has ended; returns how many pages are installed where it has completed the message.
+  /// Handles the end of a page job, and returns the number of installed pages if that job completed the reply.
   mutating func jobEnded(succeeded: Bool) -> Int {
     if !succeeded {
       position = 0
@@ -78,7 +79,7 @@ struct IncomingBaseline: Sendable {
     return pages.count
   }
 
-  /// The pages of the store, in the range that the message covers, that the source did not list: discarded since.
+  /// Returns the local pages in the covered range that the source did not list, because they have been discarded.
   private func absentees(in store: borrowing PageStore, listed limit: Int) -> [PageID] {
     guard store.pageCount(of: group) > 0 else { return [] }
     var result: [PageID] = []
@@ -101,7 +102,7 @@ struct IncomingBaseline: Sendable {
   }
 }
 
-/// Lends an image with its trailing zeros put back.
+/// Calls `body` with the image padded with zeros to the page size.
 func withPadded<R>(_ image: [UInt8], _ pageSize: Int, _ body: (UnsafeRawBufferPointer) -> R) -> R {
   let used = min(image.count, pageSize)
   return withUnsafeTemporaryAllocation(byteCount: pageSize, alignment: 16) { raw in

@@ -1,36 +1,38 @@
 import BorealisStorageBackend
 
-/// What read jobs have found in the indexes of sealed chunks for one operation, and what it still has to ask.
+/// The results of one operation's queries to the indexes of sealed log chunks, and its outstanding queries.
 ///
-/// The operation keeps the answers and not the indexes, since one page may stand in more chunks than memory holds
-/// indexes of.
+/// The operation keeps the results instead of the indexes, because a page can have records in so many chunks that their
+/// indexes do not fit in memory together.
 struct IndexAnswers: Sendable {
-  /// What a look-up does where an index is not in memory.
+  /// What a lookup does if an index is not in memory.
   enum Source: Sendable {
-    /// It reads the index at once.
+    /// It reads the index synchronously.
     case disk
-    /// It names its question for a read job, and the operation is run again.
+    /// It queues its query for a read job, and the operation is run again afterward.
     case jobs
-    /// It fails: its caller can neither wait nor be run again.
+    /// It fails, because its caller can neither wait nor be run again.
     case nowhere
   }
-  /// A question to one chunk.
+  /// A query to the chunk with the given sequence number.
   struct Key: Hashable, Sendable {
     var sequence: UInt64
     var question: IndexQuestion
   }
 
   var source: Source
-  /// The questions that this run of the operation has found no answer to.
+  /// The queries that had no result in the current run of the operation.
   var lacking: [Key] = []
-  /// Only looked up in, never iterated.
+  /// The results so far.
+  ///
+  /// The dictionary is never iterated, because its order is not deterministic.
   private(set) var known: [Key: Result<[RecordEntry], StorageBackendError>] = [:]
-  /// The index that folding goes through, which the indexes of other chunks may push out of the log's memory.
+  /// The index that coalescing iterates over, retained here because the log's index cache may evict it.
   var walked: (sequence: UInt64, index: SealedIndex)?
 
   init(from source: Source) { self.source = source }
 
-  /// Takes in what a job has found in one chunk.
+  /// Stores the results that a job has read from one chunk.
   mutating func take(_ read: IndexRead) {
     for (k, question) in read.questions.enumerated() {
       if question == .all, let index = read.index {

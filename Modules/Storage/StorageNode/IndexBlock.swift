@@ -1,27 +1,26 @@
 import BorealisCore
 
-/// Which node's file a block belongs to: a block of another one is not valid, whatever its checksum.
+/// The node and volume that own a file; a block with another identity is invalid even if its checksum matches.
 struct StoreIdentity: Hashable, Sendable {
   var node: NodeID
   var volume: VolumeID
 }
 
-/// The sealed index at the end of a chunk: header, filter, entries.
+/// Encodes and decodes the index at the end of a sealed log chunk: a header, a Bloom filter and the record entries.
 ///
-/// The byte table is in `Documentation/Internals/Formats-Node.md`.
+/// `Documentation/Internals/Formats-Node.md` specifies the layout.
 enum IndexBlock {
   static let magic: UInt32 = 0x4943_4C42  // "BLCI"
   static let version: UInt16 = 1
   static let headerSize = 64
 
-  /// Bytes of the index of `records` records, rounded up to whole sectors.
+  /// Returns the size in bytes of an index of `records` records, rounded up to whole sectors.
   static func size(_ records: Int) -> Int {
     (headerSize + PageFilter.wordCount(records) * 8 + records * RecordEntry.size + 511) & ~511
   }
-  /// Bytes of header and filter.
+  /// Returns the size in bytes of the header and the filter.
   static func prefixSize(_ records: Int) -> Int { headerSize + PageFilter.wordCount(records) * 8 }
 
-  /// The encoded index.
   static func encode(
     _ entries: [RecordEntry], filter: PageFilter, sequence: UInt64, identity: StoreIdentity
   ) -> [UInt8] {
@@ -48,7 +47,7 @@ enum IndexBlock {
     return bytes
   }
 
-  /// Checks header and filter (of which all bytes must be given) and returns the filter.
+  /// Verifies the header and the filter, which `bytes` must contain in full, and returns the filter.
   static func decodeFilter(
     _ bytes: UnsafeRawBufferPointer, records: Int, sequence: UInt64, identity: StoreIdentity
   ) throws(DecodeError) -> PageFilter {
@@ -76,7 +75,7 @@ enum IndexBlock {
     return PageFilter(words: words)
   }
 
-  /// Checks everything and returns filter and entries, which are in order.
+  /// Verifies the whole index, and returns the filter and the entries, ordered by group and LSN.
   static func decode(
     _ bytes: UnsafeRawBufferPointer, records: Int, sequence: UInt64, identity: StoreIdentity,
     positions: Range<UInt64>

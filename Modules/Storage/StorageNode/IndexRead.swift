@@ -2,54 +2,54 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// What a look-up wants to know from the index of one sealed chunk.
+/// A query to the index of one sealed log chunk.
 ///
-/// A sealed chunk never changes, so neither does the answer.
+/// A sealed chunk never changes, so the result stays valid.
 enum IndexQuestion: Hashable, Sendable {
-  /// All records of a page, void ones too.
+  /// All records of a page, including void ones.
   case page(ProtectionGroupID, PageID)
   /// The first records of a group above an LSN.
   case span(ProtectionGroupID, after: LSN, limit: Int, void: TruncationList)
   /// The last record of a group at or below an LSN.
   case last(ProtectionGroupID, atOrBelow: LSN, void: TruncationList)
-  /// The index itself, which folding goes through.
+  /// The whole index, for coalescing to iterate over.
   case all
 }
 
-/// The reading of one sealed chunk's index, and the answers that it gives.
+/// Reads the index of one sealed chunk and evaluates queries against it.
 ///
-/// It has all that it needs with it, so that a read job can perform it without the node's lock.
+/// The value is self-contained, so a read job can perform it without holding the node's lock.
 struct IndexRead: Sendable {
-  /// Why there are no answers.
+  /// The reason why the queries have no results.
   enum Trouble: Sendable {
-    /// The index is damaged, and so are records. It cannot be told which.
+    /// The index and some records are corrupt, so it is unknown which records are missing.
     case lostRecords
     /// The disk has failed.
     case failed(StorageBackendError)
   }
 
   let sequence: UInt64
-  /// Whether the node already knew of lost records in the chunk: then what is left of it will do.
+  /// Whether the node has already handled a loss of records in this chunk, so that a partial index is acceptable.
   let isLossHeeded: Bool
   let questions: [IndexQuestion]
   private let identity: StoreIdentity
-  /// Where the chunk's blocks stand in the log.
+  /// The byte range of the chunk's flush blocks in the log file.
   private let blocks: Range<UInt64>
   private let flushes: UInt32
   private let records: Int
   private let position: UInt64
 
   private(set) var filter: PageFilter?
-  /// nil where the filter has sufficed, or `dropIndex` was called.
+  /// The index, or nil if the filter was sufficient or `dropIndex` was called.
   private(set) var index: SealedIndex?
   /// Whether more than the filter was read.
   private(set) var hasReadIndex = false
-  /// Whether the index was damaged, and had to be made from the records.
+  /// Whether the index was corrupt and has been rebuilt from the records.
   private(set) var isRebuilt = false
   private(set) var trouble: Trouble?
   private var answers: [[RecordEntry]] = []
 
-  /// - Parameter position: where the index stands in the log.
+  /// Creates a read for the chunk at offset `base` of the log file, whose index is at offset `position`.
   init(_ chunk: LogStore.Chunk, base: UInt64, position: UInt64, identity: StoreIdentity, questions: [IndexQuestion]) {
     sequence = chunk.sequence
     isLossHeeded = chunk.isLossHeeded
@@ -62,7 +62,7 @@ struct IndexRead: Sendable {
     self.questions = questions
   }
 
-  /// What `questions[k]` has found.
+  /// Returns the result of `questions[k]`.
   func answer(_ k: Int) -> Result<[RecordEntry], StorageBackendError> {
     switch trouble {
     case nil: .success(hasReadIndex ? answers[k] : [])
@@ -73,14 +73,14 @@ struct IndexRead: Sendable {
     }
   }
 
-  /// Keeps only the answers, unless the index itself is one.
+  /// Releases the index and keeps the results, unless a query has asked for the whole index.
   mutating func dropIndex() {
     if !questions.contains(.all) { index = nil }
   }
 
   mutating func fail(with error: StorageBackendError) { trouble = .failed(error) }
 
-  /// Reads the index, unless the filter says that the chunk has none of the pages, and answers the questions.
+  /// Reads the index and evaluates the queries, unless the Bloom filter excludes all requested pages.
   mutating func perform(on backend: any StorageBackend) {
     do throws(StorageBackendError) {
       guard try needsIndex(backend) else { return }
@@ -108,7 +108,7 @@ struct IndexRead: Sendable {
     return false
   }
 
-  /// The first `count` bytes of the index; none where the device cannot read them, which no check takes for an index.
+  /// Returns the first `count` bytes of the index; after an I/O error the result is empty, and so fails verification.
   private func bytes(_ count: Int, _ backend: any StorageBackend) throws(StorageBackendError) -> [UInt8] {
     var bytes: [UInt8] = []
     do throws(StorageBackendError) { try backend.append(.log, at: position, count: count, to: &bytes) } catch {
@@ -117,7 +117,7 @@ struct IndexRead: Sendable {
     return bytes
   }
 
-  /// The entries that stand at the chunk's end; nil where they are damaged.
+  /// Returns the entries stored at the end of the chunk, or nil if they are corrupt.
   private mutating func readEntries(_ backend: any StorageBackend) throws(StorageBackendError) -> [RecordEntry]? {
     let decoded = try bytes(IndexBlock.size(records), backend).withUnsafeBytes {
       try? IndexBlock.decode($0, records: records, sequence: sequence, identity: identity, positions: blocks)
@@ -127,9 +127,9 @@ struct IndexRead: Sendable {
     return entries
   }
 
-  /// Makes the entries from the chunk's records; nil where some of those are damaged too, and nobody knows of that yet.
+  /// Rebuilds the entries from the chunk's records, or returns nil on a loss of records that has not been handled yet.
   ///
-  /// The damaged index stays on the disk as it is. The chunk will be retired some day.
+  /// The corrupt index is not rewritten, because the chunk will eventually be retired.
   private mutating func rebuildEntries(_ backend: any StorageBackend) throws(StorageBackendError) -> [RecordEntry]? {
     var rebuilt = OpenIndex()
     let scan = try ChunkScan.run(
@@ -145,7 +145,7 @@ struct IndexRead: Sendable {
 }
 
 extension SealedIndex {
-  /// The records that a question asks for, ascending.
+  /// Returns the records that match a query, in LSN order.
   fileprivate func answer(_ question: IndexQuestion) -> [RecordEntry] {
     var found: [RecordEntry] = []
     switch question {
@@ -162,7 +162,9 @@ extension SealedIndex {
 }
 
 extension TruncationList {
-  /// The last record at or below `bound` that is not void; `last` gives the last one at or below an LSN, void or not.
+  /// Returns the last record at or below `bound` that is not void.
+  ///
+  /// The function `last` must return the last record at or below an LSN, whether or not it is void.
   func lastKept(atOrBelow bound: LSN, _ last: (LSN) -> RecordEntry?) -> RecordEntry? {
     var found = last(bound)
     while let entry = found, let range = ranges.first(where: { $0.contains(entry.lsn) }) { found = last(range.after) }

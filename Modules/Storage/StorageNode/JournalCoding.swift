@@ -1,25 +1,27 @@
 import BorealisCore
 import BorealisWire
 
-/// A page version and its slot, as the journal remembers it.
+/// A page version and its location, as recorded in the journal.
 struct InstalledPage: Hashable, Sendable {
   var group: ProtectionGroupID
   var page: PageID
   var lsn: LSN
-  /// Its number in the page table, and its place in the page file unless it has a `record`.
+  /// The slot in the page table, which is also the slot in the page file unless `record` is set.
   var slot: UInt32
-  /// The record in the log that is this version.
+  /// The location of the image record that holds this version, if it is stored in the log file.
   var record: RecordPlace?
 
   static let encodedSize = 32
 }
 
-/// One entry of the journal.
+/// One entry of the journal, which holds a node's durable metadata.
+///
+/// `Documentation/Internals/Formats-Node.md` specifies the layouts in this file.
 enum JournalEntry: Hashable, Sendable {
   case fact(JournalFact)
   case chunkSealed(SealedChunk)
   case chunkRetired(UInt64)
-  /// In snapshots: the highest sequence ever sealed.
+  /// The highest sequence number of any chunk ever sealed; only compaction writes this entry.
   case lastSealed(UInt64)
   case pagesInstalled([InstalledPage])
   case slotsFreed([UInt32])
@@ -37,11 +39,11 @@ enum JournalEntry: Hashable, Sendable {
     case pagesInstalled = 10
     case slotsFreed = 11
     case disks = 12
-    /// `pagesInstalled` where any of them is a record in the log.
+    /// Replaces `pagesInstalled` if at least one of the versions is stored in the log file.
     case pagesKept = 13
   }
 
-  /// Appends the entry: tag, three zero bytes, length of the rest, the rest.
+  /// Appends the tag, three zero bytes, the length of the contents, and the contents.
   func encode(into b: inout [UInt8]) {
     let start = b.count
     b.append(contentsOf: [0, 0, 0, 0, 0, 0, 0, 0])
@@ -93,7 +95,6 @@ enum JournalEntry: Hashable, Sendable {
     b.storeInteger(UInt32(b.count - start - 8), at: start + 4)
   }
 
-  /// Reads one entry.
   static func decode(from r: inout ByteReader) throws(DecodeError) -> JournalEntry {
     let at = r.offset
     guard let tag = Tag(rawValue: try r.u8()), try r.u8() == 0, try r.u16() == 0 else {
@@ -104,7 +105,7 @@ enum JournalEntry: Hashable, Sendable {
     switch tag {
     case .volumeEpoch:
       let epoch = VolumeEpoch(try e.u32())
-      // Older journals do not say.
+      // Older journals omit the opening ID.
       entry = .fact(.volumeEpoch(epoch, e.remaining > 0 ? OpeningID(try e.u32()) : .none))
     case .configuration:
       entry = .fact(.configuration(try GroupConfiguration.decode(try e.raw(e.remaining))))
@@ -180,7 +181,7 @@ extension SegmentFacts {
     knownVDL = try r.lsn()
     minReadPoint = try r.lsn()
     mark = try r.lsn()
-    // Older journals do not say.
+    // Older journals omit the end of the log.
     logEnd = r.remaining > 0 ? LogEnd(chunk: try r.u64(), blocks: try r.u32()) : LogEnd()
   }
 }
@@ -222,14 +223,14 @@ extension SealedChunk {
   }
 }
 
-/// Entries that become durable together: header, entries, padding to whole sectors.
+/// A group of journal entries that become durable atomically: a header, the entries, and padding to whole sectors.
 enum JournalFrame {
   static let magic: UInt32 = 0x464A_4C42  // "BLJF"
   static let headerSize = 40
 
   /// An empty frame, to which entries are appended before it is sealed.
   static func begin() -> [UInt8] { [UInt8](repeating: 0, count: headerSize) }
-  /// Fills in the header and pads.
+  /// Fills in the header and pads the frame to whole sectors.
   static func seal(_ bytes: inout [UInt8], count: Int, generation: UInt64, number: UInt64) {
     bytes.storeInteger(magic, at: 0)
     bytes.storeInteger(UInt32(bytes.count - headerSize), at: 4)
@@ -245,7 +246,7 @@ enum JournalFrame {
     let head = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: raw[0..<36]))
     return CRC32C.checksum(UnsafeRawBufferPointer(rebasing: raw[headerSize..<end]), seed: head)
   }
-  /// Bytes that a header's length field asks for, whole sectors; nil where this is no header.
+  /// Returns the frame size that a header declares, rounded up to whole sectors, or nil if this is not a header.
   static func size(_ header: UnsafeRawBufferPointer) -> Int? {
     guard header.count >= headerSize,
       UInt32(littleEndian: header.loadUnaligned(fromByteOffset: 0, as: UInt32.self)) == magic
@@ -253,7 +254,9 @@ enum JournalFrame {
     let length = Int(UInt32(littleEndian: header.loadUnaligned(fromByteOffset: 4, as: UInt32.self)))
     return (headerSize + length + 511) & ~511
   }
-  /// Number and entries' bytes of a whole frame; nil where it is damaged or of another generation.
+  /// Verifies a frame, and returns its number, its entry count and the offset at which its entries end.
+  ///
+  /// Returns nil if the frame is incomplete, corrupt or from another generation.
   static func check(_ raw: UnsafeRawBufferPointer, generation: UInt64) -> (number: UInt64, count: Int, end: Int)? {
     guard let size = size(raw), size <= raw.count else { return nil }
     let end = headerSize + Int(UInt32(littleEndian: raw.loadUnaligned(fromByteOffset: 4, as: UInt32.self)))
@@ -279,22 +282,22 @@ enum JournalFrame {
 
 /// The header of a journal file.
 ///
-/// It is written last, so that a file with a valid one is whole.
+/// It is written last, so a file with a valid header is complete.
 struct JournalHeader: Hashable, Sendable {
   static let magic: UInt32 = 0x4E4A_4C42  // "BLJN"
   static let version: UInt16 = 1
   static let size = 64
-  /// Where frames begin: after two copies of the header, in a sector each.
+  /// The offset of the first frame, after two copies of the header that take one sector each.
   static let framesStart: UInt64 = 1024
 
   var generation: UInt64
   var identity: StoreIdentity
   var pageSize: UInt32
   var chunkSize: UInt32
-  /// Drawn when the files were formatted; 0 where they are from before such numbers.
+  /// The random disk identifier chosen at formatting, or 0 if the files predate disk identifiers.
   var incarnation: UInt64 = 0
 
-  /// Two sectors with the header in each.
+  /// Returns two sectors, each with a copy of the header.
   func encoded() -> [UInt8] {
     var b: [UInt8] = []
     b.appendInteger(Self.magic)
@@ -311,7 +314,7 @@ struct JournalHeader: Hashable, Sendable {
     b.appendZeros(512 - b.count)
     return b + b
   }
-  /// Reads one copy.
+  /// Decodes and verifies one copy of the header.
   static func decode(_ bytes: UnsafeRawBufferPointer) throws(DecodeError) -> JournalHeader {
     var r = ByteReader(bytes, structure: "journal")
     guard try r.u32() == magic else { throw DecodeError(.badMagic, "journal") }

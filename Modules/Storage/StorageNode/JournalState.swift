@@ -1,40 +1,36 @@
 import BorealisCore
 import BorealisWire
 
-/// How far the log is durable: up to a block of a chunk.
+/// The durable end of a node's log, as a chunk and a number of flush blocks in it.
 package struct LogEnd: Hashable, Comparable, Sendable {
-  /// The chunk's sequence; 0 where nothing is said.
+  /// The sequence number of the chunk, or 0 if the end is unknown.
   package var chunk: UInt64
-  /// Its flush blocks.
+  /// The number of durable flush blocks in that chunk.
   package var blocks: UInt32
-  /// Makes an end; by default one that says nothing.
   package init(chunk: UInt64 = 0, blocks: UInt32 = 0) {
     self.chunk = chunk
     self.blocks = blocks
   }
-  /// By chunk, then block.
   package static func < (a: LogEnd, b: LogEnd) -> Bool { (a.chunk, a.blocks) < (b.chunk, b.blocks) }
 }
 
-/// What a segment must remember over a restart besides its records and pages.
+/// The state of a segment that must survive a restart, in addition to its records and pages.
 package struct SegmentFacts: Hashable, Sendable {
-  /// The group.
   package var group: ProtectionGroupID
-  /// Records at or below may be gone from the log.
+  /// Records at or below this LSN may have been removed from the log.
   package var gcPoint: LSN
-  /// An SCL that was reached: opening follows the segment chain from here.
+  /// An SCL that the segment has reached; at startup, the node follows the back-links of later records from here.
   package var scl: LSN
-  /// Highest VDL heard of.
+  /// The highest VDL known to the node.
   package var knownVDL: LSN
-  /// Highest PGMRPL heard of.
+  /// The highest PGMRPL known to the segment.
   package var minReadPoint: LSN
-  /// The node's own bits (a baseline copy under way, known damage).
+  /// A combination of the bits `SegmentFacts.hydrating` and `SegmentFacts.tail`.
   package var flags: UInt32
-  /// A position of the node's own (of a baseline copy under way).
+  /// Two volume epochs: that of `minReadPoint` in the high half, and the lowest of any record in the low half.
   package var mark: LSN
-  /// Where the log ended when they were stated: `scl` rests on its blocks up to there.
+  /// The end of the log when this state was recorded; `scl` depends on the blocks up to there.
   package var logEnd: LogEnd
-  /// Makes facts.
   package init(
     group: ProtectionGroupID, gcPoint: LSN = .zero, scl: LSN = .zero, knownVDL: LSN = .zero, minReadPoint: LSN = .zero,
     flags: UInt32 = 0, mark: LSN = .zero, logEnd: LogEnd = LogEnd()
@@ -50,87 +46,78 @@ package struct SegmentFacts: Hashable, Sendable {
   }
 }
 
-/// A small durable fact that the protocol records in the journal.
+/// A fact, which is a small piece of protocol state that the node makes durable in its journal.
 package enum JournalFact: Hashable, Sendable {
-  /// The volume epoch promised, and the opening that it was promised to.
+  /// The promised volume epoch, and the ID of the recovery attempt to which it was promised.
   case volumeEpoch(VolumeEpoch, OpeningID = .none)
-  /// The disks of the volume's nodes, by node; replaces the list before.
+  /// The disk identities of the volume's nodes, ordered by node; replaces the previous list.
   case disks([NodeDisk])
-  /// A group's configuration; replaces the one of the same group.
+  /// A group's configuration; replaces the previous one of that group.
   case configuration(GroupConfiguration)
-  /// The truncation list; replaces the one before.
+  /// The truncation list; replaces the previous one.
   case truncation(TruncationList)
-  /// The retention; replaces the one before.
+  /// The retention settings; replace the previous ones.
   case retention(Retention)
-  /// What a segment must remember; replaces those of the same group.
+  /// A segment's state; replaces the previous state of that group.
   case segment(SegmentFacts)
-  /// The segment is gone: forgets its facts and configuration. (Its pages are dropped one by one.)
+  /// Removes a segment's state and configuration; its pages are dropped separately.
   ///
-  /// `by` is the configuration that left this node out: what it supersedes must not bring the segment back. (nil where
-  /// an older journal did not say.)
+  /// `by` is the configuration that removed this node from the group, or nil in older journals. It is kept so that a
+  /// delayed older configuration cannot recreate the segment.
   case segmentRemoved(ProtectionGroupID, by: GroupConfiguration?)
 }
 
-/// What the records of one group in one chunk span.
+/// A summary of one group's records in one log chunk.
 package struct ChunkGroup: Hashable, Sendable {
-  /// The group.
   package var group: ProtectionGroupID
-  /// Lowest LSN.
   package var minLSN: LSN
-  /// Highest LSN.
   package var maxLSN: LSN
-  /// Number of records.
+  /// The number of records.
   package var count: UInt32
-  /// Bytes of encoded records.
+  /// The total size of the encoded records.
   package var bytes: UInt64
 }
 
-/// A sealed chunk, as the journal remembers it.
+/// The journal's description of a sealed chunk, which is a full log chunk with a durable index.
 package struct SealedChunk: Hashable, Sendable {
-  /// Its number in the order of the log; never used twice.
+  /// The chunk's number in log order, which is never reused.
   package var sequence: UInt64
-  /// Its place in the log file, in units of the chunk size.
+  /// The chunk's offset in the log file, in units of the chunk size.
   package var slot: UInt32
-  /// Bytes used by flush blocks.
+  /// The total size of the flush blocks.
   package var usedBytes: UInt32
-  /// Flush blocks in it.
   package var flushCount: UInt32
-  /// Records in its index.
+  /// The number of entries in the index.
   package var recordCount: UInt32
-  /// Where in the chunk its index begins.
+  /// The offset of the index in the chunk.
   package var indexOffset: UInt32
-  /// What it holds, by group, ascending.
+  /// The summaries of the chunk's records, ordered by group.
   package var groups: [ChunkGroup]
 }
 
-/// The durable facts: what replaying the journal gives (pages and slots aside, which the page store keeps).
+/// The durable state that results from replaying the journal, except for page versions, which `PageTable` holds.
 package struct JournalState: Hashable, Sendable {
-  /// The volume epoch promised.
+  /// The promised volume epoch.
   package internal(set) var volumeEpoch = VolumeEpoch.zero
-  /// The opening that it was promised to; `.none` in journals that do not say.
+  /// The recovery attempt to which the epoch was promised, or `.none` if the journal does not record it.
   package internal(set) var opening = OpeningID.none
-  /// The disks of the volume's nodes, by node.
+  /// The disk identities of the volume's nodes, ordered by node.
   package internal(set) var disks: [NodeDisk] = []
-  /// Configurations by group, ascending.
+  /// The configurations of the node's segments, ordered by group.
   package internal(set) var configurations: [GroupConfiguration] = []
-  /// By group, ascending: the configurations that left this node out, of groups that it holds no segment of any more.
+  /// For each segment that was removed from this node, the configuration that removed it, ordered by group.
   package internal(set) var departures: [GroupConfiguration] = []
-  /// The truncation list.
   package internal(set) var truncation = TruncationList()
-  /// The retention.
   package internal(set) var retention = Retention()
-  /// Facts by group, ascending.
+  /// The state of each segment, ordered by group.
   package internal(set) var segments: [SegmentFacts] = []
-  /// Sealed chunks that are not retired, by sequence.
+  /// The sealed chunks that have not been retired, ordered by sequence number.
   package internal(set) var chunks: [SealedChunk] = []
-  /// Highest sequence ever sealed; a flush block with this or a lower one outside `chunks` is stale.
+  /// The highest sequence number ever sealed; a flush block at or below it is stale unless `chunks` lists its chunk.
   package internal(set) var lastSealed: UInt64 = 0
-  /// Makes the state of a new node.
   package init() {}
 
-  /// The facts of a group.
   package func segment(_ group: ProtectionGroupID) -> SegmentFacts? { segments.first { $0.group == group } }
-  /// The configuration of a group.
   package func configuration(_ group: ProtectionGroupID) -> GroupConfiguration? {
     configurations.first { $0.group == group }
   }
@@ -145,8 +132,8 @@ package struct JournalState: Hashable, Sendable {
     case .truncation(let list): truncation = list
     case .retention(let new): retention = new
     case .segment(var facts):
-      // While a chunk's retirement is on its way to the disk, the node goes on with the gcPoint before it, and facts
-      // that it states then come after the retirement: what is gone stays gone. (Found by seed 7804.)
+      // The GC point must never decrease. While the retirement of a chunk is being written, the node still uses the old
+      // GC point, and any state that it records meanwhile follows the retirement in the journal.
       if let before = segments.first(where: { $0.group == facts.group }) {
         facts.gcPoint = max(facts.gcPoint, before.gcPoint)
       }
@@ -174,7 +161,7 @@ package struct JournalState: Hashable, Sendable {
     }
   }
 
-  /// Entries that give this state when they are replayed.
+  /// The entries that reproduce this state when they are replayed.
   var snapshot: [JournalEntry] {
     var entries: [JournalEntry] = [.fact(.volumeEpoch(volumeEpoch, opening)), .lastSealed(lastSealed)]
     if !disks.isEmpty { entries.append(.fact(.disks(disks))) }
@@ -185,7 +172,7 @@ package struct JournalState: Hashable, Sendable {
     entries += chunks.map { .chunkSealed($0) }
     return entries
   }
-  /// Bytes of such entries, roughly.
+  /// The approximate encoded size of `snapshot`, in bytes.
   var snapshotSize: Int {
     1024 + (configurations.count + departures.count) * 256 + segments.count * 64 + truncation.ranges.count * 16
       + disks.count * 12 + chunks.reduce(0) { $0 + 64 + $1.groups.count * 32 }

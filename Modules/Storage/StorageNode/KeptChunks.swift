@@ -1,54 +1,54 @@
 import BorealisCore
 import BorealisWire
 
-/// Where in the log file the record stands that is a page's version: a whole image, which folding has left in place.
+/// The location in the log file of a full-page image record that serves as the stored version of its page.
 struct RecordPlace: Hashable, Sendable {
   private static let lengthBits: UInt64 = 18
-  /// Position and length in one number, which is never 0.
+  /// The position and the length packed into one number, which is never 0.
   let packed: UInt64
 
   var position: UInt64 { packed >> Self.lengthBits }
   var length: Int { Int(packed & (1 << Self.lengthBits - 1)) }
 
-  /// nil beyond 64 TiB of log.
+  /// Returns nil if the position is beyond 64 TiB or the length does not fit.
   init?(position: UInt64, length: UInt32) {
     guard position < 1 << (64 - Self.lengthBits), length < 1 << Self.lengthBits else { return nil }
     self.init(packed: position << Self.lengthBits | UInt64(length))
   }
-  /// nil for what is too short to be a record.
+  /// Returns nil if the length is less than that of a record header.
   init?(packed: UInt64) {
     self.packed = packed
     guard length >= RecordHeader.encodedSize else { return nil }
   }
 }
 
-/// How many bytes of page versions stand in each slot of the log.
+/// Counts the live page versions, and their bytes, in each slot of the log file.
 ///
-/// A chunk with any is kept when it is retired, and goes with its last version. Nothing of this is written down: it is
-/// counted from the page table when a node opens.
+/// A chunk that holds live versions is *kept* when it is retired from the log, and its slot is freed with its last
+/// version. The counts are not stored on disk; they are computed from the page table at startup.
 struct KeptChunks: Sendable {
   private struct Chunk: Sendable {
     var (bytes, pages) = (0, 0)
-    /// Numbers in the page table of the versions that were installed here; some may be others' by now.
+    /// The page table slots of all versions installed in this chunk; some may have been reused since.
     var versions: [Range<UInt32>] = []
   }
   private let chunkSize: UInt64
   private var chunks: [Chunk] = []
-  /// Bytes of all versions that stand in the log.
+  /// The total size of the page versions that are stored in the log file.
   private(set) var bytes = 0
   /// The number of those versions.
   private(set) var pages = 0
-  /// Slots whose last version has gone since they were last taken.
+  /// The log slots whose last version has been removed, until the store frees them.
   var vacated: [UInt32] = []
 
   init(chunkSize: Int) { self.chunkSize = UInt64(chunkSize) }
 
-  /// The slots from here on have no versions.
+  /// The log slots at or above this number hold no versions.
   var slotCount: Int { chunks.count }
   func slot(of place: RecordPlace) -> UInt32 { UInt32(clamping: place.position / chunkSize) }
   func bytes(in slot: UInt32) -> Int { Int(slot) < chunks.count ? chunks[Int(slot)].bytes : 0 }
   func pages(in slot: UInt32) -> Int { Int(slot) < chunks.count ? chunks[Int(slot)].pages : 0 }
-  /// Numbers in the page table among which those of a slot's versions are.
+  /// Returns a superset of the page table slots whose versions are stored in a log slot.
   func candidates(in slot: UInt32) -> [UInt32] { Array(chunks[Int(slot)].versions.joined()) }
 
   mutating func add(_ number: UInt32, at place: RecordPlace) {
@@ -57,7 +57,7 @@ struct KeptChunks: Sendable {
     chunks[slot].bytes += place.length
     chunks[slot].pages += 1
     (bytes, pages) = (bytes + place.length, pages + 1)
-    // Numbers are mostly given out one after the other.
+    // Page table slots are mostly allocated consecutively, so ranges store them compactly.
     if let last = chunks[slot].versions.last, last.upperBound == number || last.lowerBound == number + 1 {
       chunks[slot].versions[chunks[slot].versions.count - 1] =
         min(last.lowerBound, number)..<max(last.upperBound, number + 1)

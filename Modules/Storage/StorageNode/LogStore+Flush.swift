@@ -2,10 +2,10 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// Records that were staged together.
+/// Records that were staged together for the next flush, identified by an increasing ticket number.
 struct StagedBatch: Sendable {
   var ticket: UInt64
-  /// Where they end in the block.
+  /// The offset in the flush block at which the records end.
   var end: Int
 }
 
@@ -17,14 +17,13 @@ struct StagedBatch: Sendable {
 package struct FlushedBlock: Sendable {
   /// One record of the block.
   package struct Record: Sendable {
-    /// Its header.
     package var header: RecordHeader
-    /// Where it stands in the log file: for `insert`.
+    /// The record's offset in the log file, which `insert` needs.
     package var position: UInt64
     /// The ticket that `stage` returned for it.
     package var ticket: UInt64
   }
-  /// Where `next` is.
+  /// The position of an iteration with `next`.
   package struct Cursor: Sendable {
     var offset = FlushBlock.headerSize
     var batch = 0
@@ -37,22 +36,20 @@ package struct FlushedBlock: Sendable {
   var base: UInt64
   /// Full chunks whose index the flush's sync makes durable.
   var sealing: [UInt64] = []
-  /// Whether it is durable.
-  ///
-  /// When not there is nothing to iterate.
+  /// Whether the block is durable; if it is not, `next` returns no records.
   package internal(set) var succeeded = false
-  /// Every ticket up to here is wholly in this or an earlier block (or was dropped by a failure).
+  /// All batches with tickets up to this one end in this or an earlier block, or were dropped by a failed flush.
   package internal(set) var completedTicket: UInt64
-  /// Number of records.
+  /// The number of records.
   package internal(set) var count: Int
 
-  /// Before the first record.
+  /// A cursor before the first record.
   package var start: Cursor { Cursor() }
-  /// The next record, nil at the end.
+  /// Returns the next record, or nil at the end.
   package func next(_ cursor: inout Cursor) -> Record? {
     guard succeeded, cursor.offset < end else { return nil }
     let offset = cursor.offset
-    // They were verified before they were staged.
+    // The records were verified before they were staged.
     let header = bytes.withUnsafeBytes { try? RecordHeader.decode($0, at: offset, verifying: false) }
     guard let header else { return nil }
     while cursor.batch < batches.count, batches[cursor.batch].end <= offset { cursor.batch += 1 }
@@ -64,30 +61,30 @@ package struct FlushedBlock: Sendable {
 }
 
 extension LogStore {
-  /// Bytes of records that a block alone in a chunk can hold, if each is no longer than `recordLengthMax`.
+  /// The bytes of records that are certain to fit in an empty chunk as one block.
   private var usableInChunk: Int { chunkSize - recordLengthMax - 1024 }
-  /// Longest record that a chunk takes: what a page of this size can need, and then some.
+  /// The maximum size of a record, which leaves a margin above what a change to one page can need.
   package var recordLengthMax: Int { Self.recordLengthMax(pageSize: configuration.pageSize) }
   static func recordLengthMax(pageSize: Int) -> Int {
     min(RecordHeader.encodedSizeMax, RecordHeader.encodedSize + 2 * pageSize)
   }
-  /// The chunk size for a page size: what was asked for, at least what two of the longest records need.
+  /// Returns the configured chunk size, raised to hold two records of maximum size and rounded up to 4 KiB.
   static func chunkSize(_ configuration: NodeStoreConfiguration) -> Int {
     let least = 2 * (recordLengthMax(pageSize: configuration.pageSize) + 128) + 4096
     return (max(configuration.chunkSize, least) + 4095) & ~4095
   }
 
-  /// Room for records and their index entries, staged ones not counted.
+  /// Returns the bytes available for records and their index entries, without subtracting the staged ones.
   private func room(_ purpose: StagePurpose) -> Int {
     let limit = purpose == .append ? slotsForAppendsNow : slotsMax
     let used = chunks.count + (active == nil ? 0 : 1)
     let inActive = active.map { max(0, chunkSize - $0.used - IndexBlock.size($0.written) - recordLengthMax) } ?? 0
     return max(0, limit - used) * usableInChunk + inActive
   }
-  /// What records cost besides their bytes: index entry and filter.
+  /// The bytes that each record takes in the chunk's index and Bloom filter.
   private static let recordOverhead = RecordEntry.size + 3
 
-  /// Bytes staged and not under way.
+  /// The bytes that are staged and not yet part of a flush.
   package var stagedBytes: Int { staging.count - FlushBlock.headerSize }
 
   /// See `NodeStore.stage`.
@@ -103,7 +100,7 @@ extension LogStore {
     batches.append(StagedBatch(ticket: lastTicket, end: staging.count))
     return lastTicket
   }
-  /// Whether the range is `count` records, none too long.
+  /// Returns whether the range consists of exactly `count` records of valid length.
   private func isWhole(_ bytes: [UInt8], _ range: Range<Int>, _ count: Int) -> Bool {
     bytes.withUnsafeBytes { raw in
       var at = range.lowerBound
@@ -117,7 +114,7 @@ extension LogStore {
     }
   }
 
-  /// Whether `beginFlush` would give a job.
+  /// Whether `beginFlush` would return a job.
   var hasFlush: Bool { flight == nil && (hasBlock || hasWrittenChunks) }
   private var hasBlock: Bool { !isBlocked && staging.count > FlushBlock.headerSize }
 
@@ -162,7 +159,7 @@ extension LogStore {
     precondition(records > 0, "a record fits in an empty chunk")
     let base = position(of: active.slot) + UInt64(active.used)
     var (bytes, mine) = (staging, batches)
-    // The buffers of the block before last, whose job is gone by now: emptied without giving up their memory.
+    // Reuse the buffers of an earlier block. Its job no longer references them, so clearing them keeps their memory.
     staging = spareBytes
     spareBytes = []
     staging.removeAll(keepingCapacity: true)
@@ -171,14 +168,14 @@ extension LogStore {
     spareBatches = []
     batches.removeAll(keepingCapacity: true)
     if end < bytes.count {
-      // What does not fit begins the next block.
+      // The records that do not fit stay staged for the next block.
       staging.append(contentsOf: bytes[end...])
       bytes.removeLast(bytes.count - end)
       for batch in mine where batch.end > end {
         batches.append(StagedBatch(ticket: batch.ticket, end: batch.end - end + FlushBlock.headerSize))
       }
       mine.removeAll { $0.end > end }
-      // A batch in two pieces is complete with the second.
+      // The ticket of a batch that is split completes with the block that holds its end.
     }
     stagedRecords -= records
     let block = FlushBlock(
@@ -196,7 +193,7 @@ extension LogStore {
     return [.write(.log, at: base, bytes), .sync(.log)]
   }
 
-  /// How much of what is staged fits in the active chunk, index room left over.
+  /// Returns how much of the staged data fits in the active chunk while leaving space for its index.
   private func fitting() -> (end: Int, records: Int) {
     guard let active else { return (0, 0) }
     let room = chunkSize - active.used
@@ -216,10 +213,10 @@ extension LogStore {
     }
   }
 
-  /// Flush blocks of the newest chunk.
+  /// The number of flush blocks in the newest full or sealed chunk.
   private var lastFlushCount: UInt32 { chunks.last?.flushes ?? 0 }
 
-  /// Makes the active chunk a full one.
+  /// Marks the active chunk as full.
   mutating func closeActive() {
     ensure(flight == nil, "a chunk of the log was closed during a flush")
     guard let old = active else { return }
@@ -248,7 +245,7 @@ extension LogStore {
       ensure(
         active.map { UInt64($0.slot) * UInt64(chunkSize) + UInt64($0.used) } == block.base,
         "a flush was not written at the end of the log")
-      // Only now: a failed block's place is written again, with the same number.
+      // The log advances only on success. After a failure, the next block gets the same offset and number.
       active?.used += FlushBlock.size(block.end - FlushBlock.headerSize)
       active?.flushes += 1
       active?.written += block.count
@@ -257,9 +254,9 @@ extension LogStore {
     return block
   }
 
-  /// Gives a block's buffers back.
+  /// Keeps the buffers of a block for reuse.
   package mutating func recycle(_ block: consuming FlushedBlock) {
-    if block.count == 0 || block.bytes.capacity > 8 << 20 { return }  // An exceptional one: do not hold on to it.
+    if block.count == 0 || block.bytes.capacity > 8 << 20 { return }  // Do not retain an unusually large buffer.
     spareBytes = block.bytes
     spareBatches = block.batches
   }

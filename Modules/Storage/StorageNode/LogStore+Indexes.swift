@@ -2,16 +2,14 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// The indexes of sealed chunks: which of them stay in memory, and how look-ups get answers from the others.
+// The cache of the indexes of sealed chunks, and queries to indexes that are not cached.
 
 extension LogStore {
   mutating func touch(_ i: Int) {
     useCounter += 1
     chunks[i].lastUse = useCounter
   }
-  /// Drops indexes of sealed chunks, longest unused first, until they fit their memory.
-  ///
-  /// One always may stay.
+  /// Evicts the least recently used indexes until the cache fits in `indexMemory`, but never that of chunk `kept`.
   mutating func evict(keeping kept: Int) {
     var total = 0
     for chunk in chunks where chunk.isSealed { total += chunk.loaded?.memory ?? 0 }
@@ -27,9 +25,9 @@ extension LogStore {
     }
   }
 
-  /// Answers a question to a sealed chunk whose index is not in memory; nil where a read job has to bring the answer.
+  /// Queries a sealed chunk whose index is not cached, or returns nil if a read job has to fetch the result.
   ///
-  /// Where the chunk has lost records it cannot be told which: this fails, until `heedLoss` has told the caller.
+  /// If the chunk has lost an unknown set of records, the query throws until `heedLoss` has reported that loss.
   mutating func ask(
     _ question: IndexQuestion, of i: Int, _ answers: inout IndexAnswers
   ) throws(StorageBackendError) -> [RecordEntry]? {
@@ -49,7 +47,7 @@ extension LogStore {
     return try read.answer(0).get()
   }
 
-  /// The reads that answer these questions: one for each chunk, oldest first.
+  /// Returns the reads that evaluate these queries, one for each chunk, oldest first.
   func indexReads(for keys: [IndexAnswers.Key]) -> [IndexRead] {
     var reads: [IndexRead] = []
     for i in chunks.indices {
@@ -65,9 +63,9 @@ extension LogStore {
       chunks[i], base: base, position: base + UInt64(indexOffset(chunks[i])), identity: identity, questions: questions)
   }
 
-  /// Takes in what the reading of an index has found.
+  /// Caches the index that a read has loaded, or records its failure.
   ///
-  /// Returns false where that does not count: the chunk was retired meanwhile, or a loss in it was heeded.
+  /// Returns false if the read is outdated, because the chunk was retired or a loss in it was handled meanwhile.
   @discardableResult mutating func take(_ read: IndexRead) -> Bool {
     guard let i = chunks.firstIndex(where: { $0.sequence == read.sequence }),
       chunks[i].isLossHeeded == read.isLossHeeded
@@ -87,21 +85,21 @@ extension LogStore {
     return true
   }
 
-  /// A sealed chunk that has lost records: the groups that had any there; nil where there is none (left).
+  /// Marks the next chunk with lost records as handled and returns its groups, or returns nil if there is none.
   ///
-  /// From now on look-ups give what is left of it: the caller must not rely on any of it being whole.
+  /// Lookups then return the chunk's remaining records, so the caller must assume that each of these groups has gaps.
   package mutating func heedLoss() -> [ProtectionGroupID]? {
     while let sequence = losses.popLast() {
       guard let i = chunks.firstIndex(where: { $0.sequence == sequence }) else { continue }
       chunks[i].isLossHeeded = true
-      // Another job may have read the index while it was whole. That one names the records that are lost.
+      // Another job may have cached the index while it was intact, and that copy still lists the lost records.
       chunks[i].loaded = nil
       return chunks[i].groups.map(\.group)
     }
     return nil
   }
 
-  /// Has chunks that could not be read tried again: some disks come back.
+  /// Allows unreadable chunks to be read again, because I/O errors can be transient.
   mutating func retryUnreadable() {
     for i in chunks.indices where chunks[i].isUnreadable { chunks[i].isUnreadable = false }
   }

@@ -2,27 +2,28 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// The log under a load: whole pages in large flushes, as a restore or a rewrite makes them.
+// The log during a bulk load, in which large flushes contain full-page images, as in a restore or a table rewrite.
 //
-// Small commits go to slots that were written with zeros beforehand and are used again and again. A load would pay for
-// the zeros, and for copying each page out of the log. So its chunks take *cold* slots, which have no space yet, and
-// folding leaves their images where they are. Such a chunk is *kept* when it is retired. When its last version has
-// gone, its space is given back, and its slot is *hollow* until a load, a pack or the log needs one.
+// Small commits go to slots of the log file that were filled with zeros in advance and are recycled. For a bulk load,
+// writing the zeros and copying each page out of the log would be wasted I/O. Its chunks therefore take *cold* slots,
+// which have no disk space yet, and coalescing leaves their images in place as the stored page versions. Such a chunk
+// is *kept* when it is retired. When its last version is removed, its disk space is released, and its slot is *hollow*
+// (a hole in the file) until a bulk load, a pack (`NodeStore+Packs`) or the log needs it.
 
-/// The slots that loads have left, and whether one is under way.
+/// The state of bulk load detection, and the slots of the log file that are not currently part of the log.
 struct LoadSlots: Sendable {
-  /// What stands for the sequence of a chunk that is kept.
+  /// The value in `slotSequence` that marks a kept chunk.
   static let keptSequence = UInt64.max
-  /// Slots that give their space back in one job: commits wait for each of them.
+  /// The maximum number of slots released by one job, because each release delays commits.
   static let releasesMax = 2
 
   var isLoading = false
-  /// The consecutive looks that have found few or no appends.
+  /// The number of consecutive checks, about one per second, that found few or no appends.
   var quietLooks = 0
-  /// What was flushed since the last look.
+  /// The amount flushed since the last check.
   var recent = (bytes: 0, flushes: 0)
   var keptCount = 0
-  /// Slots whose space is to be given back, and those that are giving it back.
+  /// The slots whose disk space is to be released, and those whose space is being released.
   var (vacated, releasing): ([UInt32], [UInt32]) = ([], [])
   var hollow: [UInt32] = []
 
@@ -30,16 +31,16 @@ struct LoadSlots: Sendable {
 }
 
 extension LogStore {
-  /// Slots that hold chunks of the log, or are free for them.
+  /// The number of slots that hold chunks of the log or are free for them.
   var ownSlots: Int { slotCount - loads.count }
 
   private func areLarge(flushes: Int, bytes: Int) -> Bool { flushes > 0 && bytes / flushes >= chunkSize / 512 }
-  /// Whether a chunk looks like one of a load.
+  /// Returns whether a chunk has the large flushes and large records of a bulk load.
   func isOfLoad(used: Int, flushes: UInt32, records: Int) -> Bool {
     areLarge(flushes: Int(flushes), bytes: used) && used >= chunkSize / 2
       && used / max(1, records) >= configuration.pageSize / 3
   }
-  /// The chunk being filled is full: it tells what the next one will be.
+  /// Decides from the chunk that has just filled up whether the next one belongs to a bulk load.
   mutating func noteFull(_ chunk: Active) {
     loads.isLoading =
       diskRoom == .enough && isOfLoad(used: chunk.used, flushes: chunk.flushes, records: chunk.written)
@@ -47,44 +48,44 @@ extension LogStore {
   }
   /// The bytes by which the compressed images in the log are smaller than their pages.
   var savedBytes: Int { chunks.reduce(index.savedBytes(pageSize: configuration.pageSize)) { $0 + $1.savedBytes } }
-  /// Sees whether a load has ended; called about once a second.
+  /// Checks whether a bulk load has ended and whether the log is idle; it is called about once a second.
   mutating func lookAtLoad() {
     if diskRoom != .enough || !areLarge(flushes: loads.recent.flushes, bytes: loads.recent.bytes) {
       loads.isLoading = false
     }
     loads.quietLooks = loads.recent.bytes < chunkSize / 64 ? loads.quietLooks + 1 : 0
     loads.recent = (0, 0)
-    // An idle log keeps one free slot, so that the next commits do not wait for zeros.
+    // An idle log keeps one free slot, so that the next commits do not wait for preallocation.
     while isQuiet, diskRoom == .enough, freeSlots.count > 1 {
       let slot = freeSlots.removeFirst()
       emptied.removeAll { $0 == slot }
       loads.vacated.append(slot)
     }
   }
-  /// Whether the node has been nearly idle for five looks.
+  /// Whether the node has been nearly idle for five checks.
   var isQuiet: Bool { loads.quietLooks >= 5 }
-  /// Whether small commits should not go on in the cold slot that a load has left: each would allocate space there.
+  /// Whether to close a cold chunk early after a bulk load, because each small commit to it would allocate disk space.
   var leavesColdSlot: Bool {
     guard let active, active.isCold, active.flushes > 0 else { return false }
     return !loads.isLoading && !freeSlots.isEmpty && fullness < StorageNodeLimits.foldingLogFullness
   }
 
-  /// A slot for the next chunk of a load; nil where it takes an ordinary one.
+  /// Returns a slot for the next chunk of a bulk load, or nil if the chunk should take an ordinary slot.
   mutating func takeColdSlot() -> UInt32? {
     guard loads.isLoading, chunks.count < slotsMax else { return nil }
     return loads.vacated.popLast() ?? takeHollowSlot()
   }
-  /// A slot that has no space yet; nil while the end of the file is being reserved.
+  /// Returns a slot without disk space, or nil while preallocation at the end of the file is outstanding.
   mutating func takeHollowSlot() -> UInt32? {
     if let slot = loads.hollow.popLast() { return slot }
-    // Space is reserved from the end of the file on: a slot before this one would never get its zeros.
+    // Preallocation starts at the end of the file, so extending the file now would leave an earlier slot without it.
     guard reserving == nil, reservedSlots >= slotCount else { return nil }
     slotCount += 1
     reservedSlots = slotCount
     slotSequence.append(0)
     return UInt32(slotCount - 1)
   }
-  /// The place of a record that may stay there as its page's version; nil where folding has to copy it.
+  /// Returns the location of a record that can stay in place as its page's version, or nil if it must be copied.
   func placeToKeep(_ entry: RecordEntry) -> RecordPlace? {
     let payload = Int(entry.length) - RecordHeader.encodedSize
     let least = entry.isCompressed ? 0 : configuration.pageSize / 4
@@ -103,16 +104,16 @@ extension LogStore {
     slotSequence[Int(slot)] = LoadSlots.keptSequence
     loads.keptCount += 1
   }
-  /// Nothing needs a cold slot's bytes any more.
+  /// Frees a cold or kept slot whose contents are no longer needed.
   mutating func vacate(_ slot: UInt32) {
     if isKept(slot) { loads.keptCount -= 1 }
     slotSequence[Int(slot)] = 0
-    // With little room the log may not get a slot anywhere else.
+    // On a nearly full disk, a short log takes the slot with its space, because it may be unable to allocate another.
     guard diskRoom == .enough || ownSlots > 4 else { return giveSlot(slot) }
     loads.vacated.append(slot)
   }
 
-  /// Whether slots should give their space back; a load uses a few of them again instead.
+  /// Whether vacated slots should release their disk space; during a bulk load, a few are held back for reuse.
   var wantsHollowing: Bool { loads.vacated.count > (loads.isLoading ? 2 * LoadSlots.releasesMax : 0) }
   mutating func beginHollowing() -> [StorageOperation] {
     guard wantsHollowing else { return [] }
@@ -123,7 +124,7 @@ extension LogStore {
     )
     return loads.releasing.map { .release(.log, from: UInt64($0) * UInt64(chunkSize), length: UInt64(chunkSize)) }
   }
-  /// It is tried once: what cannot be given back is used again.
+  /// Ends the release; a failure is not retried, because the space is used again when the slot is reused.
   mutating func endHollowing() {
     loads.hollow += loads.releasing
     loads.releasing = []

@@ -32,7 +32,7 @@ extension LogStore {
     if let run = index.run(of: group), index.runs[run].minLSN <= through, index.runs[run].maxLSN > after {
       candidates.append((index.runs[run].minLSN, chunks.count))
     }
-    // By lowest LSN: once enough is found, a chunk that begins above it has nothing to add.
+    // With the chunks sorted by lowest LSN, the search can stop at the first one that starts above a full result.
     candidates.sort { $0.min == $1.min ? $0.chunk < $1.chunk : $0.min < $1.min }
     for (low, i) in candidates {
       if entries.count - start >= limit, let last = entries.last, last.lsn < low { break }
@@ -46,7 +46,7 @@ extension LogStore {
         loaded.collect(group, after: after, through: through, limit: limit, void: void, into: &entries)
       } else {
         let question = IndexQuestion.span(group, after: after < low ? .zero : after, limit: limit, void: void)
-        // Whether the next chunks are needed shows when this one has answered.
+        // This chunk's result determines whether the following chunks are needed.
         guard let found = try ask(question, of: i, &fetched.indexes) else { return }
         entries += found.prefix { $0.lsn <= through }
       }
@@ -63,7 +63,7 @@ extension LogStore {
     try collect(group, page, after: after, through: through, excluding: nil, into: &entries, &fetched.indexes)
   }
 
-  /// Whether any record of the page in `(after, through]` stands in a chunk other than `excluding`.
+  /// Returns whether a chunk other than `excluding` has a record of the page in `(after, through]`.
   package mutating func hasRecords(
     of group: ProtectionGroupID, page: PageID, after: LSN, through: LSN, excluding: UInt64?,
     from fetched: inout FetchedBytes
@@ -80,7 +80,7 @@ extension LogStore {
     let start = entries.count
     let hash = pageHash(group, page)
     for i in chunks.indices where chunks[i].sequence != excluding {
-      // The filter goes first: it turns nearly every chunk away, with one or two looks at memory.
+      // The Bloom filter is tested first, because it excludes nearly every chunk with one or two memory accesses.
       guard chunks[i].filter?.mayContain(hash: hash) ?? true, let part = chunks[i].group(group), part.minLSN <= through,
         part.maxLSN > after
       else { continue }
@@ -105,7 +105,7 @@ extension LogStore {
     }
   }
 
-  /// Restores order after records of one more chunk were appended at `boundary`; of two copies the newer chunk's stays.
+  /// Restores LSN order after another chunk's records were appended at `boundary`, keeping the newer of two copies.
   private func settle(_ entries: inout [RecordEntry], from start: Int, boundary: Int) {
     guard boundary > start, boundary < entries.count, entries[boundary - 1].lsn >= entries[boundary].lsn else { return }
     entries[start...].sort {
@@ -125,7 +125,7 @@ extension LogStore {
   ) throws(StorageBackendError) -> RecordEntry? {
     var best = void.lastKept(atOrBelow: lsn) { index.last(of: group, atOrBelow: $0) }
     let lacking = fetched.indexes.lacking.count
-    // Whether older chunks are needed shows when the one that is lacking has answered.
+    // Stop at the first index that has to be read, because its result determines whether older chunks are needed.
     for i in chunks.indices.reversed() where fetched.indexes.lacking.count == lacking {
       guard let part = chunks[i].group(group), part.minLSN <= lsn, part.maxLSN > best?.lsn ?? .zero else { continue }
       let found = try last(inChunk: i, of: group, atOrBelow: min(lsn, part.maxLSN), &fetched.indexes)
@@ -145,11 +145,10 @@ extension LogStore {
     return void.lastKept(atOrBelow: lsn) { loaded.last(of: group, atOrBelow: $0) }
   }
 
-  /// Replaces `entries` by the records of the next page in a sealed chunk, ascending by LSN; false at the end.
+  /// Replaces `entries` with the records of the next page in a sealed chunk, in LSN order; returns false at the end.
   ///
-  /// Begin with `cursor` 0. Pages come in runs of neighbours, always in the same order.
-  ///
-  /// The records are those of this chunk only: ask `records(of:page:...)` for all there are of the page.
+  /// Start with a `cursor` of 0. The pages are returned in a fixed order, in runs of adjacent pages. Only the records
+  /// in this chunk are returned; `records(of:page:...)` returns those of all chunks.
   package mutating func nextPage(
     ofChunk sequence: UInt64, cursor: inout Int, into entries: inout [RecordEntry], from fetched: inout FetchedBytes
   ) throws(StorageBackendError) -> Bool {
@@ -163,7 +162,7 @@ extension LogStore {
     return fetched.indexes.walked?.index.nextPage(&cursor, void: void, into: &entries) ?? false
   }
 
-  /// The sequence of the chunk that holds a position of the file; 0 where none does.
+  /// Returns the sequence number of the chunk at a position of the log file, or 0 if the slot is free.
   package func chunk(at position: UInt64) -> UInt64 {
     let slot = Int(position / UInt64(chunkSize))
     return slot < slotSequence.count ? slotSequence[slot] : 0
@@ -171,9 +170,9 @@ extension LogStore {
 
   // MARK: Contents
 
-  /// Appends the encoded record to `buffer`, verified.
+  /// Verifies the encoded record and appends it to `buffer`.
   ///
-  /// Nothing is appended on failure, or where `fetched` lacks the record.
+  /// Nothing is appended on failure, or if the record has yet to be fetched by a read job.
   package mutating func read(
     _ entry: RecordEntry, into buffer: inout [UInt8], from fetched: inout FetchedBytes
   ) throws(StoreReadError) {
@@ -190,11 +189,10 @@ extension LogStore {
     }
   }
 
-  /// Appends records in order until `limit` bytes are passed (at least one); neighbours in the file are read together.
+  /// Appends at least one record, and more in order until `limit` bytes are reached; returns their number.
   ///
-  /// Returns how many were appended; stops before a damaged one, throws only when the first is damaged.
-  ///
-  /// - Parameter gap: bytes between two records that are rather read than passed over.
+  /// Records that are less than `gap` bytes apart in the file are read with one call. Reading stops before a corrupt
+  /// record, and throws only if that is the first one.
   package mutating func read(
     _ entries: ArraySlice<RecordEntry>, limit: Int, gap: UInt64 = 1024, into buffer: inout [UInt8]
   ) throws(StoreReadError) -> Int {
@@ -210,7 +208,7 @@ extension LogStore {
         try fetch(base, count: Int(runEnd - base), to: &scratch)
       } catch {
         if case .damaged = error, end > at + 1 {
-          // One sector cannot be read, of many: whose it is shows when they are read one by one.
+          // A sector in the range is unreadable. Reading the records individually shows which one is affected.
           together = 0
           continue
         }
@@ -232,10 +230,9 @@ extension LogStore {
     return at - entries.startIndex
   }
 
-  /// The first records that follow each other in the file, with less than `gap` bytes between two, up to about `limit`
-  /// bytes.
+  /// Finds the leading records that are less than `gap` bytes apart in one chunk, up to about `limit` bytes in total.
   ///
-  /// Returns the place of the first one that does not, and where the last one that does ends in the file.
+  /// Returns the index of the first entry after this run, and the file offset at which the run ends.
   func neighbours(_ entries: ArraySlice<RecordEntry>, gap: UInt64, limit: Int) -> (end: Int, bytesEnd: UInt64) {
     let first = entries[entries.startIndex]
     var end = entries.startIndex + 1
@@ -250,7 +247,7 @@ extension LogStore {
     return (end, bytesEnd)
   }
 
-  /// The scratch buffer, emptied; give it back.
+  /// Takes and clears the scratch buffer, which the caller must assign back to `scratch`.
   mutating func takeScratch() -> [UInt8] {
     var bytes: [UInt8] = []
     swap(&bytes, &scratch)
@@ -265,7 +262,7 @@ extension LogStore {
     } catch { throw StoreReadError(error) }
   }
 
-  /// What is wrong with the bytes of a record, nil when they are it.
+  /// Returns nil if the bytes are the intact record that `entry` describes, and the error otherwise.
   private func problem(with entry: RecordEntry, in bytes: [UInt8], at offset: Int) -> StoreReadError? {
     let isBugged = configuration.plantedBug == .tornTailAccepted
     let header = bytes.withUnsafeBytes { try? RecordHeader.decode($0, at: offset, verifying: !isBugged) }

@@ -3,10 +3,10 @@ import BorealisStorageBackend
 import BorealisWire
 
 extension LogStore {
-  /// Finds the log's chunks: sealed ones from the journal, the others by the first sector of each slot.
+  /// Finds the log's chunks at startup: sealed ones from the journal, and others from the first sector of each slot.
   ///
-  /// Only chunks that are not sealed are read through. What is lost for certain stays to be seen at every opening until
-  /// the chunks are sealed, which new facts of the segments come before.
+  /// Only unsealed chunks are scanned. Corruption in them is detected again at every startup until they are sealed, and
+  /// the segments' corrected state is journaled before that happens.
   mutating func open(_ state: JournalState, _ kept: KeptChunks, report: inout OpeningReport) throws(StorageBackendError)
   {
     truncation = state.truncation
@@ -30,18 +30,18 @@ extension LogStore {
     }
     var (found, blank) = try findUnsealed(above: state.lastSealed)
     found.sort { $0.sequence < $1.sequence }
-    // What segments' facts rest on was durable: where it is missing at the log's end the tail is not torn but damaged.
+    // The log was durable up to the end that the journal records, so a block missing before it is not a torn write.
     let stated = state.segments.map(\.logEnd).max() ?? LogEnd()
     let newest = max(found.last?.sequence ?? 0, stated.chunk, state.lastSealed)
     for sequence in (state.lastSealed + 1)..<(newest + 1) where !found.contains(where: { $0.sequence == sequence }) {
-      // No block of it is left.
+      // No block of this chunk was found.
       report.damagedLog.append(DamagedRange(chunk: sequence, range: 0..<0))
     }
     for (n, candidate) in found.enumerated() {
       slotSequence[Int(candidate.slot)] = candidate.sequence
       var scanned = try scan(candidate.slot, candidate.sequence, into: &report)
       let isLast = n + 1 == found.count
-      // The chunk after this one remembers how many blocks this one had.
+      // The headers of the next chunk record how many blocks this one had.
       var blocks = isLast ? 0 : try peek(found[n + 1])
       if stated.chunk == candidate.sequence { blocks = max(blocks, stated.blocks) }
       let isCut = blocks > scanned.flushes
@@ -56,7 +56,7 @@ extension LogStore {
         sequence: candidate.sequence, slot: candidate.slot, used: scanned.used, flushes: scanned.flushes,
         written: max(scanned.written, index.count), previousFlushes: scanned.previousFlushes)
       report.scannedRecords += index.count
-      // No block may take the place of a lost one: the next opening, too, must see that it is missing.
+      // A new block must not take the position of a lost one, or the next startup would not detect the loss.
       let isWhole = isLast && !isCut && candidate.sequence >= stated.chunk
       if !isWhole || scanned.used + IndexBlock.size(max(scanned.written, index.count)) > chunkSize { closeActive() }
     }
@@ -65,14 +65,14 @@ extension LogStore {
     recountAfterOpening()
   }
 
-  /// Lists the slots that hold nothing.
+  /// Classifies the unused slots.
   ///
-  /// A blank one has no space, unless it was reserved at the end of the file.
+  /// A slot that begins with zeros is assumed to have no disk space, unless it is the preallocated last slot.
   private mutating func sortUnused(blank: [UInt32]) {
     loads.hollow = blank.reversed().filter { slotSequence[Int($0)] == 0 && Int($0) < slotCount - 1 }
     let hollow = Set(loads.hollow)
     let unused = (0..<UInt32(slotCount)).filter { slotSequence[Int($0)] == 0 && !hollow.contains($0) }
-    // More than the log needs are of kept chunks whose space had not been given back yet.
+    // Slots beyond the log's limit held page versions, and their disk space has yet to be released.
     let needed = max(0, slotsMax - chunks.count - (active == nil ? 0 : 1))
     (freeSlots, loads.vacated) = (unused.prefix(needed).reversed(), Array(unused.dropFirst(needed)))
   }
@@ -86,10 +86,10 @@ extension LogStore {
   private mutating func scan(
     _ slot: UInt32, _ sequence: UInt64, into report: inout OpeningReport
   ) throws(StorageBackendError) -> ChunkScan.Result {
-    // Locally, so that the closure does not hold all of the log.
+    // The index is built in a local variable so that the closure does not capture `self`.
     var filled = spareIndex ?? OpenIndex()
     spareIndex = nil
-    // Who crashed had pages still to look at.
+    // The change counts of pages exist only in memory, so the scan restores them.
     var changed: [PageStore.Key] = []
     let busyMask = busyMask
     let result = try ChunkScan.run(
@@ -109,7 +109,7 @@ extension LogStore {
     return result
   }
 
-  /// What the first header of a chunk says of the chunk before it; 0 when it is damaged.
+  /// Returns the previous chunk's block count from a chunk's first header, or 0 if that header is corrupt.
   private func peek(_ chunk: (sequence: UInt64, slot: UInt32)) throws(StorageBackendError) -> UInt32 {
     let sector = try firstSector(chunk.slot)
     let identity = identity
@@ -123,7 +123,7 @@ extension LogStore {
     return sector
   }
 
-  /// Slots that hold a chunk that is not sealed, and those that begin with zeros.
+  /// Returns the slots that hold an unsealed chunk, and those that begin with zeros.
   private func findUnsealed(above floor: UInt64) throws(StorageBackendError) -> (
     found: [(sequence: UInt64, slot: UInt32)], blank: [UInt32]
   ) {
@@ -142,8 +142,8 @@ extension LogStore {
         suspicious.append(slot)
       }
     }
-    // A first sector that is neither a header nor empty may be a damaged one: look for later blocks. The same for all,
-    // when a chunk is missing in the sequence.
+    // A first sector that is neither a header nor zeros may be a corrupt header, so its slot is searched for later
+    // blocks. If a sequence number is still missing, the slots that begin with zeros are searched too.
     func search(_ slots: [UInt32]) throws(StorageBackendError) {
       for slot in slots {
         let result = try ChunkScan.run(

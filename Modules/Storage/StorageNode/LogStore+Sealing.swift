@@ -3,14 +3,16 @@ import BorealisStorageBackend
 import BorealisWire
 
 extension LogStore {
-  /// The chunk to seal next: in order, so that everything at or below the highest sealed sequence is sealed.
+  /// The next chunk to seal, which means writing its index and then recording it in the journal.
+  ///
+  /// Chunks are sealed in order, so that no unsealed chunk is below the highest sealed sequence number.
   private var firstUnsealed: Int? { chunks.firstIndex { !$0.isSealed } }
   /// The chunk whose index is to be written.
   var chunkToSeal: Int? {
     guard let i = firstUnsealed, chunks[i].phase == .none else { return nil }
     return i
   }
-  /// The chunk whose index is durable: the journal entry is missing.
+  /// The chunk whose index is durable but whose journal entry has not been written.
   var chunkToJournal: Int? {
     guard let i = firstUnsealed, chunks[i].phase == .durable else { return nil }
     return i
@@ -26,7 +28,7 @@ extension LogStore {
     return false
   }
 
-  /// Writes the index of the chunk at `i` to its end.
+  /// Returns the operation that writes the index of `chunks[i]` at the end of its slot.
   mutating func beginIndexWrite(_ i: Int) -> [StorageOperation] {
     guard let open = chunks[i].open else { preconditionFailure("a full chunk has its index") }
     let entries = open.sorted()
@@ -39,13 +41,12 @@ extension LogStore {
     let bytes = IndexBlock.encode(entries, filter: filter, sequence: chunks[i].sequence, identity: identity)
     return [.write(.log, at: UInt64(chunks[i].slot) * UInt64(chunkSize) + UInt64(offset), bytes)]
   }
-  /// The index is written (or not).
   mutating func endIndexWrite(succeeded: Bool) {
-    // A sync that failed meanwhile has set the phase back.
+    // If a sync has failed meanwhile, it has reset the phase, and the index will be written again.
     guard let i = chunks.firstIndex(where: { $0.phase == .writing }) else { return }
     chunks[i].phase = succeeded ? .written : .none
   }
-  /// A sync of the log that covered the chunks' indexes succeeded, or some sync failed: then all must be written again.
+  /// Marks the covered indexes as durable after a sync; after a failed sync, all unsynced ones must be written again.
   mutating func noteSync(covering sequences: [UInt64], succeeded: Bool) {
     for i in chunks.indices {
       if !succeeded, chunks[i].phase == .writing || chunks[i].phase == .written { chunks[i].phase = .none }
@@ -60,7 +61,7 @@ extension LogStore {
       sequence: chunk.sequence, slot: chunk.slot, usedBytes: UInt32(chunk.used), flushCount: chunk.flushes,
       recordCount: UInt32(chunk.recordCount), indexOffset: UInt32(indexOffset(chunk)), groups: chunk.groups)
   }
-  /// The journal entry is durable: the index in memory may go.
+  /// Completes sealing once the journal entry is durable, after which the chunk's index may be evicted from memory.
   mutating func endSeal(_ sequence: UInt64) {
     guard let i = chunks.firstIndex(where: { $0.sequence == sequence }) else { return }
     chunks[i].phase = .none
@@ -73,7 +74,7 @@ extension LogStore {
     touch(i)
     evict(keeping: i)
   }
-  /// The journal entry is durable: the slot is free, unless page versions stand in it.
+  /// Removes a chunk whose retirement is durable, and frees its slot unless it still holds page versions.
   mutating func endRetire(_ sequence: UInt64, _ kept: KeptChunks) {
     guard let i = chunks.firstIndex(where: { $0.sequence == sequence }) else { return }
     let chunk = chunks.remove(at: i)
@@ -88,9 +89,8 @@ extension LogStore {
     }
     isBlocked = false
   }
-  /// Whether the chunk is there and sealed.
   func isSealed(_ sequence: UInt64) -> Bool { chunks.contains { $0.sequence == sequence && $0.isSealed } }
 
-  /// Where the index stands in its chunk.
+  /// Returns the offset of the index within its chunk.
   func indexOffset(_ chunk: Chunk) -> Int { chunkSize - IndexBlock.size(chunk.recordCount) }
 }

@@ -2,24 +2,25 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// How much room there is on a node's disk.
+/// The level of free space on a node's disk.
 enum DiskRoom: Sendable {
   case enough
-  /// Less than half of what the log may take.
+  /// The free space is less than half of `logLimit`.
   case little
   /// Writes that need space fail, or soon will.
   case none
 }
 
 extension LogStore {
-  /// Ends the chunk being filled where folding it gives more room back than a chunk takes.
+  /// Closes the active chunk early if coalescing its discard records would free at least one chunk's worth of pages.
   ///
-  /// Not where the log is half full: then it is folded soon in any case. A new chunk must have its room already.
+  /// This is skipped if the log is half full, because it is then coalesced soon anyway. It also requires a free slot
+  /// for the next chunk.
   mutating func endChunkForDiscards() {
     guard flight == nil, let active, active.flushes > 0, !freeSlots.isEmpty,
       fullness < StorageNodeLimits.foldingLogFullness
     else { return }
-    // Counted once each.
+    // Only the records added since the last call are counted.
     if discards.chunk != active.sequence { discards = (active.sequence, 0, 0) }
     for i in discards.looked..<max(discards.looked, index.entries.count) where index.entries[i].kind == .discard {
       discards.count += 1
@@ -29,12 +30,12 @@ extension LogStore {
     closeActive()
   }
 
-  /// How many free slots keep their room while there is little on the disk.
+  /// The number of free slots that keep their disk space while the disk is nearly full.
   private var slotsKept: Int { diskRoom == .little ? 1 : 0 }
-  /// Whether free slots should give their room back.
+  /// Whether free slots should release their disk space.
   var wantsEmptying: Bool { diskRoom != .enough && emptying.isEmpty && !slotsToEmpty.isEmpty }
   private var slotsToEmpty: [UInt32] {
-    // The lowest ones are taken first.
+    // The lowest slots keep their space, because they are used first.
     Array(freeSlots.filter { !emptied.contains($0) }.dropLast(slotsKept))
   }
   mutating func beginEmptying() -> [StorageOperation] {
@@ -47,17 +48,19 @@ extension LogStore {
   mutating func endEmptying(succeeded: Bool) {
     guard !emptying.isEmpty else { return }
     for slot in emptying { giveSlot(slot) }
-    // Tried once: what cannot be given back is used again.
+    // A failed release is not retried, because the space is used again when the slot is reused.
     emptied += emptying
     emptying = []
     isBlocked = false
   }
 
-  /// Whether what is left on the disk is for folding to go on with.
+  /// Whether the remaining disk space is reserved for coalescing.
   ///
-  /// Not where nothing can be folded: a great mini-transaction has to be in the log as a whole.
+  /// It is not reserved while nothing can be coalesced, because a large mini-transaction must fit in the log entirely.
   var leavesRoom: Bool { diskRoom != .enough && isBeingFolded }
-  /// How many slots appends may use: with little room all but one of those that have theirs, and four at least.
+  /// The number of slots that appends may use now.
+  ///
+  /// While space is reserved for coalescing, this is one less than the slots that have disk space, but at least four.
   var slotsForAppendsNow: Int {
     leavesRoom ? min(slotsForAppends, max(4, ownSlots - emptied.count - emptying.count - 1)) : slotsForAppends
   }

@@ -2,67 +2,70 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// What a chunk of the log holds.
+/// A summary of the records in one log chunk.
 package struct ChunkSummary: Hashable, Sendable {
-  /// Its number in the order of the log.
+  /// The chunk's number in log order.
   package var sequence: UInt64
-  /// Number of records.
   package var recordCount: Int
-  /// What it holds, by group, ascending.
+  /// The LSN range of each group's records, ordered by group.
   ///
-  /// `maxLSN` of a group whose highest records are void is lowered to the beginning of the void range.
+  /// If a group's highest records are void, its `maxLSN` is lowered to the start of the truncation range.
   package var groups: [ChunkGroup]
 }
 
-/// The log of a node: chunks of flush blocks, and the indexes of their records.
+/// The log of a storage node, stored as fixed-size chunks of flush blocks, with an index of each chunk's records.
 ///
-/// Look-ups see records that were `insert`ed (and not void by `truncation`), in whatever chunk they are. The index
-/// of a sealed chunk may have to be read first. Then `fetched` is lacking, and what the look-up has found is not all.
+/// The log file is an array of slots, each of which holds one chunk. A chunk passes through four states:
 ///
-/// A chunk is *active* (being filled; at most one), then *full* (waits to be sealed; its index is still in memory),
-/// then *sealed* (its index stands at its end), then retired: its slot is free and will hold another chunk,
-/// unless page versions stand in it (`LogStore+Loads`).
+/// - *Active*: flushes append to it. At most one chunk is active.
+/// - *Full*: it takes no more records, and its index exists only in memory.
+/// - *Sealed*: its index is durable at the end of its slot, and the journal lists it.
+/// - *Retired*: its records have been coalesced or are no longer needed. Its slot is reused unless it still holds page
+///   versions (see `LogStore+Loads`).
+///
+/// Lookups return the records of all chunks that were passed to `insert` and are not void under `truncation`. If the
+/// index of a sealed chunk has to be read first, `fetched.isLacking` becomes true and the result is incomplete.
 package struct LogStore: ~Copyable, Sendable {
-  /// How far the sealing of a full chunk is.
+  /// The progress of sealing a full chunk.
   ///
-  /// The background lane writes the index and never syncs the log: a failed sync loses other unsynced writes of the
-  /// file too, also those of a flush whose own sync then succeeds. The next flush makes the index durable with its own
-  /// sync.
+  /// The background lane writes the index but never syncs the log file. A failed sync can lose any unsynced write to
+  /// the file, including that of a flush whose own sync then succeeds. The sync of the next flush makes the index
+  /// durable.
   enum SealPhase: Sendable {
-    /// Not begun, or to be done again.
+    /// The index has yet to be written, or must be written again.
     case none
     /// The index is being written.
     case writing
-    /// It is written: a flush that begins after this makes it durable.
+    /// The index is written, and any flush that begins from now on makes it durable.
     case written
-    /// It is durable: the journal entry may be made.
+    /// The index is durable, so the journal entry may be written.
     case durable
   }
   /// A chunk that is full or sealed.
   struct Chunk: Sendable {
     var sequence: UInt64
     var slot: UInt32
-    /// Bytes of flush blocks.
+    /// The total size of the flush blocks, in bytes.
     var used: Int
     var flushes: UInt32
     var groups: [ChunkGroup]
     var recordCount: Int
     /// The index, until the chunk is sealed.
     var open: OpenIndex?
-    /// How far sealing is.
     var phase = SealPhase.none
-    /// The index of a sealed chunk, when in memory.
+    /// The index of a sealed chunk, while it is cached.
     var loaded: SealedIndex?
-    /// The filter of a sealed chunk, once read.
+    /// The Bloom filter of a sealed chunk, once it has been read.
     var filter: PageFilter?
-    /// Order of use, for eviction.
+    /// The value of `useCounter` at the last use, for LRU eviction.
     var lastUse: UInt64 = 0
-    /// Whether records of it were found to be lost and their loss has been heeded.
+    /// Whether the chunk has lost records and the node has lowered the affected SCLs.
     var isLossHeeded = false
-    /// Whether neither its index nor all of its records could be read: not tried again with each look-up, which would
-    /// cost the whole chunk each time.
+    /// Whether I/O errors prevent reading both the index and the records.
+    ///
+    /// Lookups then fail immediately, because each retry would read the whole chunk.
     var isUnreadable = false
-    /// Whether it is of a load: folding leaves its images where they are.
+    /// Whether the chunk belongs to a bulk load, so that coalescing leaves its page images in place.
     var isCold = false
     /// The bytes that compression saves in it; 0 if it was sealed before the node started.
     var savedBytes = 0
@@ -79,77 +82,75 @@ package struct LogStore: ~Copyable, Sendable {
     var slot: UInt32
     var used = 0
     var flushes: UInt32 = 0
-    /// Records in its blocks, whether indexed or not: what its index may need room for.
+    /// The number of records written, indexed or not, which determines the space reserved for the index.
     var written = 0
     var previousFlushes: UInt32
-    /// Whether its slot had no space before.
+    /// Whether the slot was taken for a bulk load, without preallocating its disk space.
     var isCold = false
   }
 
   let backend: any StorageBackend
   let identity: StoreIdentity
   let configuration: NodeStoreConfiguration
-  /// As formatted.
+  /// The size of a chunk in bytes, as fixed at formatting.
   package let chunkSize: Int
-  /// Slots that appends may use, and that all may use.
+  /// The number of slots that the writer's appends may fill, and the higher limit for records from peers.
   let (slotsForAppends, slotsMax): (Int, Int)
 
-  /// Full and sealed chunks by sequence.
+  /// The full and sealed chunks, ordered by sequence number.
   var chunks: [Chunk] = []
   var active: Active?
   var index = OpenIndex()
-  /// An emptied index whose buffers the next chunk takes.
+  /// An empty index whose buffers the next chunk reuses.
   var spareIndex: OpenIndex?
   var nextSequence: UInt64 = 1
-  /// Free slots, descending: the lowest is taken first.
+  /// The free slots in descending order, so that the lowest one is taken first.
   var freeSlots: [UInt32] = []
-  /// Slots that the file has (or will have).
+  /// The number of slots in the file, including those that have not been written yet.
   var slotCount = 0
   /// A slot for which space is being reserved.
   var reserving: UInt32?
-  /// Slots from the first on whose space was reserved, as far as that was possible.
+  /// The number of slots, from the start of the file, for which preallocation has been attempted.
   var reservedSlots = 0
-  /// What `reservedSlots` will be when the reservation under way has ended.
+  /// The value of `reservedSlots` after the current preallocation.
   var reservedSlotsToBe = 0
-  /// How much room there is on the disk.
   var diskRoom = DiskRoom.enough
-  /// Whether there is something to fold, after which more of the log is free.
+  /// Whether coalescing is in progress or can start, and will therefore free log space.
   var isBeingFolded = false
-  /// Free slots whose room was given back, and those that are giving it back.
+  /// The free slots whose disk space has been released, and those whose space is being released.
   var (emptied, emptying): ([UInt32], [UInt32]) = ([], [])
   var loads = LoadSlots()
   /// Whether a writer has sent a compressed image, which shows that the volume's format level allows them.
   var hasCompressedRecords = false
-  /// Discards in the chunk being filled, as far as its records were looked through.
+  /// The number of discard records among the first `looked` records of the active chunk.
   var discards: (chunk: UInt64, looked: Int, count: Int) = (0, 0, 0)
-  /// The chunk in each slot, 0 where free.
+  /// The sequence number of the chunk in each slot: 0 if it is free, `LoadSlots.keptSequence` if it is kept.
   var slotSequence: [UInt64] = []
   /// Upper bounds of the LSNs in full and sealed chunks, by group; never lowered.
   var highest: [(group: ProtectionGroupID, lsn: LSN)] = []
   var useCounter: UInt64 = 0
-  /// Pages that were changed often since they were last looked at, and may need another version: see
-  /// `StorageNode+Ahead`.
+  /// The frequently changed pages that may need another stored version; see `StorageNode+Ahead`.
   var busyPages: [PageStore.Key] = []
-  /// Changes of pages since they were last looked at, in steps of `busyMask` and one: looking at a page reads the
-  /// indexes of all chunks that have it, and must not be done for each step.
+  /// The changes to each page since it was last queued in `busyPages`, counted in steps of `busyMask + 1`.
+  ///
+  /// Checking a page reads the indexes of all chunks that have its records, which is too expensive to do at every step.
   private var changes: [PageStore.Key: Int] = [:]
-  /// Pages whose changes are counted; then all are counted anew, and versions come later.
+  /// The maximum size of `changes`; when it is reached, all counts restart, which only delays versions.
   private static let countedPagesMax = 4096
-  /// A page's changes are counted whenever its records in the chunk being filled are a multiple of this and one: a
-  /// power of two, less one.
+  /// A power of two minus one; changes are counted at every `busyMask + 1` records of a page in the active chunk.
   let busyMask: UInt32
-  /// Busy pages remembered; what is forgotten comes again when it was changed as often once more.
+  /// The maximum size of `busyPages`; a page that does not fit is queued after the same number of further changes.
   private static let busyPagesMax = 256
   /// The sealed chunks whose changes have to be counted again.
   var recount = Recount()
-  /// Sealed chunks whose index is damaged, and records with it: look-ups in them fail until the loss is heeded.
+  /// The sealed chunks with a corrupt index and corrupt records; lookups in them fail until `heedLoss` is called.
   var losses: [UInt64] = []
-  /// Sealed indexes that had to be made from the records because they were damaged.
+  /// The number of corrupt indexes that were rebuilt from their records.
   package internal(set) var rebuiltIndexes = 0
-  /// Indexes of sealed chunks that were read from the log.
+  /// The number of indexes of sealed chunks that were read from the disk.
   package internal(set) var indexesRead: UInt64 = 0
 
-  // Staging.
+  // The records that are staged for the next flush, and the flush in progress.
   var staging: [UInt8] = []
   var batches: [StagedBatch] = []
   var stagedRecords = 0
@@ -160,15 +161,15 @@ package struct LogStore: ~Copyable, Sendable {
   var spareBatches: [StagedBatch] = []
   var isBlocked = false
 
-  // Scratch buffers, reused.
+  // Scratch buffers, which are reused to avoid allocations.
   var candidates: [(min: LSN, chunk: Int)] = []
   var scratch: [UInt8] = []
 
-  /// Records inside these ranges are void: no look-up gives them.
+  /// The ranges of void records, which lookups do not return.
   ///
-  /// A newer list replaces the older one whole. Set this when the fact is durable, and at opening.
+  /// A newer list replaces the older one entirely. It is set at startup and whenever the node adopts a list.
   package var truncation = TruncationList()
-  /// Off only for planted bugs: look-ups then give void records too.
+  /// Whether lookups omit void records; only a planted bug turns this off.
   package var hidesVoidRecords = true
 
   init(
@@ -185,24 +186,21 @@ package struct LogStore: ~Copyable, Sendable {
     staging = [UInt8](repeating: 0, count: FlushBlock.headerSize)
   }
 
-  /// Ranges to hide in look-ups.
+  /// The ranges that lookups omit.
   var void: TruncationList { hidesVoidRecords ? truncation : TruncationList() }
 
   // MARK: Records
 
-  /// Puts a durable record into the index of the active chunk.
+  /// Adds a durable record to the index of the active chunk, and returns false if that chunk already has it.
   ///
-  /// Returns false when that chunk has it already.
-  ///
-  /// A record that stands in two chunks (fetched again because the older copy is damaged) is given once, from the
-  /// newer.
+  /// A record can be in two chunks if it was fetched again to replace a corrupt copy. Lookups return the newer copy.
   @discardableResult package mutating func insert(_ header: RecordHeader, position: UInt64) -> Bool {
     guard index.insert(RecordEntry(header, position: position)) else { return false }
     if header.isCompressed { hasCompressedRecords = true }
     if index.lastDepth & busyMask == 0 { countChanges(PageStore.Key(group: header.group, page: header.page)) }
     return true
   }
-  /// One more step of changes of a page; it is looked at when that makes a version.
+  /// Counts `busyMask + 1` changes to a page, and queues the page when it reaches `changesPerVersion`.
   mutating func countChanges(_ page: PageStore.Key) {
     let count = (changes[page] ?? 0) + Int(busyMask) + 1
     if count >= configuration.changesPerVersion {
@@ -213,20 +211,20 @@ package struct LogStore: ~Copyable, Sendable {
       changes[page] = count
     }
   }
-  /// Has a page looked at.
+  /// Queues a page to be checked for whether it needs another version.
   mutating func noteBusy(_ page: PageStore.Key) {
     guard busyPages.count < Self.busyPagesMax, !busyPages.contains(page) else { return }
     busyPages.append(page)
   }
 
-  /// An upper bound of the LSNs of the group's records; cheap.
+  /// Returns an upper bound on the LSNs of the group's records, without reading the disk.
   package func highestLSN(of group: ProtectionGroupID) -> LSN {
     var result = LSN.zero
     if let run = index.run(of: group) { result = index.runs[run].maxLSN }
     for entry in highest where entry.group == group { result = max(result, entry.lsn) }
     return result
   }
-  /// Bytes of records of the group in the log.
+  /// Returns the total size of the group's records in the log.
   package func bytes(of group: ProtectionGroupID) -> UInt64 {
     var result: UInt64 = 0
     if let run = index.run(of: group) { result = index.runs[run].bytes }
@@ -246,20 +244,18 @@ package struct LogStore: ~Copyable, Sendable {
     }
     return ChunkSummary(sequence: chunk.sequence, recordCount: chunk.recordCount, groups: groups)
   }
-  /// Sealed chunks, oldest first: what coalescing chooses from.
+  /// The sealed chunks, which are the candidates for coalescing, oldest first.
   package var sealedChunks: [ChunkSummary] {
     var result: [ChunkSummary] = []
     for chunk in chunks where chunk.isSealed { result.append(summary(chunk)) }
     return result
   }
-  /// The oldest sealed chunk; cheap to test each tick.
+  /// The oldest sealed chunk, which is cheap enough to check on every tick.
   package var oldestSealed: ChunkSummary? {
     for chunk in chunks where chunk.isSealed { return summary(chunk) }
     return nil
   }
-  /// Bytes in use: chunks times their size.
-  ///
-  /// What the limit is compared with.
+  /// The size of the slots that the log's chunks occupy, which is the size that `logLimit` bounds.
   package var usedBytes: UInt64 { UInt64(chunks.count + (active == nil ? 0 : 1)) * UInt64(chunkSize) }
   /// How full the log is, in percent of what appends may use.
   package var fullness: Int {
@@ -267,7 +263,7 @@ package struct LogStore: ~Copyable, Sendable {
     return whole * 100 / (slotsForAppends * chunkSize)
   }
 
-  /// How many bytes of indexes a fold may need at once: more would be read again for each page.
+  /// The index memory that coalescing may use at once, in bytes; beyond it, indexes would be reread for each page.
   private var indexesTogether: Int { configuration.indexMemory / 4 * 3 }
   /// The length of the log as a multiple of the length that coalescing aims for, rounded down.
   ///
@@ -303,9 +299,9 @@ package struct LogStore: ~Copyable, Sendable {
     return result
   }
 
-  /// How far the log is durable.
+  /// The durable end of the log.
   ///
-  /// Says nothing while there is no block: then no SCL rests on one.
+  /// It is unknown while the log has no blocks, in which case no SCL depends on it.
   package var end: LogEnd {
     if let active, active.flushes > 0 { return LogEnd(chunk: active.sequence, blocks: active.flushes) }
     return chunks.last.map { LogEnd(chunk: $0.sequence, blocks: $0.flushes) } ?? LogEnd()
@@ -315,10 +311,10 @@ package struct LogStore: ~Copyable, Sendable {
 
   func position(of slot: UInt32) -> UInt64 { UInt64(slot) * UInt64(chunkSize) }
 
-  /// Takes the lowest free slot, a hollow one, or one more of the file; nil when the log is at its limit.
+  /// Takes the lowest free slot, a slot without disk space, or a new one; returns nil if the log is at its limit.
   mutating func takeSlot() -> UInt32? {
     if emptied.isEmpty, let slot = freeSlots.popLast() { return slot }
-    // Those that have their room first.
+    // Prefer slots that still have their disk space.
     if let i = freeSlots.lastIndex(where: { !emptied.contains($0) }) ?? freeSlots.indices.last {
       let slot = freeSlots.remove(at: i)
       emptied.removeAll { $0 == slot }
@@ -330,20 +326,21 @@ package struct LogStore: ~Copyable, Sendable {
     slotSequence.append(0)
     return UInt32(slotCount - 1)
   }
-  /// Puts a slot among the free ones.
+  /// Adds a slot to the free list.
   mutating func giveSlot(_ slot: UInt32) {
     slotSequence[Int(slot)] = 0
     ensure(!freeSlots.contains(slot), "a slot of the log was freed twice")
     let at = freeSlots.firstIndex { $0 < slot } ?? freeSlots.count
     freeSlots.insert(slot, at: at)
   }
-  /// Whether a slot should be reserved ahead of need, or one that was taken meanwhile should be after all: a whole
-  /// chunk's flushes would each move the file's end.
+  /// Whether a slot should be preallocated, either in advance or because it was taken without preallocation.
+  ///
+  /// Without preallocation, every flush to the chunk would extend the file.
   var wantsReserve: Bool { reserving == nil && (wantsSlot || reservedSlots < slotCount) }
   private var wantsSlot: Bool {
     freeSlots.isEmpty && emptying.isEmpty && !loads.isLoading && ownSlots < (leavesRoom ? min(slotsMax, 5) : slotsMax)
   }
-  /// The reservation of all slots, and of one more where none is free.
+  /// Returns the operations that preallocate all slots, and one more slot if none is free.
   mutating func beginReserve() -> [StorageOperation] {
     var operations: [StorageOperation] = []
     if wantsSlot, let slot = loads.hollow.popLast() {
@@ -362,7 +359,7 @@ package struct LogStore: ~Copyable, Sendable {
     if reservedSlots < slotCount { operations.append(.reserve(.log, upTo: position(of: UInt32(slotCount)))) }
     return operations
   }
-  /// The slots are usable either way: without the reservation writing to them may run out of space.
+  /// Ends the preallocation; the slots are usable even if it failed, but writes to them may then run out of space.
   mutating func endReserve() {
     if let slot = reserving { giveSlot(slot) }
     reserving = nil
@@ -370,7 +367,7 @@ package struct LogStore: ~Copyable, Sendable {
     isBlocked = false
   }
 
-  /// What is wrong; empty when nothing is.
+  /// Returns a description of each violated invariant.
   func checkInvariants() -> [String] {
     var wrong = index.checkInvariants()
     var slots = Set<UInt32>(freeSlots)

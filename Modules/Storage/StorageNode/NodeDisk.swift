@@ -2,26 +2,27 @@ public import BorealisCore
 public import BorealisStorageBackend
 import BorealisWire
 
-/// What tells a node's disk from any other that might stand under its number.
+/// The identity of a node's disk, which distinguishes it from any other disk used under the same node ID.
 ///
-/// A node that comes back without what it held would answer for records that it has forgotten. So the nodes of a volume
-/// remember each other's disks, in their journals: whoever holds a configuration also knows the disks of its members.
+/// A node that restarted without its data would otherwise count toward quorums for records that it has lost. The nodes
+/// of a volume therefore record each other's disk identities in their journals, so that a node that holds a group
+/// configuration also knows the disks of its members.
 public struct NodeDisk: Hashable, Sendable {
-  /// The node.
+  /// The node that owns the disk.
   public var node: NodeID
-  /// The number drawn when the disk was formatted; 0 for those from before such numbers.
+  /// The random number chosen when the disk was formatted, or 0 if the disk predates these numbers.
   public var incarnation: UInt64
-  /// Makes one.
+  /// Creates a disk identity.
   public init(node: NodeID, incarnation: UInt64) {
     self.node = node
     self.incarnation = incarnation
   }
 
-  /// The number of what stands on `backend`; nil where that is empty, and opening a node would format it.
+  /// Returns the incarnation stored on `backend`, or nil if the backend is empty and opening a node would format it.
   public static func incarnation(on backend: any StorageBackend) throws(StorageBackendError) -> UInt64? {
     let headers = try NodeJournal.headers(backend)
     if let found = headers.a ?? headers.b { return found.incarnation }
-    // Without a journal that is damage, which opening the node tells.
+    // Data without a journal is corruption, which opening the node reports.
     for file in [StorageFile.log, .pages] where try backend.size(of: file).value > 0 { return 0 }
     return nil
   }
@@ -36,10 +37,10 @@ extension StorageNode {
   /// This node's own disk.
   public var disk: NodeDisk { NodeDisk(node: id, incarnation: store.journal.incarnation) }
 
-  /// The disks of the volume's nodes as this one remembers them.
+  /// The disk identities of the volume's nodes, as recorded in this node's journal.
   public var knownDisks: [NodeDisk] { store.state.disks }
 
-  /// Nodes that some configuration held here names.
+  /// The members of all groups of which this node holds a segment.
   public var knownMembers: [NodeID] {
     var nodes: [NodeID] = []
     for segment in segments {
@@ -48,7 +49,7 @@ extension StorageNode {
     return nodes
   }
 
-  /// Remembers the disks of the volume's nodes; every later promise and answer waits until that is durable.
+  /// Records the disk identities of the volume's nodes; later promises and replies wait until they are durable.
   public mutating func remember(_ disks: [NodeDisk]) {
     if disks != store.state.disks { journal(.disks(disks)) }
   }

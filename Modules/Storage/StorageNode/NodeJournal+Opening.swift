@@ -5,7 +5,7 @@ import BorealisWire
 extension NodeJournal {
   private typealias Frame = (number: UInt64, count: Int, end: Int)
 
-  /// The two files' headers, nil where there is no valid one.
+  /// Returns the header of each journal file, or nil for a file without a valid one.
   static func headers(
     _ backend: any StorageBackend
   ) throws(StorageBackendError) -> (a: JournalHeader?, b: JournalHeader?) {
@@ -22,7 +22,7 @@ extension NodeJournal {
     }
   }
 
-  /// Empties the backend's files and makes its first journal.
+  /// Truncates all files of the backend and creates an empty journal.
   static func format(
     _ backend: any StorageBackend, identity: StoreIdentity, pageSize: Int, chunkSize: Int, incarnation: UInt64
   ) throws(StorageBackendError) -> NodeJournal {
@@ -59,10 +59,10 @@ extension NodeJournal {
     StorageBackendError(.inputOutput, operation: "open", file: file, detail: "the journal is damaged: \(detail)")
   }
 
-  /// Applies frame by frame.
+  /// Applies the frames in order.
   ///
-  /// The first that is not whole ends the journal, unless a whole one stands behind it: then it is damage, a promise
-  /// may be lost, and the node must not go on.
+  /// The first invalid frame is treated as a torn write that ends the journal. If a valid later frame follows it, the
+  /// journal is corrupt and the node must not start, because it may have lost the promise of a volume epoch.
   private mutating func replay(_ backend: any StorageBackend, table: inout PageTable) throws(StorageBackendError) {
     let size = try backend.size(of: live).value
     var at = JournalHeader.framesStart
@@ -89,7 +89,7 @@ extension NodeJournal {
     }
     resume(offset: at, frames: number)
     table.finishReplay()
-    // Nothing whole may follow.
+    // A valid frame with a higher number proves that the invalid one had been durable.
     var probe = at
     while probe < size {
       if let frame = try Self.frame(backend, live, at: probe, size: size, generation: generation, &buffer),
@@ -102,7 +102,7 @@ extension NodeJournal {
     }
   }
 
-  /// The whole frame at an offset, its bytes in `buffer`; nil where there is none.
+  /// Reads the frame at `offset` into `buffer`, or returns nil if there is no valid frame.
   private static func frame(
     _ backend: any StorageBackend, _ file: StorageFile, at offset: UInt64, size: UInt64, generation: UInt64,
     _ buffer: inout [UInt8]

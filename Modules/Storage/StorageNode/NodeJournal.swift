@@ -2,22 +2,23 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// Small durable facts in two files, of which one is live.
+/// The journal of a node's durable metadata, stored in two files of which one is live.
 ///
-/// Frames are appended to the live file, each at a sector of its own and with the file's generation and its number.
-/// Compaction writes a snapshot into the other file piece by piece; frames that are appended meanwhile go to both; the
-/// header, with the next generation, is written last. So at each instant the valid header with the highest generation
-/// belongs to a file that is whole.
+/// Entries are appended to the live file in atomic frames. Each frame starts at a new sector and carries the file's
+/// generation and its own number. Compaction writes a snapshot to the other file in steps, while new frames go to both
+/// files, and writes the header with the next generation last. The valid header with the highest generation therefore
+/// always belongs to a complete file.
 ///
-/// After a failed write or sync nobody knows what is durable. A frame in doubt is written over (same place and number)
-/// before anything else is done; a header in doubt is destroyed before anything is appended to the live file.
+/// After a failed write or sync, the data is *in doubt*: it may or may not be durable. A frame in doubt is overwritten,
+/// at the same offset and with the same number, before any other work. A header in doubt is destroyed before anything
+/// is appended to the live file.
 struct NodeJournal: Sendable {
-  /// A compaction under way.
+  /// The state of a compaction in progress.
   struct Compaction: Sendable {
-    /// End of what has been written.
+    /// The offset of the next frame in the other file.
     var offset = JournalHeader.framesStart
     var frames: UInt64 = 0
-    /// Next slot of the page table to copy; nil before the facts were written.
+    /// The next slot of the page table to copy, or nil until the snapshot of `state` has been written.
     var slot: Int?
     /// Whether all of the page table was copied.
     var isComplete = false
@@ -27,27 +28,27 @@ struct NodeJournal: Sendable {
   let pageSize: UInt32
   let chunkSize: UInt32
   let incarnation: UInt64
-  /// The facts that are durable.
+  /// The state that is durable.
   var state = JournalState()
   private(set) var live: StorageFile
   private(set) var generation: UInt64
-  /// Where the next frame goes.
+  /// The offset of the next frame in the live file.
   private(set) var offset = JournalHeader.framesStart
   private(set) var frames: UInt64 = 0
-  /// Whether the last frame failed, and may be durable all the same.
+  /// Whether writing the last frame has failed, in which case it may still be durable.
   private(set) var isFrameInDoubt = false
   /// Whether the other file's header may be durable although its compaction failed.
   private(set) var isHeaderInDoubt = false
   /// Whether the other file holds a superseded journal.
   private(set) var hasOldFile: Bool
   private(set) var compaction: Compaction?
-  /// What the job under way would make of this.
+  /// The values that take effect if the current job succeeds.
   private var next: (offset: UInt64, frames: UInt64)?
   private var nextCompaction: Compaction?
   private var isFinishing = false
 
   var other: StorageFile { live == .journalA ? .journalB : .journalA }
-  /// Bytes of the live file.
+  /// The size of the live file, in bytes.
   var size: Int { Int(clamping: offset) }
 
   init(header: JournalHeader, live: StorageFile, hasOldFile: Bool) {
@@ -64,7 +65,7 @@ struct NodeJournal: Sendable {
     JournalHeader(
       generation: generation, identity: identity, pageSize: pageSize, chunkSize: chunkSize, incarnation: incarnation)
   }
-  /// Sets where the next frame goes, after replay.
+  /// Sets the offset and the number of the next frame after replay.
   mutating func resume(offset: UInt64, frames: UInt64) {
     self.offset = offset
     self.frames = frames
@@ -72,7 +73,7 @@ struct NodeJournal: Sendable {
 
   // MARK: Appending
 
-  /// Appends the entries as one frame, durable with the last operation.
+  /// Returns the operations that append the entries as one frame, which is durable when they have all succeeded.
   mutating func beginAppend(_ entries: [JournalEntry]) -> [StorageOperation] {
     var operations: [StorageOperation] = []
     ensure(next == nil, "two appends to the journal are in progress at once")
@@ -101,7 +102,9 @@ struct NodeJournal: Sendable {
     return size > limit && size > 2 * (state.snapshotSize + pages * InstalledPage.encodedSize)
   }
 
-  /// The next step: begin with the facts, then pages piece by piece, then the header; at last empty the old file.
+  /// Returns the operations of the next compaction step.
+  ///
+  /// The steps write the state, the page table in parts, and the header, and finally truncate the old file.
   mutating func beginCompactionStep(_ table: borrowing PageTable, pagesPerStep: Int) -> [StorageOperation] {
     ensure(!isFrameInDoubt && !isHeaderInDoubt, "the journal would be compacted before a failed write is repaired")
     if hasOldFile, compaction == nil { return [.truncate(other, to: 0), .sync(other)] }
@@ -141,7 +144,7 @@ struct NodeJournal: Sendable {
 
   // MARK: Outcome
 
-  /// Ends a job that holds what `beginAppend` gave.
+  /// Ends the job that performed the operations from `beginAppend`.
   mutating func endAppend(succeeded: Bool) {
     defer { (next, nextCompaction) = (nil, nil) }
     ensure(next != nil, "an append to the journal ended that had not begun")
@@ -151,11 +154,11 @@ struct NodeJournal: Sendable {
       if let nextCompaction { compaction = nextCompaction }
       isHeaderInDoubt = false
     } else {
-      // The copy may lack the frame: begin anew some time.
+      // The other file may lack the frame, so the compaction has to start over.
       compaction = nil
     }
   }
-  /// Ends a job that holds a compaction step.
+  /// Ends the job that performed the operations from `beginCompactionStep`.
   mutating func endCompactionStep(succeeded: Bool) {
     defer { (nextCompaction, isFinishing) = (nil, false) }
     guard let copy = nextCompaction else {

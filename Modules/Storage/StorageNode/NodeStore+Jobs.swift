@@ -1,10 +1,10 @@
 import BorealisCore
 import BorealisStorageBackend
 
-/// The background job under way: what must be done when its outcome is known.
+/// A background job in progress, with the changes to apply in memory if it succeeds.
 struct BackgroundJob: Sendable {
   var kind: BackgroundOutcome.Kind
-  /// Facts that it makes durable: the first so many that wait.
+  /// The number of facts, from the front of the queue, that the job makes durable.
   var facts = 0
   var sealed: SealedChunk?
   var retired: [UInt64] = []
@@ -13,7 +13,7 @@ struct BackgroundJob: Sendable {
 }
 
 extension NodeStore {
-  /// Pages copied by one step of the journal's compaction: half a megabyte of entries.
+  /// The number of page versions that one step of journal compaction copies, which is about 512 KiB of entries.
   private static var pagesPerStep: Int { 16384 }
 
   private func isWaiting(_ kind: BackgroundOutcome.Kind) -> Bool { waiting >> UInt16(kind.rawValue) & 1 == 1 }
@@ -22,8 +22,8 @@ extension NodeStore {
   private var nextKind: BackgroundOutcome.Kind? {
     guard job == nil else { return nil }
     if journal.isFrameInDoubt || journal.isHeaderInDoubt {
-      // Nothing else may touch the disk: what it relies on may or may not be durable. But room that the log does not
-      // use may be what this waits for.
+      // A failed journal write must be repaired first, because other jobs would depend on state that may not be
+      // durable. Releasing free log slots is allowed, because the repair may need that disk space.
       return !isWaiting(.repair) ? .repair : isWaiting(.release) || !log.wantsEmptying ? nil : .release
     }
     func can(_ kind: BackgroundOutcome.Kind, _ wanted: Bool) -> Bool { wanted && !isWaiting(kind) }
@@ -33,7 +33,7 @@ extension NodeStore {
     if can(.reserve, log.wantsReserve) { return .reserve }
     let compacts = can(
       .compaction, journal.wantsCompaction(limit: configuration.journalLimit, pages: pages.table.slotCount))
-    // Turn about, so that neither starves the other.
+    // Compaction alternates with the other jobs, so that neither starves.
     if compacts, lastKind != .compaction { return .compaction }
     if can(.seal, log.chunkToJournal != nil || log.chunkToSeal != nil) { return .seal }
     let hasPages = pages.hasStaged || !retires.isEmpty || !pages.kept.vacated.isEmpty
@@ -46,10 +46,10 @@ extension NodeStore {
   /// Whether `nextBackgroundJob` has something to do.
   package var hasBackgroundWork: Bool { nextKind != nil }
 
-  /// The next job, by urgency: facts, room for the log, sealing, pages, compaction, giving space back.
+  /// Returns the operations of the most urgent job: facts, preallocation, sealing, pages, compaction, or freeing space.
   ///
-  /// - Parameter withPages: facts as they are once the staged pages are installed and the staged chunks retired; they
-  ///   go into the same journal append, and nowhere if this is not the job that does it.
+  /// `factsWithPages` describes the state after the staged pages are installed and the staged chunks are retired. A
+  /// page job writes these facts in the same journal frame, and any other job ignores them.
   package mutating func nextBackgroundJob(withPages factsWithPages: [JournalFact] = []) -> [StorageOperation]? {
     guard let kind = nextKind else { return nil }
     var new = BackgroundJob(kind: kind)
@@ -60,7 +60,7 @@ extension NodeStore {
       operations = journal.beginAppend(facts.map { .fact($0) })
     case .reserve: operations = log.beginReserve()
     case .seal:
-      // In two jobs: the index, and once a flush has made that durable the journal entry.
+      // Sealing takes two jobs. One writes the index, and after a flush has synced it, one writes the journal entry.
       if let i = log.chunkToJournal {
         let entry = log.sealedEntry(i)
         new.sealed = entry
@@ -86,7 +86,7 @@ extension NodeStore {
     return operations
   }
 
-  /// Ends the job.
+  /// Applies the result of the current background job to the state in memory.
   package mutating func endBackgroundJob(succeeded: Bool) -> BackgroundOutcome {
     guard let done = job else { preconditionFailure("no background job is in progress") }
     job = nil
@@ -97,7 +97,7 @@ extension NodeStore {
       journal.endAppend(succeeded: succeeded)
       if succeeded {
         settle(done.facts)
-        // The journal takes frames again: those that come now must not be overtaken by what relies on them.
+        // The journal is writable again. Facts resume at once, so that work that depends on them cannot go first.
         waiting &= ~(1 << UInt16(BackgroundOutcome.Kind.facts.rawValue))
       }
     case .reserve: log.endReserve()
@@ -130,7 +130,7 @@ extension NodeStore {
         for fact in done.factsWithPages { journal.state.apply(fact) }
         outcome.retired = done.retired
       } else {
-        // They may count on pages of the job that failed.
+        // The retirements staged meanwhile may depend on pages of the failed job.
         retires.removeAll()
       }
     case .compaction: journal.endCompactionStep(succeeded: succeeded)

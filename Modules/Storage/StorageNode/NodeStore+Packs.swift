@@ -14,7 +14,7 @@ import BorealisWire
 
 /// The pack that is being filled.
 struct PagePack: Sendable {
-  /// How far `bytes` have come.
+  /// The progress of writing `bytes`.
   enum Phase: Sendable {
     case open
     /// The log lane is writing them.
@@ -51,7 +51,7 @@ extension NodeStore {
     return hasGrown && pack.phase == .open && pack.bytes.count < max(log.chunkSize / 32, 4 * configuration.pageSize)
   }
 
-  /// Opens a pack if none has room; returns whether the next version can go to one.
+  /// Opens a new pack if the current one is full, and returns whether the next version can go to a pack.
   mutating func preparePack() -> Bool {
     // A frame that may be durable can refer to a slot that looks unused.
     guard usesPacks, !journal.isFrameInDoubt, !journal.isHeaderInDoubt else { return false }
@@ -121,7 +121,7 @@ extension NodeStore {
     let sync = log.beginSync()
     return configuration.plantedBug == .installUnsyncedPack && log.flight?.sealing == [] ? [write] : [write] + sync
   }
-  /// Ends that job; after a failure, it returns the outcome of the staged versions, which are all forgotten.
+  /// Ends the write of a pack; on failure, it discards all staged versions and returns the outcome of a failed job.
   mutating func endPackWrite(succeeded: Bool) -> BackgroundOutcome? {
     _ = log.endFlush(succeeded: succeeded)
     pack.phase = .written
@@ -133,7 +133,7 @@ extension NodeStore {
     endPackJob()
     return BackgroundOutcome(kind: .pages, succeeded: false)
   }
-  /// Continues behind the records of a job that has ended, even if it failed, because its frame may be durable.
+  /// Advances past the records of a job that has ended, even if it failed, because its journal frame may be durable.
   mutating func endPackJob() {
     pack.offset += pack.bytes.count
     pack.bytes.removeAll(keepingCapacity: true)

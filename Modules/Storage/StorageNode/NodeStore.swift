@@ -2,29 +2,28 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// Sizes of a node's durable structures.
+/// The sizes and limits of a node's log, journal and page store.
 package struct NodeStoreConfiguration: Sendable, Hashable {
-  /// Bytes of a page, the same for the whole volume.
+  /// The size of a page in bytes, which is the same for the whole volume.
   package var pageSize: Int
-  /// Bytes of a chunk of the log; raised to what the largest record needs, rounded up to 4 KiB.
+  /// The size of a log chunk in bytes, which is fixed at formatting.
   ///
-  /// Fixed when the backend is formatted.
+  /// It is raised to hold two records of maximum size, and rounded up to 4 KiB.
   package var chunkSize: Int
-  /// Bytes that the log may take; at least four chunks.
+  /// The maximum size of the log in bytes, which is raised to at least four chunks.
   ///
-  /// A further eighth (at least two chunks) is kept for `.repair`.
+  /// A further eighth, and at least two chunks, is reserved for `.repair`.
   package var logLimit: UInt64
-  /// Bytes of indexes of sealed chunks kept in memory.
+  /// The size of the cache for the indexes of sealed chunks, in bytes.
   package var indexMemory: Int
-  /// Changes of a page that are worth a version of it; at least 16.
+  /// The number of changes to a page after which another version of it is stored; at least 16.
   package var changesPerVersion: Int
-  /// The journal is compacted when it is above this and above twice its live size.
+  /// The journal is compacted when it exceeds both this number of bytes and twice the size of its live contents.
   package var journalLimit: Int
   /// Whether new page versions go to packs, which the log lane writes: see `NodeStore+Packs`.
   package var packsPages = false
-  /// A deliberate bug: `tornTailAccepted` lives here.
+  /// A deliberate bug, which tests use to verify the simulator's checks.
   package var plantedBug: PlantedBug?
-  /// Makes a configuration.
   package init(
     pageSize: Int, chunkSize: Int = 16 << 20, logLimit: UInt64 = 1 << 30, indexMemory: Int = 8 << 20,
     changesPerVersion: Int = 2048, journalLimit: Int = 1 << 20, plantedBug: PlantedBug? = nil
@@ -39,111 +38,107 @@ package struct NodeStoreConfiguration: Sendable, Hashable {
   }
 }
 
-/// What opening found out of the ordinary.
+/// The findings from opening a node's files.
 package struct OpeningReport: Sendable, Hashable {
   /// Whether the backend was empty and has been formatted.
   package var wasFormatted = false
-  /// Parts of the log that are damaged for certain (not a torn tail): their records must come from peers again.
+  /// The corrupt parts of the log, excluding a torn last write; their records must be fetched from peers.
   package var damagedLog: [DamagedRange] = []
-  /// Whether the log's last flush was torn and has been cut.
+  /// Whether the log's last flush was torn and has been discarded.
   package var cutTornTail = false
-  /// Highest VDL that a flush block of the unsealed chunks carries.
+  /// The highest VDL in the flush blocks of the unsealed chunks.
   package var knownVDL = LSN.zero
-  /// Records indexed by scanning unsealed chunks.
+  /// The number of records indexed by scanning unsealed chunks.
   package var scannedRecords = 0
 }
 
-/// A damaged part of the log file.
+/// A corrupt part of the log file.
 package struct DamagedRange: Sendable, Hashable {
-  /// The chunk.
+  /// The sequence number of the chunk.
   package var chunk: UInt64
-  /// Bytes of the log file.
+  /// The byte range in the log file, which is empty if the whole chunk is missing.
   package var range: Range<UInt64>
 }
 
-/// Why bytes are added to the log: decides how full it may be.
+/// The origin of staged records, which determines how much of the log they may fill.
 package enum StagePurpose: Sendable, Hashable {
-  /// From the writer: up to `logLimit`.
+  /// Records from the writer, which may fill the log up to `logLimit`.
   case append
-  /// From a peer, filling a gap just above SCL: may use the room kept for it, else a full log could never drain.
+  /// Records from a peer that fill a gap above the SCL.
+  ///
+  /// They may use the reserve, because a full log with a gap could otherwise never be coalesced.
   case repair
 }
 
-/// What a background job did, once its outcome is known.
+/// The result of a background job.
 package struct BackgroundOutcome: Sendable, Hashable {
-  /// Which work it was.
   package enum Kind: UInt8, Sendable, Hashable, CaseIterable {
-    /// Facts into the journal.
+    /// Appends the queued facts to the journal.
     case facts
-    /// Space for the log, ahead of need.
+    /// Preallocates space for the log.
     case reserve
-    /// A full chunk's index to its end.
+    /// Writes the index of a full chunk, or records the sealed chunk in the journal.
     case seal
-    /// Page versions, and chunks retired with them.
+    /// Installs page versions, and retires chunks atomically with them.
     case pages
-    /// A step of the journal's compaction.
+    /// Performs one step of journal compaction.
     case compaction
-    /// Space given back.
+    /// Returns unused space to the file system.
     case release
-    /// The journal's last frame once more, after a failure (with the facts that wait).
+    /// Overwrites a journal frame whose write has failed, using the queued facts.
     case repair
   }
-  /// Which work it was.
   package var kind: Kind
-  /// Whether it succeeded.
+  /// Whether the job succeeded.
   ///
-  /// Failed facts stay queued and seals are tried again; page installs and retirements of a
-  /// failed job are forgotten: stage them again (installs are idempotent).
+  /// After a failure, facts stay queued and sealing is retried. Page versions and retirements are discarded, and the
+  /// caller must stage them again. Installing a version is idempotent.
   package var succeeded: Bool
-  /// Pages installed, replaced or dropped.
+  /// The number of page versions installed or freed.
   package var pages = 0
-  /// The chunk that was sealed, if so.
+  /// The sequence number of the chunk that was sealed, if any.
   package var sealed: UInt64?
-  /// The chunks that were retired, if so.
+  /// The sequence numbers of the chunks that were retired.
   package var retired: [UInt64] = []
 }
 
-/// The durable state of one storage node: log, journal, pages.
+/// The durable state of one storage node: its log, its pages, and a journal of its metadata.
 ///
-/// Knows nothing of quorums. Reads go to the backend at once; everything written comes out as operations, in two lanes.
-/// In each lane at most one job is under way: `next…` gives nil until `end…` has been called for it.
+/// The store is independent of the quorum protocol. After opening, it never writes to the backend itself. Changes are
+/// *staged* in memory and returned as jobs for the caller to perform. There are two queues of jobs, called *lanes*, and
+/// each has at most one job in progress: `next…` returns nil until `end…` has been called for that job.
 ///
-///     log lane        nextFlush() -> operations; endFlush(succeeded:) -> FlushedBlock; insert(...) each;
-///     recycle(block) background      nextBackgroundJob() -> operations; endBackgroundJob(succeeded:) ->
-///     BackgroundOutcome
+///     log lane          nextFlush, endFlush, log.insert for each record, log.recycle
+///     background lane   nextBackgroundJob, endBackgroundJob
 ///
-/// After a failed background job that kind of work waits for `retryBackground()`; call it on a tick.
+/// After a background job fails, jobs of its kind are suspended until `retryBackground()` is called from a tick.
 package struct NodeStore: ~Copyable, Sendable {
-  /// The log and its indexes: look-ups are methods of this.
   package var log: LogStore
-  /// The pages and their index: look-ups are methods of this.
   package var pages: PageStore
-  /// The journal; `journal.state` is what is durable.
   var journal: NodeJournal
-  /// What opening found.
   package let opening: OpeningReport
 
   let configuration: NodeStoreConfiguration
-  /// Facts that wait for the journal, in order.
+  /// The facts that are queued for the journal, in order.
   var facts: [JournalFact] = []
   /// Every fact with a ticket up to here is durable.
   package internal(set) var durableTicket: UInt64 = 0
   var pack = PagePack()
-  /// Chunks to retire with the next pages.
+  /// The chunks that the next page job retires.
   var retires: [UInt64] = []
-  /// The background job under way.
+  /// The background job in progress.
   var job: BackgroundJob?
-  /// Kinds of work that failed and wait for `retryBackground`.
+  /// One bit for each kind of job that has failed and is suspended until `retryBackground`.
   var waiting: UInt16 = 0
   var lastKind: BackgroundOutcome.Kind?
 
-  /// Formats an empty backend, else opens what is there: replays the journal, scans the chunks that are not sealed.
+  /// Formats an empty backend, or opens an existing one by replaying the journal and scanning the unsealed chunks.
   ///
-  /// Syncs all files first: what a killed process left in the system's cache must not be counted and then lost. Throws
-  /// `.cannotOpen` where the files are another node's, volume's or page size's, `.inputOutput` where the journal is
-  /// damaged: then the node must be replaced, because a promise may be lost.
+  /// All files are synced first, because data that a killed process left in the page cache must not be treated as
+  /// durable and then lost. `incarnation` is the disk identifier to store if the backend is formatted.
   ///
-  /// - Parameter incarnation: the number that formatting writes down.
+  /// The call throws `.cannotOpen` if the files have a different node ID, volume ID or page size. It throws
+  /// `.inputOutput` if the journal is corrupt; the node must then be replaced, because it may have lost a promise.
   package init(
     node: NodeID, volume: VolumeID, backend: any StorageBackend, configuration: NodeStoreConfiguration,
     incarnation: UInt64 = 0
@@ -165,7 +160,7 @@ package struct NodeStore: ~Copyable, Sendable {
       }
       journal = found
     } else {
-      // Formatting writes the header last: without one there is nothing, or there was damage.
+      // Formatting writes the header last. Without a header, the files are therefore either empty or corrupt.
       for file in [StorageFile.log, .pages] where try backend.size(of: file).value > 0 {
         throw StorageBackendError(
           .inputOutput, operation: "open", file: .journalA,
@@ -191,11 +186,10 @@ package struct NodeStore: ~Copyable, Sendable {
 
   /// The facts that are durable: epoch, configurations, truncation list, retention, segment facts.
   package var state: JournalState { journal.state }
-  /// Queues a fact for the journal; returns its ticket.
+  /// Queues a fact for the journal and returns its ticket.
   ///
-  /// It is durable when `durableTicket` has reached the ticket, and
-  /// only then shows in `state`. All facts queued when a job begins become durable together or not at all. A durable
-  /// truncation list becomes `log.truncation` by itself.
+  /// The fact is durable when `durableTicket` reaches the ticket, and only then appears in `state`. All facts that are
+  /// queued when a job begins become durable atomically. A durable truncation list is copied to `log.truncation`.
   package mutating func record(_ fact: JournalFact) -> UInt64 {
     facts.append(fact)
     return durableTicket + UInt64(facts.count)
@@ -203,17 +197,19 @@ package struct NodeStore: ~Copyable, Sendable {
 
   // MARK: Log lane
 
-  /// Copies `count` encoded records of one group into the next flush; returns a ticket, nil when the log is full.
+  /// Copies `count` encoded records of one group into the next flush, and returns a ticket.
   ///
-  /// The records must have been verified and be no longer than `log.recordLengthMax` each (nil is returned otherwise).
-  /// The ticket is complete when a `FlushedBlock` says `completedTicket` >= it; a batch may be split over two blocks.
+  /// The caller must have verified the records. The result is nil if the log is full or a record is longer than
+  /// `log.recordLengthMax`. A batch may be split across blocks, and is complete when the `completedTicket` of a
+  /// `FlushedBlock` reaches its ticket.
   package mutating func stage(_ bytes: [UInt8], range: Range<Int>, count: Int, purpose: StagePurpose) -> UInt64? {
     log.stage(bytes, range: range, count: count, purpose: purpose)
   }
   /// Whether the log lane has something to do: staged records, a pack, or a full chunk's index that waits for a sync.
   package var hasFlush: Bool { log.hasFlush || pack.wantsWrite && log.flight == nil }
-  /// Everything staged (as far as it fits in the chunk) as one flush block; nil when nothing is staged, a flush is
-  /// under way, or the log has no free slot.
+  /// Returns the operations that write the staged records as one flush block, as far as they fit in the chunk.
+  ///
+  /// The result is nil if there is nothing to write or sync, a flush is in progress, or the log has no free slot.
   package mutating func nextFlush(knownVDL: LSN) -> [StorageOperation]? {
     let operations = log.beginFlush(knownVDL: knownVDL)
     if let slot = log.active?.slot, configuration.plantedBug == nil {
@@ -223,18 +219,19 @@ package struct NodeStore: ~Copyable, Sendable {
   }
   /// Ends the flush.
   ///
-  /// On success insert the records that you accept, *then* `recycle` the block, before the next
-  /// `nextFlush`. On failure the block's records are dropped (its tickets will never be durable).
+  /// On success, the caller must insert the records that it accepts and then `recycle` the block, before it calls
+  /// `nextFlush` again. On failure, the block's records are dropped, and their tickets never become durable.
   package mutating func endFlush(succeeded: Bool) -> FlushedBlock { log.endFlush(succeeded: succeeded) }
 
   // MARK: Background lane
 
   /// Stages a new version of a page for the next background job.
   ///
-  /// `image` may leave trailing zeros out; nil: the page is
-  /// absent from `lsn` on (a tombstone). Returns false when enough is staged or the pages of a job are under way: then
-  /// run the job first. Versions that neither are the newest nor visible at a pin are freed by the same job; a version
-  /// of the same LSN is replaced (that is how damage is repaired).
+  /// `image` may omit trailing zeros. A nil image is a tombstone, which marks the page as absent from `lsn` on. The
+  /// same job frees the versions that are neither the newest nor visible at one of the pinned read points in `pins`. A
+  /// version with the same LSN is replaced, which is how corruption is repaired.
+  ///
+  /// Returns false if the job is full or a page job is in progress; the caller must retry after that job.
   package mutating func stagePage(
     _ group: ProtectionGroupID, _ page: PageID, lsn: LSN, image: UnsafeRawBufferPointer?, pins: [LSN]
   ) -> Bool {
@@ -243,30 +240,30 @@ package struct NodeStore: ~Copyable, Sendable {
     }
     return stagePacked(packedRecord(image, group, page, lsn: lsn), group, page, lsn: lsn)
   }
-  /// Stages the removal of every version of a page, pinned or not.
+  /// Stages the removal of every version of a page, whether or not it is pinned.
   ///
-  /// Only correct where no pin needs one and no record of
-  /// the page at or below the discard is left in other chunks (see `LogStore.hasRecords`); else stage a tombstone.
-  /// Returns false as `stagePage` does.
+  /// This is correct only if no pin needs a version, and no other chunk has a record of the page at or below the
+  /// discard record (see `LogStore.hasRecords`). Otherwise the caller must stage a tombstone. Returns false as
+  /// `stagePage` does.
   package mutating func stageDrop(_ group: ProtectionGroupID, _ page: PageID) -> Bool {
     pages.stageDrop(group, page)
   }
-  /// Frees a sealed chunk together with the pages staged so far (one journal append: both or neither).
+  /// Retires a sealed chunk in the same journal frame that installs the staged pages.
   ///
-  /// Forgotten, like
-  /// the pages, when that job or a pages job under way fails.
+  /// The request is discarded, like the pages, if that job or a page job in progress fails.
   package mutating func stageRetire(_ sequence: UInt64) {
     if log.isSealed(sequence), !retires.contains(sequence) { retires.append(sequence) }
   }
-  /// Whether a chunk is full and its sealing has not begun: record `.segment` facts now, so that opening need not walk
-  /// it.
+  /// Whether a full chunk is waiting to be sealed.
+  ///
+  /// The caller should record `.segment` facts first, so that startup need not follow back-links through the chunk.
   package var wantsSealing: Bool { log.chunkToSeal != nil }
-  /// Lets work that failed be tried again.
+  /// Resumes the kinds of jobs that were suspended after a failure.
   package mutating func retryBackground() { waiting = 0 }
 
-  /// What is wrong in the structures; empty when nothing is.
+  /// Returns a description of each violated invariant.
   ///
-  /// Walks everything: for tests and the simulator.
+  /// It visits all structures, and is intended for tests and the simulator.
   package func checkInvariants() -> [String] {
     var wrong = log.checkInvariants() + pages.table.checkInvariants()
     let sealed = log.chunks.filter(\.isSealed).map(\.sequence)

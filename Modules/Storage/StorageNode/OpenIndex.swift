@@ -1,11 +1,12 @@
 import BorealisCore
 import BorealisWire
 
-/// The index of a chunk that is still being filled, or is full and not sealed yet.
+/// The in-memory index of the records in a log chunk that has not been sealed yet.
 ///
-/// Entries stand in the order of insertion. By group: entry numbers in LSN order (nearly always appended). By page: an
-/// open-addressing table to the page's newest entry, and from each entry to the next older one of its page. Nothing is
-/// allocated per record; `removeAll` keeps the buffers.
+/// Entries are stored in insertion order. For lookups by group, each group has a list of entry numbers in LSN order, to
+/// which inserts nearly always append. For lookups by page, an open-addressing hash table points to the page's newest
+/// entry, and each entry links to the next older one. No memory is allocated per record, and `removeAll` keeps the
+/// buffers.
 struct OpenIndex: Sendable {
   /// The records of one group.
   struct Run: Sendable {
@@ -22,19 +23,18 @@ struct OpenIndex: Sendable {
   private(set) var runs: [Run] = []
   /// The number of compressed images, and the bytes of their payloads.
   private var compressed = (count: 0, bytes: 0)
-  /// For each entry the next older one of its page.
+  /// For each entry, the number of the next older entry of the same page.
   private var older: [UInt32] = []
-  /// For each entry that is a page's newest: how many the page has.
+  /// For the newest entry of each page, the number of entries that the page has.
   private var depths: [UInt32] = []
-  /// How many entries the page has that `insert` added one to last.
+  /// The number of entries of the page to which `insert` last added one.
   private(set) var lastDepth: UInt32 = 0
-  /// Newest entry of a page; `none` where empty.
-  ///
-  /// A power of two.
+  /// The hash table of each page's newest entry; its size is a power of two, and empty buckets hold `none`.
   private var table: [UInt32]
   private var pageCount = 0
-  /// A bit for each page, by its hash: says without a look at the table that a page has no records, as most have none
-  /// that a scan asks about.
+  /// A bitmap over page hashes that excludes pages without probing the table.
+  ///
+  /// Most pages that a scan reads have no records in the chunk.
   private var marks = [UInt64](repeating: 0, count: 1024)
   private var lastRun = 0
 
@@ -46,7 +46,7 @@ struct OpenIndex: Sendable {
   /// The bytes by which the compressed images are smaller than their pages.
   func savedBytes(pageSize: Int) -> Int { max(0, compressed.count * pageSize - compressed.bytes) }
 
-  /// Forgets all entries, keeps the memory.
+  /// Removes all entries and keeps the allocated memory.
   mutating func removeAll() {
     entries.removeAll(keepingCapacity: true)
     older.removeAll(keepingCapacity: true)
@@ -59,14 +59,14 @@ struct OpenIndex: Sendable {
     lastRun = 0
   }
 
-  /// The number of the group's run.
+  /// Returns the index of the group in `runs`.
   func run(of group: ProtectionGroupID) -> Int? {
     if lastRun < runs.count, runs[lastRun].group == group { return lastRun }
     for i in runs.indices where runs[i].group == group { return i }
     return nil
   }
 
-  /// First place in the run's order whose LSN is above `lsn`.
+  /// Returns the first position in the run's `order` whose LSN is above `lsn`.
   private func upperBound(_ run: Int, _ lsn: LSN) -> Int {
     var (low, high) = (0, runs[run].order.count)
     while low < high {
@@ -78,7 +78,7 @@ struct OpenIndex: Sendable {
 
   /// Adds a record.
   ///
-  /// Where the LSN is there already the entry is replaced (its older copy may be damaged), and the result is false.
+  /// If the LSN is already indexed, its entry is replaced, as the older copy may be corrupt, and the result is false.
   @discardableResult mutating func insert(_ entry: RecordEntry) -> Bool {
     let number = UInt32(truncatingIfNeeded: entries.count)
     if let found = run(of: entry.group) {
@@ -95,7 +95,7 @@ struct OpenIndex: Sendable {
       if at > 0 {
         let before = Int(runs[lastRun].order[at - 1])
         if entries[before].lsn == entry.lsn {
-          // One LSN has one content (I3), so its page is the same and the links stay right.
+          // Records with the same LSN are identical (protocol invariant I3), so the page's links remain valid.
           if entries[before].page == entry.page { entries[before] = entry }
           return false
         }
@@ -112,7 +112,7 @@ struct OpenIndex: Sendable {
     return true
   }
 
-  /// Threads the newest entry onto its page's list, which descends by LSN.
+  /// Links a new entry into its page's list, which is in descending LSN order.
   private mutating func link(_ entry: RecordEntry, _ number: UInt32) {
     if pageCount * 2 >= table.count { grow() }
     let place = find(entry.group, entry.page)
@@ -139,12 +139,12 @@ struct OpenIndex: Sendable {
     depths.append(lastDepth)
   }
 
-  /// Where a page's mark stands; by other bits of the hash than its place in the table.
+  /// Returns the position of a page's bit in `marks`, using different hash bits than the table does.
   private func mark(_ group: ProtectionGroupID, _ page: PageID) -> (word: Int, bit: UInt64) {
     let hash = pageHash(group, page) >> 40
     return (Int(hash >> 6 & 1023), 1 << (hash & 63))
   }
-  /// The page's place in the table: its own, or the empty one where it would go.
+  /// Returns the page's bucket in the table, or the empty bucket in which it would be inserted.
   private func find(_ group: ProtectionGroupID, _ page: PageID) -> Int {
     let mask = table.count - 1
     var place = Int(truncatingIfNeeded: pageHash(group, page)) & mask
@@ -165,9 +165,8 @@ struct OpenIndex: Sendable {
     }
   }
 
-  // MARK: Look-ups
+  // MARK: Lookups
 
-  /// The entry of a record.
   func entry(_ group: ProtectionGroupID, _ lsn: LSN) -> RecordEntry? {
     guard let run = run(of: group), lsn <= runs[run].maxLSN, lsn >= runs[run].minLSN else { return nil }
     let at = upperBound(run, lsn)
@@ -215,14 +214,14 @@ struct OpenIndex: Sendable {
     }
     if result.count > start + 1 { result[start...].reverse() }
   }
-  /// What the chunk holds, by group, ascending.
+  /// Returns a summary of each group's records, ordered by group.
   func summary() -> [ChunkGroup] {
     runs.map {
       ChunkGroup(
         group: $0.group, minLSN: $0.minLSN, maxLSN: $0.maxLSN, count: UInt32($0.order.count), bytes: $0.bytes)
     }.sorted { $0.group < $1.group }
   }
-  /// All entries by group, then LSN.
+  /// Returns all entries, ordered by group and LSN.
   func sorted() -> [RecordEntry] {
     var result: [RecordEntry] = []
     result.reserveCapacity(entries.count)
@@ -232,7 +231,7 @@ struct OpenIndex: Sendable {
     return result
   }
 
-  /// What is wrong in the index; empty when nothing is.
+  /// Returns a description of each violated invariant.
   func checkInvariants() -> [String] {
     var wrong: [String] = []
     var total = 0

@@ -1,8 +1,8 @@
 import BorealisCore
 
-/// The header before each page image.
+/// The header that precedes each page image in the page file.
 ///
-/// The byte table is in `Documentation/Internals/Formats-Node.md`.
+/// `Documentation/Internals/Formats-Node.md` specifies the layout.
 struct PageSlot: Hashable, Sendable {
   static let magic: UInt32 = 0x5350_4C42  // "BLPS"
   static let version: UInt16 = 1
@@ -13,7 +13,7 @@ struct PageSlot: Hashable, Sendable {
   var lsn: LSN
   var isAbsent: Bool
 
-  /// A whole slot: header and image.
+  /// Returns the bytes of a slot: the header, and the image padded with zeros.
   func encoded(_ image: UnsafeRawBufferPointer, pageSize: Int, identity: StoreIdentity) -> [UInt8] {
     precondition(image.count <= pageSize)
     var b = [UInt8](repeating: 0, count: Self.headerSize + pageSize)
@@ -40,7 +40,7 @@ struct PageSlot: Hashable, Sendable {
     let head = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: raw[0..<60]))
     return CRC32C.checksum(UnsafeRawBufferPointer(rebasing: raw[headerSize...]), seed: head)
   }
-  /// Checks a whole slot.
+  /// Verifies the header and the image of a slot, and returns the header.
   static func decode(
     _ bytes: UnsafeRawBufferPointer, pageSize: Int, identity: StoreIdentity
   ) throws(DecodeError) -> PageSlot {

@@ -1,33 +1,34 @@
 import BorealisCore
 import BorealisStorageBackend
 
-// Versions ahead of read points: pages as they were at some record that may not be folded yet.
+// The storage of versions ahead of read points, which are cached page images as of an LSN that may be above PGMRPL and
+// therefore cannot be coalesced yet (see `StorageNode+Ahead`).
 //
-// They stand beside the versions that folding makes, under a group number of their own: whatever deals with those need
-// not know them, and a program that does not know them drops them as pages of a group that it has no segment of. They
-// only save work. Any of them may go at any time.
+// They are stored beside the coalesced versions, under the group's ID with the highest bit set. Code that handles
+// coalesced versions can therefore ignore them, and a release that does not know them drops them as pages of an unknown
+// group. They are only an optimization, and any of them may be dropped at any time.
 
 extension ProtectionGroupID {
   private static let aheadBit: UInt32 = 1 << 31
-  /// The number under which this group's versions ahead of read points are stored.
+  /// The ID under which this group's versions ahead of read points are stored.
   var ahead: ProtectionGroupID { ProtectionGroupID(value | Self.aheadBit) }
-  /// Whether this is such a number, and no group's.
+  /// Whether this is such an ID rather than that of a real group.
   var isAhead: Bool { value & Self.aheadBit != 0 }
-  /// The group that such a number belongs to.
+  /// The real group to which such an ID belongs.
   var ofAhead: ProtectionGroupID { ProtectionGroupID(value & ~Self.aheadBit) }
 }
 
 extension PageStore {
-  /// LSN of the newest version ahead of read points in `(after, bound]`; nil where there is none.
+  /// Returns the LSN of the newest version ahead of read points in `(after, bound]`, if any.
   func aheadVersion(_ group: ProtectionGroupID, _ page: PageID, after: LSN, atOrBelow bound: LSN) -> LSN? {
     guard table.aheadSlots > 0, let slot = slot(group.ahead, page, atOrBelow: bound) else { return nil }
     let lsn = table.lsn(slot)
     return lsn > after ? lsn : nil
   }
 
-  /// Stages one more version ahead of read points, and leaves those that there are; false where that must wait.
+  /// Stages an additional version ahead of read points, or returns false if that has to wait for a later job.
   ///
-  /// - Parameter image: nil where the page is absent as of `lsn`.
+  /// `image` is nil if the page is absent as of `lsn`.
   mutating func stageAhead(_ key: Key, lsn: LSN, image: UnsafeRawBufferPointer?) -> Bool {
     let group = key.group.ahead
     let place = Key(group: group, page: key.page)
@@ -44,7 +45,7 @@ extension PageStore {
     return true
   }
 
-  /// Stages the release of a page's versions ahead of read points in `range`; not while a job is under way.
+  /// Stages the removal of a page's versions ahead of read points in `range`, unless a page job is in progress.
   mutating func stageAheadDrop(_ key: Key, _ range: ClosedRange<LSN>) {
     guard table.aheadSlots > 0, flight == nil else { return }
     var at = table.head(key.group.ahead, key.page)

@@ -2,30 +2,31 @@ import BorealisCore
 import BorealisStorageBackend
 
 extension PageStore {
-  /// Whether anything waits for a job.
+  /// Whether any version or removal is staged for the next page job.
   var hasStaged: Bool { !staged.isEmpty || !stagedFrees.isEmpty }
 
-  /// See `NodeStore.stagePage`.
+  /// Stages a page version, as described at `NodeStore.stagePage`.
   ///
-  /// - Parameter record: the version is this record in the log, and there is no `image`.
+  /// If `record` is given, the version is that record in the log file, and `image` is nil.
   mutating func stage(
     _ group: ProtectionGroupID, _ page: PageID, lsn: LSN, image: UnsafeRawBufferPointer?,
     record: RecordPlace? = nil, pins: [LSN]
   ) -> Bool {
-    // While a job is under way the versions that it frees are not settled.
+    // While a job is in progress, it is unknown whether the versions that it frees will remain.
     guard flight == nil, stagedBytes < Self.stagedBytesMax else { return false }
     let key = Key(group: group, page: page)
     let place = stagedPlaces[key]
     if let place {
       let earlier = staged[place].installed.lsn
       if lsn < earlier { return true }
-      // Its slot was chosen for where its bytes are.
+      // The staged slot was allocated for either the page file or the log file. Only the former can be overwritten.
       guard record == nil, staged[place].installed.record == nil else { return false }
-      // A pin between the two needs both: the earlier one must be installed first.
+      // A pinned read point between the two versions needs the earlier one, which must be installed first.
       for pin in pins where earlier <= pin && pin < lsn { return false }
       for slot in staged[place].freed { freeing.remove(slot) }
     }
-    // Newest first: the versions there are (those that go in this job anyway left out), and where the new one comes.
+    // Walk the installed versions from the newest, skipping those that this job already frees, to find the ones that
+    // the new version supersedes.
     var newer: LSN?
     var freed: [UInt32] = []
     var above = lsn
@@ -43,7 +44,7 @@ extension PageStore {
       }
     }
     if let newer, !Self.isPinned(lsn, below: newer, pins) {
-      // Nobody will ever see it; what was staged before stays.
+      // No read could see the new version, so it is dropped, and any previously staged version stays.
       if let place { freeing.formUnion(staged[place].freed) }
       return true
     }
@@ -69,7 +70,7 @@ extension PageStore {
     PageSlot(group: group, page: page, lsn: lsn, isAbsent: image == nil).encoded(
       image ?? UnsafeRawBufferPointer(start: nil, count: 0), pageSize: pageSize, identity: identity)
   }
-  /// Whether a pin sees the version at `lsn` although there is one at `above`.
+  /// Returns whether a pinned read point needs the version at `lsn`, given that the next version is at `above`.
   private static func isPinned(_ lsn: LSN, below above: LSN, _ pins: [LSN]) -> Bool {
     for pin in pins where lsn <= pin && pin < above { return true }
     return false
@@ -86,10 +87,10 @@ extension PageStore {
     return true
   }
 
-  /// Stages the release of older versions that pins kept and `pins` no longer need, looking at `limit` slots from
-  /// `cursor`, which is 0 again at the end.
+  /// Stages the removal of old versions that `pins` no longer need, checking `limit` slots from `cursor`.
   ///
-  /// - Parameter gcPoints: for each group of versions ahead of read points up to where nobody needs them.
+  /// The cursor wraps to 0 at the end. Versions ahead of read points are removed unless they are above their group's
+  /// LSN in `gcPoints`.
   package mutating func stagePrune(
     pins: [LSN], ahead gcPoints: [(group: ProtectionGroupID, lsn: LSN)] = [], cursor: inout Int, limit: Int
   ) {
@@ -103,7 +104,7 @@ extension PageStore {
         if !isNeeded, freeing.insert(slot).inserted { stagedFrees.append(slot) }
         continue
       }
-      // From the newest version of a page only, so that each list is walked once.
+      // Start only at a page's newest version, so that each list is walked once.
       guard let page = table.contents(slot), table.head(page.group, page.page) == slot,
         stagedPlaces[Key(group: page.group, page: page.page)] == nil
       else { continue }
@@ -124,7 +125,7 @@ extension PageStore {
 
   // MARK: Jobs
 
-  /// What to write and sync before the journal entries, and the entries.
+  /// Returns the operations that make the staged versions durable, and the journal entries to append after them.
   mutating func beginJob() -> (operations: [StorageOperation], entries: [JournalEntry]) {
     ensure(flight == nil, "two jobs write pages at once")
     var operations = writes()
@@ -143,12 +144,12 @@ extension PageStore {
     freeing.removeAll(keepingCapacity: true)
     flight = (installs, frees)
     var entries: [JournalEntry] = []
-    // Frees first: in replay a slot may be freed and, in a later frame, taken again, never the other way round.
+    // The freed slots come first. In replay, a slot must be freed before it is reused, which only a later frame does.
     if !frees.isEmpty { entries.append(.slotsFreed(frees)) }
     if !installs.isEmpty { entries.append(.pagesInstalled(installs)) }
     return (operations, entries)
   }
-  /// The writes of the staged versions, in the order of the file; neighbours are one.
+  /// Returns the writes of the staged versions in file order, merging adjacent slots into one write.
   private func writes() -> [StorageOperation] {
     let order = staged.indices.filter { staged[$0].installed.record == nil }
       .sorted { staged[$0].installed.slot < staged[$1].installed.slot }
@@ -165,13 +166,13 @@ extension PageStore {
     }
     return operations
   }
-  /// The entries are durable (or not); returns the number of versions installed and freed.
+  /// Updates the page table after a job, and returns the number of versions installed and freed.
   mutating func endJob(succeeded: Bool) -> Int {
     guard let (installs, frees) = flight else { return 0 }
     flight = nil
     if succeeded {
       for page in installs { if let place = page.record { kept.add(page.slot, at: place) } }
-      // The lowest one last: it is taken first, so that the next job writes neighbours side by side.
+      // Free slots are reused lowest first, so that the next job can write adjacent slots together.
       for slot in frees.sorted(by: >) {
         ensure(table.contents(slot) != nil, "a page version was freed twice")
         let place = table.record(slot)
@@ -186,16 +187,17 @@ extension PageStore {
     return 0
   }
 
-  // MARK: Giving space back
+  // MARK: Releasing disk space
 
-  /// Whether enough slots have become free to look for space to give back.
+  /// Whether enough slots have been freed to search for disk space to release.
   var wantsRelease: Bool {
     if table.isReleasing { return true }
     let bytes = table.freedSlots * slotSize
     return bytes >= 256 << 10 && bytes >= table.slotCount * slotSize / 16
   }
-  /// Cuts the file after its last slot in use, and gives back runs of at least 64 KiB; with little room on the disk
-  /// each free slot: pages that went together need not have stood together.
+  /// Returns the operations that truncate the file after its last used slot and release free runs of at least 64 KiB.
+  ///
+  /// On a nearly full disk, every free slot is released, because pages that were removed together need not be adjacent.
   mutating func beginRelease() -> [StorageOperation] {
     let least = hasLittleRoom ? 1 : ((64 << 10) + slotSize - 1) / slotSize
     var operations: [StorageOperation] = []

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// A version of a page that the page store gave.
+/// Describes a page version that was read from the page store.
 package struct StoredPage: Hashable, Sendable {
   /// LSN of the last record in the image.
   package var lsn: LSN
@@ -10,28 +10,27 @@ package struct StoredPage: Hashable, Sendable {
   package var isAbsent: Bool
 }
 
-/// What a step of the scrub found.
+/// The result of verifying one page slot.
 package enum ScrubResult: Hashable, Sendable {
-  /// A good slot, an empty one, or one that was superseded.
+  /// The slot is intact or holds no installed version.
   case good
-  /// The slot's bytes are not this page version: fetch it from a peer and stage it again with the same or a higher LSN.
+  /// The page version is corrupt, and must be fetched from a peer and staged with the same or a higher LSN.
   case damaged(ProtectionGroupID, PageID, LSN)
-  /// All slots have been visited: begin again at 0.
+  /// All slots have been visited, and the next pass starts at 0.
   case end
 }
 
-/// Slots of page images, and the index from page to slot.
+/// Stores a node's page versions in fixed-size slots of the page file, and never overwrites a live version.
 ///
-/// Only installed versions are seen.
-///
-/// A version is written to a free slot, synced, and only then installed by a journal frame, which also frees what it
-/// supersedes; a freed slot is used again only after that frame is durable. A version may also be a record in the log,
-/// which a frame installs where it is (`LogStore+Loads`, `NodeStore+Packs`).
+/// A version is written to a free slot and synced. A journal frame then *installs* it and frees the versions that it
+/// supersedes. Lookups see only installed versions, and a freed slot is reused only after that frame is durable. A
+/// version can also be an image record in the log file, which a frame installs in place (see `LogStore+Loads` and
+/// `NodeStore+Packs`).
 package struct PageStore: ~Copyable, Sendable {
   /// A version waiting for the next job.
   struct Staged: Sendable {
     var installed: InstalledPage
-    /// Empty for a record in the log.
+    /// The encoded slot, which is empty if the version is stored in the log file.
     var bytes: [UInt8]
     /// Slots that it supersedes.
     var freed: [UInt32]
@@ -47,22 +46,24 @@ package struct PageStore: ~Copyable, Sendable {
   var table = PageTable()
   var kept = KeptChunks(chunkSize: 1)
   var staged: [Staged] = []
-  /// Bytes that they write.
+  /// The bytes that the staged versions will write to the page file.
   var stagedBytes = 0
-  /// Place in `staged`; only looked up in, never iterated.
+  /// The index of each page in `staged`.
+  ///
+  /// The dictionary is never iterated, because its order is not deterministic.
   var stagedPlaces: [Key: Int] = [:]
   /// Slots to free besides those that staged versions supersede.
   var stagedFrees: [UInt32] = []
-  /// Slots already among those to free in the next job; only looked up in.
+  /// All slots that the next job frees; this set is never iterated either.
   var freeing: Set<UInt32> = []
-  /// What the job under way installs and frees.
+  /// The versions that the job in progress installs, and the slots that it frees.
   var flight: (installs: [InstalledPage], frees: [UInt32])?
-  /// Whether there is little room on the disk.
+  /// Whether the disk is nearly full.
   var hasLittleRoom = false {
     didSet { if hasLittleRoom, !oldValue { table.lookAtFreeSlotsAgain() } }
   }
 
-  /// Bytes of images staged before `stage` asks for a job.
+  /// The maximum bytes of images in one job.
   static let stagedBytesMax = 2 << 20
 
   init(backend: any StorageBackend, identity: StoreIdentity, pageSize: Int) {
@@ -71,7 +72,7 @@ package struct PageStore: ~Copyable, Sendable {
     self.pageSize = pageSize
   }
 
-  /// Counts the versions that stand in the log, once the journal was replayed.
+  /// Counts the versions that are stored in the log file, after the journal has been replayed.
   mutating func countKept(chunkSize: Int) {
     kept = KeptChunks(chunkSize: chunkSize)
     for slot in 0..<UInt32(table.slotCount) { if let place = table.record(slot) { kept.add(slot, at: place) } }
@@ -80,7 +81,7 @@ package struct PageStore: ~Copyable, Sendable {
   var slotSize: Int { pageSize + PageSlot.headerSize }
   func position(_ slot: UInt32) -> UInt64 { UInt64(slot) * UInt64(slotSize) }
 
-  // MARK: Look-ups
+  // MARK: Lookups
 
   func slot(_ group: ProtectionGroupID, _ page: PageID, atOrBelow bound: LSN) -> UInt32? {
     var at = table.head(group, page)
@@ -88,12 +89,10 @@ package struct PageStore: ~Copyable, Sendable {
     return at
   }
 
-  /// LSN of the version in a slot that `slot` has given.
+  /// Returns the LSN of the version in an occupied slot.
   func lsn(of slot: UInt32) -> LSN { table.lsn(slot) }
 
-  /// LSN of the newest version at or below `bound`, nil when there is none.
-  ///
-  /// From memory.
+  /// Returns the LSN of the newest version at or below `bound`, if any, without reading the disk.
   package func version(
     _ group: ProtectionGroupID, _ page: PageID, atOrBelow bound: LSN = .max
   ) -> LSN? { slot(group, page, atOrBelow: bound).map { table.lsn($0) } }
@@ -104,9 +103,10 @@ package struct PageStore: ~Copyable, Sendable {
     return slot >= UInt64(table.slotCount) || table.contents(UInt32(slot)).map { $0.record != nil } ?? true
   }
 
-  /// Reads that version into `buffer` (of the page size), verified; nil when there is none, and `buffer` is untouched.
+  /// Reads and verifies the newest version at or below `bound` into `buffer`, which must have the page size.
   ///
-  /// Where `fetched` lacks the slot, `buffer` is untouched as well, and only the LSN of the result is right.
+  /// If there is no such version, the result is nil and `buffer` is unchanged. If a read job has yet to fetch the slot,
+  /// `buffer` is also unchanged, and only the LSN of the result is valid.
   package func read(
     _ group: ProtectionGroupID, _ page: PageID, atOrBelow bound: LSN, into buffer: UnsafeMutableRawBufferPointer,
     from fetched: inout FetchedBytes
@@ -117,7 +117,7 @@ package struct PageStore: ~Copyable, Sendable {
     return try read(slot, wanted, into: buffer, from: &fetched).get()
   }
 
-  /// Replaces `bytes` with the verified record of a version that stands in the log, unless `fetched` lacks it.
+  /// Replaces `bytes` with the verified record of a version in the log file, unless it has yet to be fetched.
   func readRecord(of version: InstalledPage, into bytes: inout [UInt8], from fetched: inout FetchedBytes)
     throws(StoreReadError)
   {
@@ -126,7 +126,7 @@ package struct PageStore: ~Copyable, Sendable {
     _ = try read(version.slot, wanted, into: nil, from: &fetched) { bytes += $0 }.get()
   }
 
-  /// Reads and verifies a slot that should hold `wanted`; the image goes to `buffer` where there is one.
+  /// Reads a slot, verifies that it holds `wanted`, and copies the image to `buffer` if one is given.
   private func read(
     _ slot: UInt32, _ wanted: PageSlot, into buffer: UnsafeMutableRawBufferPointer?, from fetched: inout FetchedBytes,
     onBytes: (UnsafeRawBufferPointer) -> Void = { _ in }
@@ -181,9 +181,9 @@ package struct PageStore: ~Copyable, Sendable {
     return .success(stored)
   }
 
-  /// Pages with at least one version.
+  /// Returns the number of the group's pages that have at least one version.
   package func pageCount(of group: ProtectionGroupID) -> Int { table.total(of: group).pages }
-  /// Bytes of slots of the group, versions ahead of read points among them.
+  /// Returns the total size of the group's slots, including those of versions ahead of read points.
   package func bytes(of group: ProtectionGroupID) -> UInt64 {
     let ahead = table.aheadSlots > 0 ? table.total(of: group.ahead).slots : 0
     return UInt64(table.total(of: group).slots + ahead) * UInt64(slotSize)
@@ -194,7 +194,7 @@ package struct PageStore: ~Copyable, Sendable {
     table.pages(of: group, after: cursor, limit: limit, into: &pages)
   }
 
-  /// Verifies the slot at `cursor` and moves on.
+  /// Verifies the slot at `cursor` and advances the cursor.
   package func scrub(_ cursor: inout Int, from fetched: inout FetchedBytes) throws(StorageBackendError) -> ScrubResult {
     guard cursor >= 0, cursor < table.slotCount else { return .end }
     let slot = UInt32(cursor)
@@ -209,6 +209,6 @@ package struct PageStore: ~Copyable, Sendable {
       return .damaged(page.group, page.page, page.lsn)
     }
   }
-  /// Slots of the page file.
+  /// The number of slots, including free ones.
   package var slotCount: Int { table.slotCount }
 }

@@ -1,27 +1,25 @@
 import BorealisCore
 
-/// The index from page versions to slots, in memory: 32 bytes for each slot, and about 5 to find the page.
+/// The in-memory index from page versions to slots, which takes 32 bytes per slot and about 5 bytes per page.
 ///
-/// Versions of a page form a list from the newest to the oldest; nearly always there is one. Except for replay and
-/// `checkInvariants`, no operation visits all slots or pages, because the node's lock is held meanwhile.
+/// The versions of a page form a list from the newest to the oldest, which nearly always has one element. Except for
+/// replay and `checkInvariants`, no operation visits all slots or pages, because the node's lock is held meanwhile.
 struct PageTable: Sendable {
-  /// Highest slot number: 2 TiB of 1 KiB pages.
-  ///
-  /// A journal that says more is malformed.
+  /// The highest slot number, which allows 2 TiB of 1 KiB pages; a journal with a higher one is malformed.
   static let slotMax: UInt32 = 1 << 31
 
   private struct Slot: Sendable {
     var lsn = LSN.zero
     /// The page's index in its object.
     var index: UInt64 = 0
-    /// Group and object, as a number; or `free` or `taken`.
+    /// The index in `spaces` of the page's group and object, or `free` or `taken`.
     var space: UInt32 = PageTable.free
-    /// The next older version.
+    /// The slot of the next older version.
     var older: UInt32 = PageTable.none
-    /// `RecordPlace.packed` of a version that stands in the log, and so not in this slot of the page file; else 0.
+    /// The `RecordPlace.packed` of a version in the log file, or 0 if the version is in this slot of the page file.
     var record: UInt64 = 0
   }
-  /// The slots, in pieces: an array that doubles would hold half as much again for nothing, and copy itself.
+  /// An array of slots in fixed-size blocks, which avoids the copying and unused capacity of an array that doubles.
   private struct SlotList: Sendable {
     private static let bits = 12
     private var pieces: [[Slot]] = []
@@ -79,56 +77,57 @@ struct PageTable: Sendable {
 
   static let none = UInt32.max
   private static let free = UInt32.max
-  /// Allocated, and not installed yet.
+  /// Marks a slot that is allocated but holds no installed version.
   private static let taken = UInt32.max - 1
   /// The most slots that one step of a search visits, which takes a few milliseconds.
   static let slotsPerStep = 1 << 18
 
   private var slots = SlotList()
-  /// By number; one without slots is used again for another object, since objects come and go with files.
+  /// The spaces by number; empty ones are reused, because objects are created and deleted with database files.
   private var spaces: [Space] = []
   private var freeSpaces: [UInt32] = []
-  /// Only looked up in, never iterated.
+  /// The number of each space.
+  ///
+  /// The dictionary is never iterated, because its order is not deterministic.
   private var spaceNumbers: [SpaceKey: UInt32] = [:]
   private var totals: [GroupTotal] = []
-  /// The position of each group in `totals`; only looked up in.
+  /// The position of each group in `totals`; this dictionary is never iterated either.
   private var totalPlaces: [ProtectionGroupID: Int] = [:]
   /// Free slots that may take space in the page file.
   private var freeSlots = SlotSet()
-  /// Free slots that take no space: these are given to versions that stand in the log.
+  /// The free slots without disk space, which are the ones assigned to versions in the log file.
   private var hollowSlots = SlotSet()
   private(set) var pageCount = 0
-  /// Slots of versions ahead of read points, of all groups.
+  /// The number of slots that hold versions ahead of read points (see `PageStore+Ahead`), over all groups.
   private(set) var aheadSlots = 0
-  /// Slots freed since space was last given back.
+  /// The number of slots freed since disk space was last released.
   private(set) var freedSlots = 0
-  /// Where the search for space to give back goes on; 0: none is under way.
+  /// The slot at which the search for space to release continues, or 0 if no search is in progress.
   private var releaseCursor = 0
   /// Whether the last `trim` has stopped at the limit of a step.
   private var isTrimming = false
-  /// Whether a search for space to give back is under way.
+  /// Whether a search for space to release is in progress.
   var isReleasing: Bool { releaseCursor > 0 || isTrimming }
 
   var slotCount: Int { slots.count }
   /// The approximate memory that the table takes.
   var memoryBytes: Int { slots.count * MemoryLayout<Slot>.stride + pageCount * 6 + spaces.count * 256 }
 
-  // MARK: Look-ups
+  // MARK: Lookups
 
-  /// Slot of the newest version.
+  /// Returns the slot of the page's newest version.
   func head(_ group: ProtectionGroupID, _ page: PageID) -> UInt32? {
     spaceNumbers[SpaceKey(group: group, object: page.object)].flatMap { spaces[Int($0)].heads.slot(of: page.index) }
   }
-  /// LSN of the version in a slot.
   func lsn(_ slot: UInt32) -> LSN { slots[Int(slot)].lsn }
-  /// The record in the log that is the version of a slot; nil where that is in the page file.
+  /// Returns the location of a slot's version in the log file, or nil if it is in the page file.
   func record(_ slot: UInt32) -> RecordPlace? { RecordPlace(packed: slots[Int(slot)].record) }
-  /// The next older version.
+  /// Returns the slot of the next older version.
   func older(_ slot: UInt32) -> UInt32? {
     let next = slots[Int(slot)].older
     return next == Self.none ? nil : next
   }
-  /// What is installed in a slot.
+  /// Returns the version that is installed in a slot, if any.
   func contents(_ slot: UInt32) -> InstalledPage? {
     guard Int(slot) < slots.count else { return nil }
     let entry = slots[Int(slot)]
@@ -138,7 +137,7 @@ struct PageTable: Sendable {
       group: space.group, page: PageID(object: space.object, index: entry.index), lsn: entry.lsn, slot: slot,
       record: RecordPlace(packed: entry.record))
   }
-  /// The installed slots from a number on, at most `limit`, and where to go on.
+  /// Returns at most `limit` installed versions starting at `slot`, and the slot at which to continue.
   func installed(from slot: Int, limit: Int) -> ([InstalledPage], Int) {
     var pages: [InstalledPage] = []
     var at = slot
@@ -172,9 +171,9 @@ struct PageTable: Sendable {
 
   // MARK: Changes
 
-  /// Takes a free slot, or one more.
+  /// Allocates a free slot or a new one.
   ///
-  /// - Parameter isHollow: nothing is going to be written there.
+  /// - Parameter isHollow: Whether the version is stored in the log file, so that the slot needs no disk space.
   mutating func allocate(isHollow: Bool = false) -> UInt32 {
     if let slot = (isHollow ? nil : freeSlots.popLowest()) ?? hollowSlots.popLowest() {
       ensure(slots[slot].space == Self.free, "a page slot that is in use was on the free list")
@@ -184,9 +183,7 @@ struct PageTable: Sendable {
     slots.append(Slot(space: Self.taken))
     return UInt32(slots.count - 1)
   }
-  /// Returns a slot that was taken and not installed.
-  ///
-  /// - Parameter isHollow: nothing was written there.
+  /// Frees a slot that is allocated but holds no version; `isHollow` means that nothing was written to it.
   mutating func giveBack(_ slot: UInt32, isHollow: Bool = false) {
     ensure(
       slots[Int(slot)].space == Self.taken, "a page slot that is free or holds a version would be put on the free list")
@@ -210,9 +207,9 @@ struct PageTable: Sendable {
     totals[place].objects.insert((key.object, number), at: position)
     return number
   }
-  /// Groups and objects that there were at once: what they take of memory.
+  /// The highest number of spaces that have existed at once, which determines their memory use.
   var spacesMax: Int { spaces.count }
-  /// Updates the counts of a space and of its group, and gives up a space that has become empty.
+  /// Updates the counts of a space and of its group, and frees the space if it has become empty.
   private mutating func count(_ space: Int, pages: Int, slots: Int) {
     let (key, place) = (spaces[space].key, spaces[space].total)
     if key.group.isAhead { aheadSlots += slots }
@@ -228,11 +225,11 @@ struct PageTable: Sendable {
     freeSpaces.append(UInt32(space))
   }
 
-  /// Puts a version into a slot that is taken (or, in replay, not known yet).
+  /// Installs a version in its slot, which must have been allocated except during replay.
   mutating func install(_ page: InstalledPage) {
     let number = Int(page.slot)
     if slots.count <= number {
-      // In replay; `finishReplay` finds the free ones.
+      // This happens only during replay, after which `finishReplay` collects the free slots.
       while slots.count <= number { slots.append(Slot()) }
     }
     if contents(page.slot) == page { return }
@@ -251,7 +248,7 @@ struct PageTable: Sendable {
     count(Int(space), pages: head == nil ? 1 : 0, slots: 1)
   }
 
-  /// Takes the version out of a slot, which stays out of use until `giveBack`; no effect where there is none.
+  /// Removes a slot's version, if any; the slot stays allocated until `giveBack`.
   mutating func remove(_ slot: UInt32) {
     guard Int(slot) < slots.count else { return }
     let entry = slots[Int(slot)]
@@ -271,7 +268,7 @@ struct PageTable: Sendable {
     slots[Int(slot)] = Slot(space: Self.taken)
   }
 
-  /// After replay: everything not installed is free.
+  /// Frees every slot that holds no version after replay.
   mutating func finishReplay() {
     while let last = slots.last, last.space >= Self.taken { slots.removeLast() }
     for i in 0..<slots.count where slots[i].space >= Self.taken {
@@ -281,7 +278,7 @@ struct PageTable: Sendable {
     freedSlots = freeSlots.count
   }
 
-  /// Cuts free slots off the end where there are at least `least`; whether it did.
+  /// Removes the trailing free slots if there are at least `least`, and returns whether it did.
   mutating func trim(least: Int) -> Bool {
     var end = slots.count
     while end > max(0, slots.count - Self.slotsPerStep), slots[end - 1].space == Self.free { end -= 1 }
@@ -293,12 +290,12 @@ struct PageTable: Sendable {
     }
     return true
   }
-  /// Counts all free slots as freed just now: what was not worth giving back may be, now that there is little room.
+  /// Counts all free slots as newly freed, because a nearly full disk makes even short runs worth releasing.
   mutating func lookAtFreeSlotsAgain() { freedSlots = freeSlots.count }
-  /// Runs of at least `least` free slots of which some still take space; notes them as given back.
+  /// Returns runs of at least `least` free slots of which some still take disk space, and marks them as released.
   ///
-  /// A run includes the slots of versions that stand in the log. The search continues where the last call has stopped,
-  /// which was after `limit` runs or `slotsPerStep` slots.
+  /// A run can include the slots of versions that are stored in the log file. The search stops after `limit` runs or
+  /// `slotsPerStep` slots, and the next call continues from there.
   mutating func takeFreeRuns(least: Int, limit: Int) -> [Range<Int>] {
     if releaseCursor == 0 { freedSlots = 0 }
     var runs: [Range<Int>] = []
@@ -320,7 +317,7 @@ struct PageTable: Sendable {
     return runs
   }
 
-  /// What is wrong; empty when nothing is.
+  /// Returns a description of each violated invariant.
   func checkInvariants() -> [String] {
     var wrong: [String] = []
     var (linked, heads) = (0, 0)

@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisStorageBackend
 
-/// The place of one record, or of one page slot, on a node's disk.
+/// The location of one record or page slot on a node's disk.
 package struct DiskRange: Hashable, Comparable, Sendable {
   package var file: StorageFile
   package var offset: UInt64
@@ -14,49 +14,47 @@ package struct DiskRange: Hashable, Comparable, Sendable {
   }
 }
 
-/// Places, or indexes of sealed chunks, that a storage node wants read, and what was found there.
+/// A request of a storage node to read disk ranges or the indexes of sealed chunks, together with the results.
 ///
-/// The node names the places. Its host reads them, on any thread and without the node's lock, and gives the job back.
-/// Any number of these jobs may be under way beside each other and beside those that write.
+/// The node's driver performs the job on any thread, without holding the node's lock, and then returns it to the node.
+/// Any number of read jobs can run concurrently with each other and with jobs that write.
 package struct ReadJob: Sendable {
   /// The operation that waits for the bytes.
   package enum Purpose: Equatable, Sendable {
-    /// The answer to this message.
+    /// Replying to this encoded request.
     case answer([UInt8])
-    /// The next step of folding.
+    /// The next step of coalescing.
     case folding
-    /// The next versions of pages that are changed all the time.
+    /// Storing additional versions of frequently changed pages.
     case versionsAhead
-    /// The next step of the scrub.
+    /// The next step of the scrubber.
     case scrub
     /// The adoption of a truncation list.
     case truncation
-    /// Following a segment's chain anew.
+    /// Recomputing a segment's SCL from the back-links of its records.
     case chain(ProtectionGroupID)
-    /// Telling an opener which records of a group lie above VDL.
+    /// Reporting a group's records above the VDL to a recovery.
     case links(ProtectionGroupID)
-    /// Asking a peer for a damaged page.
+    /// Requesting a replacement for a corrupt page from a peer.
     case repair
     /// Applying the log of a segment to its pages before they are compared with those of a peer.
     case coalescingForCopy
   }
 
-  /// The node counts its read jobs up.
+  /// A number that increases with each read job of the node.
   package let id: UInt64
   package let purpose: Purpose
-  /// The places, ascending.
+  /// The ranges to read, in ascending order.
   package let places: [DiskRange]
-  /// The bytes of the places that are done, one behind the other.
-  ///
-  /// A place that has failed has its room here, too.
+  /// The concatenated data of the completed ranges, with zeros in place of those that have failed.
   private(set) var bytes: [UInt8] = []
-  /// Why places could not be read, by where they begin in `bytes`.
+  /// The read errors, each with the offset of its range in `bytes`.
   private(set) var failures: [(at: Int, error: StorageBackendError)] = []
-  /// The indexes; a job that has any has no places.
+  /// The indexes to read; a job has either indexes or ranges.
   private(set) var indexes: [IndexRead] = []
-  /// Bytes of indexes that the job keeps for the node's memory; of the others it keeps only the answers.
+  /// The bytes of indexes that the job retains for the node's cache; of further ones, it keeps only the query results.
   private var indexMemory = 0
-  /// The first place, or index, that is not done.
+  /// The position of the first range or index that has not been read.
   private var next = 0
 
   init(id: UInt64, purpose: Purpose, places: [DiskRange]) {
@@ -70,29 +68,29 @@ package struct ReadJob: Sendable {
     indexMemory = memory
   }
 
-  /// Whether any place was read, or has failed.
+  /// Whether at least one read has completed or failed.
   package var isBegun: Bool { next > 0 }
-  /// Whether every place was read, or has failed: the job may go back to its node.
+  /// Whether all reads have completed or failed, so that the job can be returned to the node.
   package var isDone: Bool { next == places.count + indexes.count }
-  /// Whether the job, and the step that follows it, are little enough work for a thread that has other things to do.
+  /// Whether the job and the node's next step are cheap enough to run on a thread that has other work.
   ///
-  /// In the step that follows such a job, as the first of an answer, the node never reads its disk itself.
+  /// If such a job is the first one for a request, the node never reads the disk synchronously in the step after it.
   package var isSmall: Bool {
     indexes.isEmpty && places.reduce(0) { $0 + $1.length } <= StorageNodeLimits.smallJobBytes
   }
 
-  /// Reads all places that are left.
+  /// Performs all remaining reads.
   package mutating func read(from backend: any StorageBackend) {
     while !isDone { readNext(from: backend) }
   }
 
-  /// Reads the next place, and its close neighbours with the same call.
+  /// Reads the next index, or the next range together with the ranges close to it.
   package mutating func readNext(from backend: any StorageBackend) {
     guard indexes.isEmpty else { return readNextIndex(from: backend) }
     let end = endOfNeighbours()
     if end > next + 1 {
       do throws(StorageBackendError) { return try read(upTo: end, from: backend) } catch {
-        // One sector of many cannot be read. Reading the places one by one shows whose it is.
+        // An I/O error may affect only one sector. Reading the ranges individually shows which of them contains it.
         guard error.code == .inputOutput else { return fail(upTo: end, with: error) }
       }
     }
@@ -103,7 +101,7 @@ package struct ReadJob: Sendable {
     }
   }
 
-  /// Reads places for as long as the backend has them without waiting.
+  /// Reads ranges for as long as the backend can supply them without blocking.
   package mutating func readReady(from backend: any StorageBackend) {
     while next < places.count {
       let first = places[next]
@@ -113,7 +111,7 @@ package struct ReadJob: Sendable {
     }
   }
 
-  /// Lets all places that are left fail.
+  /// Marks all remaining reads as failed.
   package mutating func fail(with error: StorageBackendError) {
     guard !indexes.isEmpty else { return fail(upTo: places.count, with: error) }
     for k in next..<indexes.count { indexes[k].fail(with: error) }
@@ -138,11 +136,11 @@ package struct ReadJob: Sendable {
     next = end
   }
 
-  /// The first place that is too far from the next one to be read with it.
+  /// Returns the end of the run of ranges, starting at `next`, that are close enough to be read with one call.
   private func endOfNeighbours() -> Int {
     let first = places[next]
     var end = next + 1
-    // Nearly always a page has few records, far apart.
+    // In the common case, a page has only a few records, and they are far apart.
     let few = next + StorageNodeLimits.recordsTogether
     guard few < places.count, places[few].file == first.file else { return end }
     while end < places.count, places[end].file == first.file, places[end].offset >= places[end - 1].end,
@@ -154,7 +152,7 @@ package struct ReadJob: Sendable {
     return end
   }
 
-  /// Reads the places before `end` with one call.
+  /// Reads the ranges from `next` up to `end` with one call.
   private mutating func read(upTo end: Int, from backend: any StorageBackend) throws(StorageBackendError) {
     let first = places[next]
     var failure: StorageBackendError?
@@ -167,7 +165,7 @@ package struct ReadJob: Sendable {
     if let failure { throw failure }
   }
 
-  /// Has `read` fill a buffer for the places before `end`; where it does, keeps their bytes without the gaps.
+  /// Calls `read` with a buffer that spans the ranges up to `end`, and on success keeps their data without the gaps.
   private mutating func fill(upTo end: Int, _ read: (UnsafeMutableRawBufferPointer) -> Bool) -> Bool {
     if next == 0 { bytes.reserveCapacity(places.reduce(0) { $0 + $1.length }) }
     let start = places[next].offset

@@ -2,24 +2,21 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// What the index keeps of one durable log record: 64 bytes, flat.
+/// The fixed-size index entry of one durable log record.
 package struct RecordEntry: Hashable, Sendable {
-  /// Bytes of an entry, in memory and in a sealed chunk's index.
+  /// The size of an entry in bytes, both in memory and in a sealed chunk's index.
   package static let size = 64
 
-  /// The record.
   package var lsn: LSN
-  /// The record before it in the volume.
+  /// The LSN of the previous record in the volume.
   package var previousInVolume: LSN
-  /// The record before it in its group.
+  /// The LSN of the previous record in the same group.
   package var previousInGroup: LSN
-  /// The page that it changes.
   package var page: PageID
   /// Byte offset of the encoded record in the log file.
   package var position: UInt64
-  /// Bytes of the encoded record, header included.
+  /// The size of the encoded record in bytes, including its header.
   package var length: UInt32
-  /// The group of the page.
   package var group: ProtectionGroupID
   /// The volume epoch of the writer that issued it.
   package var epoch: VolumeEpoch
@@ -34,7 +31,7 @@ package struct RecordEntry: Hashable, Sendable {
   package var isConsistencyPoint: Bool { flags & 1 != 0 }
   /// Whether the payload is a `CompressedImage`.
   var isCompressed: Bool { flags & 2 != 0 }
-  /// What recovery wants to know of it.
+  /// The fields that recovery needs to find the end of the log.
   package var link: RecordLink {
     RecordLink(
       lsn: lsn, previousInVolume: previousInVolume, previousInGroup: previousInGroup,
@@ -78,7 +75,7 @@ extension RecordEntry {
     put(UInt16(0), 62)
   }
 
-  /// Reads the 64 bytes of an entry whose checksum has been verified; nil where a field is out of range all the same.
+  /// Decodes an entry whose checksum has been verified, or returns nil if a field is out of range.
   init?(from raw: UnsafeRawBufferPointer, at offset: Int, positions: Range<UInt64>) {
     func u64(_ at: Int) -> UInt64 {
       UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: offset + at, as: UInt64.self))
@@ -101,13 +98,13 @@ extension RecordEntry {
     else { return nil }
   }
 
-  /// Order by group, then LSN: that of a sealed index.
+  /// Compares by group and then LSN, which is the order of a sealed index.
   static func isOrdered(_ a: RecordEntry, _ b: RecordEntry) -> Bool {
     a.group == b.group ? a.lsn < b.lsn : a.group < b.group
   }
 }
 
-/// The hash of a page, as filters on disk use it: never change it without a new index version.
+/// Returns the hash of a page; the Bloom filters on disk depend on it, so a change requires a new index version.
 @inline(__always) func pageHash(_ group: ProtectionGroupID, _ page: PageID) -> UInt64 {
   let index = page.index &* 0xC2B2_AE3D_27D4_EB4F
   var h = (page.object.value &* 0x9E37_79B9_7F4A_7C15) ^ (index << 31 | index >> 33) ^ UInt64(group.value)
@@ -116,15 +113,15 @@ extension RecordEntry {
   return h ^ (h >> 32)
 }
 
-/// Why stored bytes could not be given.
+/// The reason why a record or a page could not be read.
 package enum StoreReadError: Error, Sendable {
-  /// The bytes are not what was written, or the device cannot read them: fetch them again from a peer.
+  /// The data is corrupt or the device cannot read it, so it must be fetched from a peer.
   case damaged
   /// The chunk was retired since the entry was looked up.
   case gone
-  /// The backend refused; nothing is known of the bytes.
+  /// The backend has failed for another reason, and the data may be intact.
   case backend(StorageBackendError)
 
-  /// Why a read failed: a sector that the device cannot read is lost like one that has rotted.
+  /// Classifies a backend error, treating an unreadable sector as corruption.
   init(_ failure: StorageBackendError) { self = failure.code == .inputOutput ? .damaged : .backend(failure) }
 }

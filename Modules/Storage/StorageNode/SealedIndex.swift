@@ -1,12 +1,14 @@
 import BorealisCore
 import BorealisWire
 
-/// A set of pages that may say "perhaps" wrongly (about 1 in 1000), never "no": sixteen bits a record, six tests.
+/// A Bloom filter over the pages that have records in a log chunk.
+///
+/// It uses 16 bits per record and six probes, which gives about one false positive in 1,000.
 struct PageFilter: Sendable, Hashable {
   private static let tests = 6
   private(set) var words: [UInt64]
 
-  /// Words for an index of `records` records.
+  /// Returns the number of 64-bit words in the filter for `records` records.
   static func wordCount(_ records: Int) -> Int { (records * 16 + 63) / 64 }
 
   init(_ entries: [RecordEntry]) {
@@ -37,21 +39,21 @@ struct PageFilter: Sendable, Hashable {
   }
 }
 
-/// The index of a sealed chunk, in memory: entries by group and LSN, and a permutation that puts pages together.
+/// The immutable in-memory index of a sealed log chunk, for lookups by group and LSN or by page.
 struct SealedIndex: Sendable {
-  /// By group, then LSN.
+  /// The entries, ordered by group and LSN.
   let entries: [RecordEntry]
-  /// Entry numbers by (bucket of the page's hash, group, page, LSN).
+  /// The indexes into `entries`, ordered by hash bucket, group, page and LSN.
   private var order: [UInt32]
-  /// Where each bucket begins in `order`; one more than there are buckets.
+  /// The start of each bucket in `order`, followed by the end of the last one.
   private var buckets: [UInt32]
   private let shift: UInt64
 
-  /// Bytes of memory for an index of `records` records, roughly.
+  /// Returns the approximate memory of an index of `records` records, in bytes.
   static func memory(_ records: Int) -> Int { records * (RecordEntry.size + 8) + 64 }
   var memory: Int { Self.memory(entries.count) }
 
-  /// Makes the permutation; `entries` must be by group, then LSN.
+  /// Builds the index from entries that are ordered by group and LSN.
   init(_ entries: [RecordEntry]) {
     self.entries = entries
     var bits: UInt64 = 1
@@ -59,7 +61,7 @@ struct SealedIndex: Sendable {
     shift = 64 - bits
     buckets = [UInt32](repeating: 0, count: 1 << Int(bits) + 1)
     order = [UInt32](repeating: 0, count: entries.count)
-    // A counting sort by bucket, stable, so that within a bucket the entries stay by group and LSN.
+    // This counting sort is stable, so the entries of each bucket stay ordered by group and LSN.
     for entry in entries { buckets[bucket(entry.group, entry.page) + 1] += 1 }
     for i in 1..<buckets.count { buckets[i] += buckets[i - 1] }
     var next = buckets
@@ -72,7 +74,7 @@ struct SealedIndex: Sendable {
   }
 
   private func bucket(_ group: ProtectionGroupID, _ page: PageID) -> Int {
-    // Neighbours share a bucket, so that folding meets them one after the other, and writes them side by side.
+    // Runs of 32 adjacent pages share a bucket, so that coalescing visits them in order and writes them together.
     Int(truncatingIfNeeded: pageHash(group, PageID(object: page.object, index: page.index >> 5)) >> shift)
   }
   private func isOrdered(_ a: UInt32, _ b: UInt32) -> Bool {
@@ -80,7 +82,7 @@ struct SealedIndex: Sendable {
     if x.group != y.group { return x.group < y.group }
     return x.page == y.page ? x.lsn < y.lsn : x.page < y.page
   }
-  /// Puts the pages of one bucket together, where it holds more than one page.
+  /// Sorts one bucket by group, page and LSN, unless it is already in that order.
   private mutating func settle(_ range: Range<Int>) {
     var isMixed = false
     for i in range.dropFirst() where !isOrdered(order[i - 1], order[i]) { isMixed = true }
@@ -89,7 +91,7 @@ struct SealedIndex: Sendable {
     for (i, number) in sorted.enumerated() { order[range.lowerBound + i] = number }
   }
 
-  /// First entry of (group, LSN) above the given one.
+  /// Returns the index of the first entry above `(group, lsn)`.
   private func upperBound(_ group: ProtectionGroupID, _ lsn: LSN) -> Int {
     var (low, high) = (0, entries.count)
     while low < high {
@@ -127,7 +129,7 @@ struct SealedIndex: Sendable {
   ) {
     let b = bucket(group, page)
     let end = Int(buckets[b + 1])
-    // First place of the bucket above (group, page, after).
+    // Find the first position in the bucket above `(group, page, after)`.
     var (low, high) = (Int(buckets[b]), end)
     while low < high {
       let middle = (low + high) / 2
@@ -144,7 +146,7 @@ struct SealedIndex: Sendable {
       low += 1
     }
   }
-  /// Appends the records of the page at `cursor` of the permutation and moves past them; false at the end.
+  /// Appends the records of the page at position `cursor` of `order` and advances past them; returns false at the end.
   func nextPage(_ cursor: inout Int, void: TruncationList, into result: inout [RecordEntry]) -> Bool {
     while cursor >= 0, cursor < order.count {
       let first = entries[Int(order[cursor])]

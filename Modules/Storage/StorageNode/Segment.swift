@@ -1,9 +1,9 @@
 import BorealisCore
 import BorealisWire
 
-/// One copy of a protection group at this node: what the node knows of it besides its durable bytes.
+/// The in-memory protocol state of this node's copy of one protection group.
 struct Segment: Sendable {
-  /// What a peer last said of itself.
+  /// The last status that another member of the group has reported.
   struct Peer: Sendable, Equatable {
     var node: NodeID
     var scl: LSN = .zero
@@ -22,18 +22,18 @@ struct Segment: Sendable {
     var deadline: Instant
     var isAnswered = false
   }
-  /// A copy of pages from a peer, because the log below its gcPoint is gone.
+  /// A copy of pages from a peer, which is needed when the missing records are below the peer's GC point.
   struct Hydration: Sendable, Equatable {
     var source: NodeID
-    /// `.zero` until the first answer.
+    /// The LSN up to which the source's pages include all records, or `.zero` until the first reply.
     var baseline = LSN.zero
-    /// The last page that is installed here; nil to begin.
+    /// The last page that has been installed, or nil at the start of the copy.
     var cursor: PageID?
     /// When the request is repeated; nil if no request is outstanding.
     var deadline: Instant?
-    /// Repeats without an answer: too many, and another source is tried.
+    /// The number of consecutive unanswered retries; after too many, another source is tried.
     var attempts = 0
-    /// A peer that has been heard from lately, to be tried if the source stays silent.
+    /// A peer that was recently reachable, to be tried if the source does not reply.
     var alternative: NodeID?
     /// Whether the source has refused because it is serving other copies.
     var isSourceBusy = false
@@ -46,7 +46,7 @@ struct Segment: Sendable {
     /// The size of the pages up to the cursor.
     var coveredBytes: UInt64 = 0
   }
-  /// A promise to a peer that copies a baseline: the log above it stays until the deadline.
+  /// A lease that keeps the log above `baseline` until the deadline, for a peer that is copying pages.
   struct Hold: Sendable, Equatable {
     var peer: PeerID
     var baseline: LSN
@@ -54,7 +54,7 @@ struct Segment: Sendable {
     /// Whether the peer has yet to request the last pages.
     var isCopying = false
   }
-  /// Somebody waits for SCL to reach a target.
+  /// A request that is answered when the SCL reaches `target`.
   struct CatchUp: Sendable, Equatable {
     var target: LSN
     var source: NodeID
@@ -64,28 +64,28 @@ struct Segment: Sendable {
   let group: ProtectionGroupID
   var configuration: GroupConfiguration
   var kind: SegmentKind
-  /// SCL and what lies above it.
+  /// The SCL and the durable records above it.
   var chain: SegmentChain
-  /// The same with what is on its way to the log: tells repeats from news.
+  /// Like `chain`, but including the records that await a flush; it is used to detect retransmissions.
   var staged: SegmentChain
-  /// Highest SCL that was acked; clipped with SCL.
+  /// The highest acknowledged SCL, which is lowered whenever the SCL is.
   var acked = LSN.zero
-  /// Whether the chain must be followed anew over the index, which could not be read.
+  /// Whether `chain` has yet to be rebuilt from the log's index, which may first have to be read.
   var needsRebuild = false
-  /// The lowest volume epoch of any record that the log may hold; `.max` where it holds none.
+  /// The lowest volume epoch of any record that the log may hold, or `.max` if it holds none.
   var oldestEpoch = VolumeEpoch(.max)
-  /// When SCL moved last, and where to.
+  /// The time of the last change of the SCL; `advancedTo` is the resulting value.
   var advancedAt = Instant.zero
   var advancedTo = LSN.max
-  /// Everything at or below is in pages (full) or given up (tail).
+  /// All records at or below this LSN have been coalesced (full segment) or discarded (tail segment).
   var gcPoint: LSN
-  /// Highest PGMRPL heard of; it never falls, not with a new volume epoch either: see `StorageNode.raise(to:)`.
+  /// The highest known PGMRPL, which a new volume epoch does not reset; see `StorageNode.raise(to:of:)`.
   var minReadPoint: LSN = .zero
-  /// The volume epoch that `minReadPoint` is of: whoever knows what is void as of that epoch may fold up to it.
+  /// The volume epoch of `minReadPoint`; coalescing up to it requires knowing all void records as of this epoch.
   var readPointEpoch: VolumeEpoch = .zero
-  /// Whether pages here are a mixture of two states because a baseline copy was begun and not ended.
+  /// Whether a page copy has begun but not finished, so that the stored pages are inconsistent.
   ///
-  /// No read is served and SCL stands still until it has ended.
+  /// Until it finishes, the segment serves no reads and its SCL does not advance.
   var isHydrating = false
   var hydration: Hydration?
   var pull: Pull?
@@ -98,14 +98,14 @@ struct Segment: Sendable {
   /// The gcPoint of a peer that has asked for pages, which it can use only if their baseline is at least that high.
   var wantedGCPoint = LSN.zero
   var catchUps: [CatchUp] = []
-  /// The writer that appended last, and its epoch: who hears of advances of SCL.
+  /// The most recent writer, to which acknowledgements are sent.
   var writer: PeerID?
   var writerEpoch: VolumeEpoch = .zero
-  /// Whether the writer is to be told SCL as soon as the journal allows.
+  /// Whether an acknowledgement must be sent as soon as the journal is durable.
   var owesAck = false
-  /// One for each member of the configuration, by index.
+  /// The status of each member, in the order of the configuration.
   var peers: [Peer] = []
-  /// Whom to gossip with next.
+  /// The index of the peer that receives the next gossip message.
   var gossipCursor = 0
   var schedule = GossipSchedule()
 
@@ -120,12 +120,11 @@ struct Segment: Sendable {
     adopt(configuration, node: node)
   }
 
-  /// Segment complete LSN.
   var scl: LSN { chain.scl }
 
-  /// Replaces the configuration; what was heard of members that stay is kept.
+  /// Replaces the configuration, and keeps the known status of the members that remain.
   mutating func adopt(_ new: GroupConfiguration, node: NodeID) {
-    // What a tail member has said does not hold for the full member that it becomes.
+    // The status of a tail member is no longer valid when it becomes a full member.
     let old = zip(peers, configuration.members).filter { peer, member in
       new.index(of: peer.node).map { new.members[$0].kind } == member.kind
     }.map(\.0)
@@ -139,7 +138,7 @@ struct Segment: Sendable {
     restartGossip()
   }
 
-  /// Whether only the rule to come names the node, in a transition that waits for its new members.
+  /// Returns whether the node is only in the pending quorum rule of a transition that waits for its new members.
   func isComing(_ node: NodeID) -> Bool {
     guard let pending = configuration.pending, configuration.hydrationTarget < .max,
       let index = configuration.index(of: node)
@@ -150,14 +149,14 @@ struct Segment: Sendable {
     return names(pending) && !names(configuration.rule)
   }
 
-  /// Remembers a PGMRPL of a volume epoch.
+  /// Raises the PGMRPL to a value that belongs to the given volume epoch.
   mutating func raise(minReadPoint point: LSN, of epoch: VolumeEpoch) {
     guard point > minReadPoint else { return }
     minReadPoint = point
     readPointEpoch = max(readPointEpoch, epoch)
   }
 
-  /// Remembers what a peer says of itself.
+  /// Records the status that a peer has reported.
   mutating func heard(from node: NodeID, _ status: SegmentStatus) {
     for i in peers.indices where peers[i].node == node {
       peers[i].scl = status.scl
@@ -167,18 +166,18 @@ struct Segment: Sendable {
     }
   }
 
-  /// Lowest baseline that a peer is copying; `.max` where none is.
+  /// Returns the lowest baseline that a peer is copying, or `.max` if there is none.
   func heldBaseline(now: Instant) -> LSN {
     var lowest = LSN.max
     for hold in holds where hold.deadline > now { lowest = min(lowest, hold.baseline) }
     return lowest
   }
 
-  /// The highest LSN at or below which enough full members have every record, so that a tail segment may drop them.
+  /// Returns the LSN up to which enough full members have every record, so that a tail segment may discard its copies.
   ///
-  /// While the log has room, that is every full member, because the loss of a zone and one more copy can take two of
-  /// them. Otherwise two suffice (all, where there are fewer), so that one absent member does not stop commits. It does
-  /// not matter whether they have coalesced the records, which a node with few appends may not do for a long time.
+  /// While the log has free space, all full members are required, because an AZ+1 failure can destroy two of them.
+  /// Otherwise two suffice (or all, if there are fewer), so that one absent member does not stop commits. It does not
+  /// matter whether they have coalesced the records, which a node with few appends may not do for a long time.
   func tailDropPoint(node: NodeID, truncationEpoch: VolumeEpoch, hasRoom: Bool) -> LSN {
     var points: [LSN] = []
     for i in peers.indices where configuration.members[i].kind == .full && peers[i].node != node {

@@ -1,29 +1,26 @@
 import BorealisCore
 
-/// The segment chain of one group at one node: SCL, and runs of records above it whose predecessors are missing.
+/// Computes a segment's SCL from the `previousInGroup` back-links of its records, which may arrive in any order.
 ///
-/// Follows `previousInGroup`. Knows LSNs only, not epochs or contents; the caller never inserts void records that it
-/// knows to be void, and rebuilds the chain when it learns of a truncation.
+/// It also tracks the runs of records above the SCL whose predecessors are missing. It considers only LSNs, not epochs
+/// or contents. The caller must not insert records known to be void, and must rebuild the chain after a truncation.
 struct SegmentChain: Sendable, Equatable {
-  /// A run of linked records that does not reach SCL.
+  /// A run of linked records that a gap separates from the SCL.
   struct Island: Sendable, Equatable {
-    /// What the first record links back to: the missing record, or one in another island.
+    /// The back-link of the first record, which refers to a missing record or to one in another island.
     var after: LSN
-    /// The first record.
     var first: LSN
-    /// The last record.
     var last: LSN
   }
 
-  /// Durable and linked without gap up to and including here.
+  /// The highest LSN up to which all records are present and linked without a gap.
   private(set) var scl: LSN
-  /// By `first`, ascending.
+  /// The islands, ordered by `first`.
   private(set) var islands: [Island] = []
 
-  /// A chain that begins at `base`.
   init(base: LSN = .zero) { scl = base }
 
-  /// Highest record held, linked or not.
+  /// The highest LSN of any record, whether or not it is linked to the SCL.
   var highest: LSN { islands.reduce(scl) { max($0, $1.last) } }
 
   /// Adds a record.
@@ -39,8 +36,8 @@ struct SegmentChain: Sendable, Equatable {
     guard lsn > scl else { return }
     let at = firstIsland(above: lsn)  // islands[at - 1].first <= lsn < islands[at].first
     if at > 0 {
-      // Held already: all of the chain between an island's ends is. (A record off it would be void: the live branch is
-      // the higher one.) A second island inside the first would tear it apart when the gap below is filled.
+      // A record between the ends of an island is either already part of it or void, because the higher branch is the
+      // live one. Adding it as a nested island would break the outer one when the gap below is filled.
       if lsn <= islands[at - 1].last { return }
       if islands[at - 1].last == previous {
         islands[at - 1].last = lsn
@@ -53,21 +50,21 @@ struct SegmentChain: Sendable, Equatable {
     islands.insert(island, at: at)
   }
 
-  /// The island that goes on from `lsn`, among those from the place `start` on: the highest, where several branch off.
+  /// Returns the index, at or after `start`, of the highest island that links back to `lsn`.
   private func branch(off lsn: LSN, from start: Int) -> Int? {
     for i in (start..<islands.count).reversed() where islands[i].after == lsn { return i }
     return nil
   }
 
-  /// Begins anew at `base`, forgetting all islands: after a truncation, or when a baseline was installed.
+  /// Restarts the chain at `base` without islands, after a truncation or a page copy.
   ///
-  /// The caller inserts the records that it still holds above `base`.
+  /// The caller must insert the records that it still holds above `base`.
   mutating func reset(to base: LSN) {
     scl = base
     islands.removeAll(keepingCapacity: true)
   }
 
-  /// Number of islands whose first record is at or below `lsn`.
+  /// Returns the index of the first island that starts above `lsn`.
   private func firstIsland(above lsn: LSN) -> Int {
     var low = 0
     var high = islands.count
@@ -78,10 +75,10 @@ struct SegmentChain: Sendable, Equatable {
     return low
   }
 
-  /// Joins islands that now touch SCL, and drops those that it has passed.
+  /// Advances the SCL over the islands that now link to it, and removes those that it has passed.
   ///
-  /// Two islands may branch off the same record: one of them is void under a truncation that this node has not heard
-  /// of. The higher one is the later writer's, hence the live one.
+  /// If two islands link back to the same record, one is void under a truncation that this node does not know yet. The
+  /// higher one comes from the later writer and is therefore the live one.
   private mutating func connect() {
     var found = true
     while found {

@@ -1,4 +1,4 @@
-/// A set of slot numbers, as one bit for each, which hands out its lowest member first.
+/// A bitmap of slot numbers that returns its lowest member first.
 struct SlotSet: Sendable {
   private var words: [UInt64] = []
   /// No word before this one has a member.

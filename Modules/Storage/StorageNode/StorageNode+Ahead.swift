@@ -2,18 +2,18 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Versions ahead of read points.
+// Versions ahead of read points, which bound the cost of reading a frequently changed page.
 //
-// Folding stops at the oldest read point (PGMRPL), and a page that is changed all the time has any number of records
-// above it. Whoever reads such a page would apply them all, each time. So one more version is kept for every
-// `changesPerVersion` records of a page: a read begins at the newest one at or below its read point, also after a
-// restart, and so does folding when the read point has gone. The log's records stay; the versions go with them. A
-// version stands for records that take far more room than it does.
+// Coalescing stops at the oldest read point (PGMRPL), so such a page can have any number of records above it, and every
+// read would have to apply them all. The node therefore stores an additional version for every `changesPerVersion`
+// records of a page. A read starts from the newest version at or below its read point, even after a restart, and so
+// does coalescing once PGMRPL has advanced. The records stay in the log, and the versions are removed with them. A
+// version takes far less space than the records that it covers.
 
 extension StorageNode {
-  /// The version ahead of read points at which a read begins; nil where there is none above `after`.
+  /// Returns the LSN of the newest usable version ahead of read points in `(after, bound]`, if any.
   ///
-  /// Not at or below gcPoint: the page may have been discarded since, and the record of that be gone.
+  /// A version at or below the GC point is unusable, because a later record that discarded the page may be gone.
   private func aheadVersion(_ i: Int, _ id: PageID, after: LSN, atOrBelow bound: LSN) -> LSN? {
     var bound = bound
     while let lsn = store.pages.aheadVersion(
@@ -26,7 +26,7 @@ extension StorageNode {
     return nil
   }
 
-  /// Whether no part of history was rewound: what is visible does not change then.
+  /// Whether the retention settings hide no part of the log, so that the set of visible records is stable.
   private var showsAllOfHistory: Bool {
     retention.visible.count == 1 && retention.visible[0] == LSNRange(after: .zero, through: .max)
   }
@@ -46,13 +46,13 @@ extension StorageNode {
     return nil
   }
 
-  /// Drops a damaged version ahead of read points, and checks whether the page needs a new one.
+  /// Drops a corrupt version ahead of read points, and queues the page to be checked for a new one.
   mutating func replaceVersionAhead(_ key: PageStore.Key, lsn: LSN) {
     store.pages.stageAheadDrop(key, lsn...lsn)
     store.log.noteBusy(key)
   }
 
-  /// Up to where a segment's records are settled: none of them can become void any more.
+  /// Returns the LSN up to which a segment's records are *settled*, which means that they can no longer become void.
   private func settled(_ i: Int) -> LSN {
     guard segments[i].kind == .full, !segments[i].isHydrating, !segments[i].needsRebuild, showsAllOfHistory,
       isCurrent(volumeEpoch, segments[i]), configuration.plantedBug != .keepNoVersionsAhead
@@ -60,15 +60,15 @@ extension StorageNode {
     return min(settledVDL, segments[i].scl, horizon)
   }
 
-  /// Keeps what `page` holds, which took long to make.
+  /// Stages the contents of `page` as a version, after a read had to apply many records to build it.
   mutating func keepAhead(_ i: Int, _ id: PageID, _ state: PageState, lsn: LSN) {
     guard lsn <= settled(i), !fetched.isLacking else { return }
     let key = PageStore.Key(group: segments[i].group, page: id)
-    // Where a job is under way the next reader does it.
+    // If the version cannot be staged now, a later read tries again.
     _ = page.withUnsafeBytes { store.pages.stageAhead(key, lsn: lsn, image: state == .absent ? nil : $0) }
   }
 
-  /// Whether pages wait to be looked at.
+  /// Whether pages are waiting to be checked for new versions.
   var hasBusyPages: Bool { !store.log.busyPages.isEmpty || store.log.recount.isRunning }
   /// Whether the node still has pages to check for missing versions, now or on a later tick.
   package var hasPendingVersions: Bool { hasBusyPages || !unsettledPages.isEmpty || !store.log.recount.chunks.isEmpty }
@@ -79,14 +79,15 @@ extension StorageNode {
     store.log.recount.isRunning = true
   }
 
-  /// Has the pages looked at again that had records which were not settled, or more than one version takes.
+  /// Requeues the pages that had unsettled records, or more records than one version covers.
   mutating func lookAgainAtPages() {
     for key in unsettledPages { store.log.noteBusy(key) }
     unsettledPages.removeAll(keepingCapacity: true)
   }
 
-  /// Where the next version of a page should be, if it has been changed often since its newest one; `entries` are the
-  /// records up to there.
+  /// Returns the LSN for a page's next version, or nil if it has too few changes since its newest one.
+  ///
+  /// On return, `entries` holds the records up to that LSN.
   private mutating func versionDue(_ i: Int, _ id: PageID) throws(StorageBackendError) -> LSN? {
     let (group, newest) = (segments[i].group, settled(i))
     let from = newestVersion(i, id, atOrBelow: newest)
@@ -94,7 +95,7 @@ extension StorageNode {
     guard newest > from else { return nil }
     try store.log.records(of: group, page: id, after: from, through: newest, into: &entries, from: &fetched)
     guard entries.count >= configuration.changesPerVersion else { return nil }
-    // What is left above is looked at again when this version is installed.
+    // The remaining records are considered after this version has been installed.
     entries.removeLast(max(0, entries.count - 4 * configuration.changesPerVersion))
     return entries.last?.lsn
   }
@@ -111,10 +112,10 @@ extension StorageNode {
 
   private mutating func stageVersionsAhead() {
     var budget = 4 * configuration.changesPerVersion
-    // Pages with more records than one version takes: the next job goes on with them, as a copy that has just been
-    // fetched may have any number.
+    // These pages have more records than one version covers, and the next job continues with them. A segment that has
+    // just caught up can have any number of records for a page.
     var unfinished: [PageStore.Key] = []
-    // Pages that wait for a read job. They go back as they stood, so that the next run takes the same ones.
+    // These pages wait for a read job. They are requeued in their original order, so that the next run selects them.
     var lacking: [PageStore.Key] = []
     while budget > 0, let key = store.log.busyPages.popLast() {
       guard let i = index(of: key.group), segments[i].kind == .full else { continue }
@@ -142,7 +143,7 @@ extension StorageNode {
     for key in unfinished + lacking.reversed() { store.log.noteBusy(key) }
   }
 
-  /// Whether a page has enough records, of which some are not settled; after `versionDue`.
+  /// Returns whether a page will need a version once its records are settled; `versionDue` must be called first.
   private mutating func willBeDue(_ i: Int, _ id: PageID) -> Bool {
     let newest = settled(i)
     guard newest > .zero else { return true }
@@ -153,7 +154,7 @@ extension StorageNode {
     return entries.count >= configuration.changesPerVersion
   }
 
-  /// Applies `entries` to the newest version before them, and stages what comes out; whether it did.
+  /// Applies `entries` to the version that precedes them, and returns whether the result was staged.
   private mutating func stageVersionAhead(_ i: Int, _ key: PageStore.Key) -> Bool {
     let from = newestVersion(i, key.page, atOrBelow: settled(i))
     if aheadVersion(i, key.page, after: .zero, atOrBelow: from) == from {
@@ -169,7 +170,7 @@ extension StorageNode {
     }
   }
 
-  /// The newest version of a page at or below `bound` that reads can begin at, or gcPoint.
+  /// Returns the LSN of the newest version from which a read at `bound` can start, but at least the GC point.
   private func newestVersion(_ i: Int, _ id: PageID, atOrBelow bound: LSN) -> LSN {
     let folded = max(segments[i].gcPoint, store.pages.version(segments[i].group, id) ?? .zero)
     return aheadVersion(i, id, after: folded, atOrBelow: bound) ?? folded

@@ -2,21 +2,21 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// The foreground: take records in, make them durable, ack with SCL (protocol §3).
+// The write path: the node receives records, makes them durable, and acknowledges them with its SCL (protocol §3).
 
-/// Records on their way into the log, of one message and one group.
+/// Records from one message, all of one group, that are waiting to be flushed to the log.
 struct PendingBatch: Sendable, Equatable {
   var ticket: UInt64
   var group: ProtectionGroupID
-  /// The volume epoch under which they were accepted: outrun before they are durable, they are dropped.
+  /// The volume epoch under which the records were accepted, or nil if they come from a peer that has accepted them.
   ///
-  /// nil for records from peers, which were accepted there.
+  /// If the node promises a higher epoch before a writer's records are durable, they are dropped.
   var epoch: VolumeEpoch?
   var bytes: Int
 }
 
 extension StorageNode {
-  /// What became of a batch.
+  /// The result of staging a batch.
   enum Staging: Sendable, Equatable {
     case staged
     /// Nothing in it was new.
@@ -40,7 +40,7 @@ extension StorageNode {
     switch stage(i, batch, epoch: header.volumeEpoch) {
     case .staged: if configuration.plantedBug == .ackBeforeFlush { sendAck(i, segments[i].staged.scl, into: &out) }
     case .nothingNew:
-      // A repeat: its records are durable, or under way and acked when they are.
+      // This is a retransmission. Its records are durable, or are being flushed and will be acknowledged afterward.
       ack(i, into: &out)
     case .full: reject(header, .busy, into: &out)
     }
@@ -53,7 +53,7 @@ extension StorageNode {
     ack(i, into: &out)
   }
 
-  /// What append and advance have in common: the segment, the membership epoch, VDL and PGMRPL.
+  /// Checks the membership epoch of a writer's message, records its VDL and PGMRPL, and returns the segment's index.
   private mutating func hear(
     _ header: MessageHeader, vdl: LSN, minReadPoint: LSN, into out: inout [Outgoing]
   ) -> Int? {
@@ -70,35 +70,32 @@ extension StorageNode {
     return i
   }
 
-  /// Whether this node knows everything that is void as of a volume epoch.
+  /// Returns whether the node knows which of the segment's records are void as of a volume epoch.
   ///
-  /// Until it does, VDL and read points of that epoch say nothing about the records here: some of them may be void
-  /// without this node knowing it.
-  ///
-  /// Records of the epoch itself, and pages, are never void: without older records in the log no list is needed.
+  /// Until it does, the VDL and the read points of that epoch must not be applied to these records. Stored pages and
+  /// the records of the epoch itself are never void, so a segment without older records needs no truncation list.
   func isCurrent(_ epoch: VolumeEpoch, _ segment: Segment) -> Bool {
     truncation.epoch >= epoch || segment.oldestEpoch >= epoch
   }
 
-  /// Remembers a VDL that was heard of.
-  ///
-  /// It only rises.
+  /// Raises the known VDL, unless the new value is void.
   mutating func learn(vdl: LSN) {
     guard !truncation.isVoid(vdl) else { return }
     knownVDL = max(knownVDL, vdl)
     settledVDL = max(settledVDL, vdl)
   }
 
-  /// Whether so many bytes more may wait for the disk.
+  /// Returns whether `bytes` more can be staged without exceeding `stagedLimit`.
   func hasRoom(for bytes: Int) -> Bool { stagedBytes + bytes <= configuration.stagedLimit }
 
-  /// Puts the new records of a batch on their way into the log: checked once, here; what is held already or void is
-  /// left out.
+  /// Verifies the records of a batch, and stages those that are neither duplicates nor void.
+  ///
+  /// This is the only point on the node's write path at which the records are verified.
   mutating func stage(_ i: Int, _ batch: RecordBatch, epoch: VolumeEpoch?) -> Staging {
     let group = segments[i].group
     let voids = epoch == nil && configuration.plantedBug == .gossipResurrectsVoid
     var at = batch.range.lowerBound
-    var run = at  // the first byte of the records that are to be staged and have not been
+    var run = at  // The start of the accepted records that have not been staged yet.
     var count = 0
     var result = Staging.nothingNew
     while at < batch.range.upperBound {
@@ -155,31 +152,32 @@ extension StorageNode {
     return true
   }
 
-  /// Whether a record is to be written: not void, not held, not under way.
+  /// Returns whether a record must be written, because it is not void, stored or already staged.
   private mutating func isWanted(_ record: RecordHeader, _ i: Int, allowingVoid: Bool) -> Bool {
     if truncation.isVoid(record.lsn), !allowingVoid {
       counters.recordsVoid += 1
       return false
     }
-    // Linked to the last record that is durable or under way: new for certain. The common case.
+    // In the common case, the record links to the last staged or durable one, and is therefore new.
     if record.previousInGroup == segments[i].staged.scl, !segments[i].isHydrating { return true }
     if !damages.isEmpty, damages.contains(record: record.lsn, group: record.group) { return true }
     if record.lsn <= segments[i].staged.scl || record.lsn <= segments[i].gcPoint {
       counters.recordsRepeated += 1
       return false
     }
-    // An append waits for no index. Where that is not in memory the record is written again, and counts once.
+    // An append never waits for an index to be read. If the lookup fails, the record is written again, which is
+    // harmless because lookups remove duplicates.
     let isHeld = (try? store.log.contains(record.group, record.lsn, from: &fetched)) ?? false
     if isHeld { counters.recordsRepeated += 1 }
     return !isHeld
   }
 
-  /// A flush has ended: indexes what it made durable, follows the chains, acks.
+  /// Indexes the records that a flush has made durable, advances the SCLs, and sends acknowledgements.
   mutating func endFlush(succeeded: Bool, now: Instant, into out: inout [Outgoing]) {
     let block = store.endFlush(succeeded: succeeded)
     touched.removeAll(keepingCapacity: true)
-    var next = 0  // in `staged`
-    var at = -1  // in `segments`
+    var next = 0  // An index into `staged`.
+    var at = -1  // An index into `segments`.
     var isRefused = false
     if succeeded {
       counters.flushes += 1
@@ -191,13 +189,13 @@ extension StorageNode {
           at = index(of: found.header.group) ?? -1
           if at >= 0, !touched.contains(at) { touched.append(at) }
         }
-        guard at >= 0 else { continue }  // the segment was dropped meanwhile
-        // Also of a record that is refused below: it stands in the log, and a restart finds it there.
+        guard at >= 0 else { continue }  // The segment was removed during the flush.
+        // This includes records that are rejected below, because a restart finds them in the log.
         segments[at].oldestEpoch = min(segments[at].oldestEpoch, found.header.epoch)
         if next < staged.count, let epoch = staged[next].epoch, epoch < volumeEpoch,
           configuration.plantedBug != .acceptStaleEpoch
         {
-          // The promise of a newer epoch was made, and the segment sampled, while this was being written (I6).
+          // During the flush, the node promised a newer epoch and may have reported its records to the recovery (I6).
           counters.recordsFenced += 1
           isRefused = true
           continue
@@ -224,7 +222,7 @@ extension StorageNode {
     }
     staged.removeFirst(done)
     ensure(staged.isEmpty == (stagedBytes == 0), "the count of the bytes that wait for a flush is wrong")
-    // What was dropped must be taken again when it is repeated: nothing may be thought to be under way that is not.
+    // Dropped records must not remain in the staged chains, or their retransmissions would be ignored as duplicates.
     if !succeeded || isRefused {
       for i in segments.indices { segments[i].staged = segments[i].chain }
     } else if staged.isEmpty {
@@ -236,7 +234,7 @@ extension StorageNode {
     }
   }
 
-  /// Tells the writer SCL: now, or when the facts that it rests on are durable.
+  /// Sends the SCL to the writer, immediately or as soon as the journal is durable.
   mutating func ack(_ i: Int, into out: inout [Outgoing]) {
     guard isJournalDurable else {
       segments[i].owesAck = true
@@ -248,7 +246,8 @@ extension StorageNode {
 
   private mutating func sendAck(_ i: Int, _ scl: LSN, into out: inout [Outgoing]) {
     segments[i].owesAck = false
-    // Only the writer of the promised epoch: an ack to an older one could complete a quorum behind recovery's back.
+    // Only the writer of the promised epoch gets acknowledgements. One sent to an older writer could complete a write
+    // quorum that the recovery has not seen.
     guard let writer = segments[i].writer,
       segments[i].writerEpoch == volumeEpoch || configuration.plantedBug == .acceptStaleEpoch
     else { return }
@@ -261,7 +260,7 @@ extension StorageNode {
     send(.appendAck(scl: scl), to: writer, group: segments[i].group, into: &out)
   }
 
-  /// Sends the acks that waited for the journal.
+  /// Sends the acknowledgements that were waiting for the journal.
   mutating func sendOwedAcks(into out: inout [Outgoing]) {
     guard isJournalDurable else { return }
     for i in segments.indices where segments[i].owesAck { ack(i, into: &out) }

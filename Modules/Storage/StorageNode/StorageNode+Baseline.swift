@@ -2,12 +2,12 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Copies of pages, for a segment whose missing records are no longer in any peer's log (protocol §9). Here is the
-// side that copies; the one that gives is in `StorageNode+BaselineSource`.
+// Page copies, for a segment whose missing records are no longer in any peer's log (protocol §9). This file has the
+// receiving side, and `StorageNode+BaselineSource` has the sending side.
 //
-// The source's baseline is its gcPoint: every record at or below is in its pages. While it is copied the source folds
-// nothing above it, so that the copy finds the log from there on. Pages that were folded further before that are
-// newer than the baseline; records that they hold already are skipped by LSN.
+// The *baseline* of a copy is the source's GC point, so the source's pages include every record at or below it. During
+// the copy, the source coalesces nothing above the baseline, so that the receiver can fetch the log from there on. Some
+// pages may already have been coalesced beyond the baseline; the records that they include are skipped by LSN.
 //
 // Each request lists the pages that the segment already has, and the source omits those whose LSN is not higher there.
 // A copy that starts again, after a restart or with another source, therefore transfers no page twice.
@@ -34,7 +34,7 @@ extension StorageNode {
     if segments[i].hydration?.source != node, canServe(node, i) { segments[i].hydration?.alternative = node }
   }
 
-  /// Whether a member can give this segment what it needs: pages, if it keeps pages.
+  /// Returns whether a member can be the source for this segment; a full segment needs a full source.
   private func canServe(_ node: NodeID, _ i: Int) -> Bool {
     guard node != id, let k = segments[i].configuration.index(of: node) else { return false }
     return segments[i].kind == .tail || segments[i].configuration.members[k].kind == .full
@@ -50,7 +50,7 @@ extension StorageNode {
     return nil
   }
 
-  /// Whether a member that can serve it has given up records that are missing here.
+  /// Returns whether a possible source has already discarded records that this segment is missing.
   func wantsBaseline(_ i: Int) -> Bool {
     segments[i].peers.contains { $0.gcPoint > segments[i].scl && canServe($0.node, i) }
   }
@@ -72,7 +72,7 @@ extension StorageNode {
     requestBaseline(i, now: now, into: &out)
   }
 
-  /// Repeats a request that was lost; begins a copy again that a restart broke off.
+  /// Repeats a request that has timed out, and restarts a copy that was interrupted by a restart of the node.
   mutating func repeatHydration(_ i: Int, now: Instant, into out: inout [Outgoing]) {
     let group = segments[i].group
     if incoming.first?.group == group { continueHydration(now: now, into: &out) }
@@ -131,16 +131,17 @@ extension StorageNode {
     guard let i = index(of: header.group), var copy = segments[i].hydration, header.sender == .node(copy.source),
       copy.deadline != nil
     else { return }
-    // Only the part that comes next will do, or the first one of another baseline: of one that was held up the pages
-    // before it would be taken for discarded.
+    // Only the next part of this copy, or the first part of a copy with another baseline, is accepted. With a delayed
+    // reply, the pages before it would be mistaken for discarded ones.
     guard batch.cursor == (baseline == copy.baseline ? copy.cursor : nil) else { return }
     segments[i].pace.received(bytes: bytes, now: now)
     if !segments[i].isHydrating, baseline <= segments[i].scl {
-      // Gossip was faster, or the source has nothing either. Two new members must not ask each other for ever.
+      // Gossip has already closed the gap, or the source has no data either. The copy ends unless another peer's pages
+      // are needed, so that two new members do not keep asking each other.
       if wantsBaseline(i) { return tryAnotherSource(i, now: now, into: &out) }
       return endHydration(i)
     }
-    // Asked for as a tail segment, which it no longer is: the pages are asked for when this request is repeated.
+    // The request was sent while this was a tail segment. When it is repeated, it will ask for pages.
     if batch.next == .unlisted, segments[i].kind == .full { return }
     // The records between that baseline and this segment's gcPoint are gone here. The source now coalesces them.
     guard baseline >= segments[i].gcPoint else {
@@ -160,7 +161,7 @@ extension StorageNode {
       damages.forgetFetches(of: header.group)
       segments[i].chain.reset(to: segments[i].scl)
       segments[i].staged = segments[i].chain
-      // Durable before the first page is: facts go before pages.
+      // The flag becomes durable before the first page does, because journal jobs have priority over page jobs.
       journalFacts(i)
     }
     if segments[i].kind == .tail { return finishHydration(i, now: now, into: &out) }
@@ -168,7 +169,7 @@ extension StorageNode {
     if configuration.plantedBug == .dropUnchangedPage { incoming[incoming.count - 1].unchanged = [] }
   }
 
-  /// Stages what there is room for of the pages that came from a peer.
+  /// Stages as many of the received pages as fit in the next job.
   mutating func stageIncoming() {
     guard incoming.first?.isDone == false, let i = index(of: incoming[0].group),
       let baseline = segments[i].hydration?.baseline
@@ -177,7 +178,7 @@ extension StorageNode {
     incoming[0].stage(into: &store, baseline: baseline, pins: pins, listed: listed)
   }
 
-  /// Goes on with the copy when what came is durable.
+  /// Requests the next pages, or finishes the copy, once the last reply is durable.
   mutating func continueHydration(now: Instant, into out: inout [Outgoing]) {
     guard incoming.first?.isDone == true else { return }
     let batch = incoming.removeFirst()
@@ -194,7 +195,7 @@ extension StorageNode {
     segments[i].hydration = nil
     segments[i].isHydrating = false
     segments[i].gcPoint = copy.baseline
-    // (Above the baseline already where a tail segment has become a full one: its log goes on from there.)
+    // The SCL can be above the baseline if a tail segment has become a full one, and its log remains valid.
     segments[i].chain.reset(to: max(copy.baseline, segments[i].scl))
     segments[i].staged = segments[i].chain
     segments[i].needsRebuild = true

@@ -1,10 +1,10 @@
 import BorealisCore
 import BorealisWire
 
-// Copies of pages: the segment that gives them.
+// The sending side of a page copy; `StorageNode+Baseline` describes the procedure.
 
 extension StorageNode {
-  /// Pages in one answer: at least one, since an answer without any ends the copy.
+  /// The maximum number of pages in one reply, which is at least 1 because an empty reply ends the copy.
   var baselinePages: Int { max(1, configuration.baselinePages) }
 
   /// Sends the next pages after `cursor`, without the images of those that `held` shows the peer to have.
@@ -46,7 +46,7 @@ extension StorageNode {
     segments[i].isServingCopy(now: now) || segments.count { $0.isServingCopy(now: now) } < StorageNodeLimits.copiesMax
   }
 
-  /// Collects the contents of one reply; nil if a page is damaged.
+  /// Collects the contents of one reply, or returns nil if a page cannot be read.
   private mutating func nextPages(
     _ i: Int, after cursor: PageID?, bytes most: Int, held: PageList
   ) -> (pages: [PageVersion], unchanged: [PageList.Entry], next: PageID?)? {
@@ -74,7 +74,7 @@ extension StorageNode {
     return (pages, unchanged, listed.count < count ? nil : listed.last)
   }
 
-  /// Appends all versions of a page, oldest first; false where one is damaged.
+  /// Appends all versions of a page, oldest first, or returns false if one cannot be read.
   private mutating func versions(
     _ i: Int, _ id: PageID, into pages: inout [PageVersion], bytes: inout Int
   ) -> Bool {
@@ -101,7 +101,7 @@ extension StorageNode {
 }
 
 extension Segment {
-  /// Promises a peer to keep the log above gcPoint for a while; false where too many peers have that promise.
+  /// Grants or renews a peer's lease on the log above the GC point, or returns false if there are too many leases.
   fileprivate mutating func hold(for peer: PeerID, nanoseconds: UInt64, isCopying: Bool, now: Instant) -> Bool {
     holds.removeAll { $0.peer == peer || $0.deadline <= now }
     guard holds.count < StorageNodeLimits.holdsMax else { return false }

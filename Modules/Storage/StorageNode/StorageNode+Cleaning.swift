@@ -2,37 +2,38 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Cleaning: the last versions of a kept chunk or a pack are copied to the open pack, so that its space comes back.
+// Cleaning reclaims slots of the log file that hold mostly superseded (dead) page versions. It copies the live versions
+// of a kept chunk (`LogStore+Loads`) or a pack (`NodeStore+Packs`) to the open pack, which frees the slot.
 //
-// While the node is busy, it cleans only to keep the dead bytes below the live ones. When it is quiet, it cleans every
+// While the node is busy, it cleans only to keep the dead bytes below the live ones. When it is idle, it cleans every
 // chunk of which a third is dead. On a nearly full disk the copies go to the page file, so a compressed image then
 // counts as a whole page.
 
 /// A kept chunk that is being cleaned.
 struct Cleaning: Sendable {
   var slot: UInt32
-  /// The numbers in the page table that may have versions in the chunk.
+  /// The page table slots whose versions may be in the chunk.
   let candidates: [UInt32]
-  /// How many of them have been looked at.
+  /// The number of candidates that have been processed.
   var position = 0
 }
 
 extension StorageNode {
   private var cleansToPacks: Bool { store.usesPacks && retention.pins.isEmpty }
 
-  /// Whether dead bytes in kept chunks are so many that cleaning goes before folding.
+  /// Whether kept chunks have so many dead bytes that cleaning takes priority over coalescing.
   private var isCleaningUrgent: Bool {
     let live = cleansToPacks ? store.pages.kept.bytes : store.pages.kept.pages * store.pages.pageSize
     let dead = store.log.loads.keptCount * store.log.chunkSize - live
     return store.log.diskRoom == .enough && dead > max(live, Int(clamping: configuration.logLimit / 2))
   }
 
-  /// Chooses the kept chunk with the fewest live bytes, where cleaning it is due.
+  /// Selects the kept chunk with the fewest live bytes, if cleaning is due.
   ///
-  /// - Parameter isFoldDue: a chunk of the log waits to be folded.
+  /// - Parameter isFoldDue: Whether a log chunk is waiting to be coalesced.
   mutating func beginCleaning(isFoldDue: Bool) {
     guard cleaning == nil, mayClean, store.log.loads.keptCount > 0, configuration.isCoalescing else { return }
-    // With little room folding goes first: its discards may free whole chunks, while copying needs room.
+    // On a nearly full disk, coalescing goes first, because discards may free whole chunks while copying needs space.
     let isWelcome = store.log.diskRoom != .enough || store.log.isQuiet
     guard isCleaningUrgent || !isFoldDue && isWelcome else { return }
     var sparsest: (slot: UInt32?, bytes: Int) = (nil, store.log.chunkSize * 2 / 3)
@@ -50,7 +51,7 @@ extension StorageNode {
     guard let current = cleaning, store.pages.flight == nil else { return }
     guard current.position < current.candidates.count else {
       guard !store.pages.hasStaged else { return }
-      // Damaged versions stay until they are repaired: the chunk is tried again later.
+      // Corrupt versions stay in the chunk until they are repaired, so cleaning is retried later.
       if store.pages.kept.bytes(in: current.slot) > 0 { mayClean = false }
       return cleaning = nil
     }
@@ -71,7 +72,7 @@ extension StorageNode {
     }
     if !fetched.isLacking { cleaning?.position = position }
   }
-  /// Stages a copy of a version, unless it is lacking or damaged; false where the job is full.
+  /// Stages a copy of a version, unless it is unreadable or has yet to be fetched; returns false if the job is full.
   private mutating func copyOut(_ version: InstalledPage) -> Bool {
     let isPacked = cleansToPacks && store.preparePack()
     do throws(StoreReadError) {

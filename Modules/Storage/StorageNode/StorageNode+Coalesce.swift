@@ -2,39 +2,40 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Folding the log into pages, and giving its chunks back (protocol §11).
+// Coalescing applies the records of sealed log chunks to the stored pages, and then retires the chunks, which frees
+// their space (protocol §11).
 
-/// A chunk of the log that is being folded into pages, over several jobs.
+/// The progress of one coalescing pass, which processes one log chunk over several jobs.
 struct Fold: Sendable {
-  /// The sequence of a fold that only raises a gcPoint for a peer, whichever chunks hold the records.
+  /// The `sequence` of a pass that only raises a GC point for a peer, regardless of which chunks hold the records.
   static let noChunk: UInt64 = 0
 
   var sequence: UInt64
   var cursor = 0
-  /// For each group: up to where its pages are brought.
+  /// The target LSNs of each group.
   ///
-  /// Every record of the chunk is at or below, and so may be records of younger chunks that came out of order: they are
-  /// folded too, because gcPoint says that all is.
+  /// `through` becomes the group's GC point, and all records of the chunk are at or below it. Newer chunks can also
+  /// have records at or below it that arrived out of order, called *strays*, which must be coalesced too.
   ///
-  /// `reach`: up to where a page is brought at once where it may go so far, which spares the chunks to come the work.
+  /// A page that has to be written anyway is advanced as far as `reach` if possible, which saves work for later chunks.
   var points: [(group: ProtectionGroupID, through: LSN, reach: LSN)]
-  /// How far those strays have been looked for: which of `points`, and up to which record.
+  /// The progress of the search for strays: an index into `points`, and the last record processed.
   var stray = (point: 0, after: LSN.zero)
-  /// Whether the chunk goes when its pages are installed.
+  /// Whether the chunk is retired when its pages are installed.
   ///
-  /// Not so where tail segments still need its records: then only gcPoints rise, so that tail segments elsewhere can
-  /// drop theirs.
+  /// It stays if a local tail segment still needs its records. The pass then only raises the GC points of the full
+  /// segments, so that tail segments on other nodes can discard their records.
   var retires = true
-  /// Whether all pages are staged or installed, and the chunk goes with the next job.
+  /// Whether all pages are staged or installed, and the next job retires the chunk.
   var isRetiring = false
-  /// Whether all pages are staged, of a chunk that stays.
+  /// Whether all pages are staged, in a pass that retires no chunk.
   var isStaged = false
-  /// Whether the chunk is of a load, so that an image may follow whatever record a page has in it.
+  /// Whether the chunk belongs to a bulk load, so that any of its pages may have a later full-page image.
   var isOfLoad = false
 }
 
 extension StorageNode {
-  /// The LSN at or below which no version is needed any more besides the newest and the pinned ones.
+  /// Returns the LSN up to which a segment may coalesce, because only the newest and the pinned versions are needed.
   func coalescePoint(_ i: Int, now: Instant) -> LSN {
     let bug = configuration.plantedBug
     let ignoresReaders = bug == .coalesceAboveMinReadPoint || bug == .collectIgnoringReadPoint
@@ -48,11 +49,11 @@ extension StorageNode {
     return min(point, segments[i].heldBaseline(now: now))
   }
 
-  /// The next chunk to fold, and whether it may be retired too.
+  /// Returns the next chunk to coalesce, and whether it can also be retired.
   ///
-  /// Normally the oldest sealed one, whole. Where tail segments of this node still need its records, the first that has
-  /// something to fold for the full ones: else nodes that are full for one group and tail for another would wait for
-  /// each other for ever.
+  /// This is normally the oldest sealed chunk. If local tail segments still need its records, it is the first chunk
+  /// with uncoalesced records of a full segment. Otherwise, nodes that hold a full segment of one group and a tail
+  /// segment of another could deadlock.
   mutating func chunkToFold(now: Instant) -> (chunk: ChunkSummary, retires: Bool)? {
     guard configuration.isCoalescing, diskTrouble == nil, let oldest = store.log.oldestSealed else { return nil }
     guard mayFold(oldest, now: now) else { return nil }
@@ -77,12 +78,12 @@ extension StorageNode {
     }
   }
 
-  /// Whether everything of the full segments in the chunk may be folded.
+  /// Returns whether all records of full segments in the chunk may be coalesced.
   private func mayFold(_ chunk: ChunkSummary, now: Instant) -> Bool {
     for span in chunk.groups {
       guard let i = index(of: span.group) else { continue }
       if segments[i].isHydrating || segments[i].needsRebuild { return false }
-      // Not of the epoch promised: what is at or below PGMRPL is settled as of the epoch that PGMRPL is of.
+      // The relevant epoch is that of the PGMRPL, not the promised one: records up to the PGMRPL are final as of it.
       guard isCurrent(segments[i].readPointEpoch, segments[i]) else { return false }
       if keepsLogForBackup(i) { return false }
       guard segments[i].kind == .full else { continue }
@@ -92,13 +93,13 @@ extension StorageNode {
   }
   /// Whether a segment postpones coalescing so that a new writer can archive the log that the previous one held.
   ///
-  /// A recovery raises PGMRPL above that log. While there is room, the log stays until the new writer has moved PGMRPL
-  /// beyond its recovery, which it does once its backup has caught up.
+  /// A recovery raises PGMRPL above that log. While there is free space, the log stays until the new writer has moved
+  /// PGMRPL beyond its recovery, which it does once its backup has caught up.
   private func keepsLogForBackup(_ i: Int) -> Bool {
     // A segment that is catching up may need the space, and its source has the log too.
     guard mayFoldLater, segments[i].catchUps.isEmpty, segments[i].pull == nil else { return false }
     guard isCurrent(volumeEpoch, segments[i]) else {
-      // The recovery may be waiting for a peer that has no room for this log, and can only copy coalesced pages.
+      // The recovery may be waiting for a peer that has no space for this log, and can only copy coalesced pages.
       let scl = segments[i].scl
       return !segments[i].peers.contains { $0.scl > .zero && $0.scl < scl }
     }
@@ -112,18 +113,18 @@ extension StorageNode {
     }
     return true
   }
-  /// Up to where the records of a segment in a chunk may go.
+  /// Returns an upper bound on the LSNs of a segment's valid records in a chunk.
   ///
-  /// Where the chunk's last ones are void, the span says only where the void begins. In a group that nobody has written
-  /// to since, that is above SCL, and will stay so.
+  /// If the chunk's last records are void, the span ends at the start of the truncation range. In a group without later
+  /// writes, that LSN stays above the SCL forever, so it is capped at the segment's highest record.
   private func end(of span: ChunkGroup, _ i: Int) -> LSN { min(span.maxLSN, segments[i].chain.highest) }
-  /// Says yes where an index that would tell is not there.
+  /// Returns whether the chunk has uncoalesced records of a full segment, or true if the index is unavailable.
   private mutating func hasPagesToFold(_ chunk: ChunkSummary) -> Bool {
     for span in chunk.groups {
       guard let i = index(of: span.group), segments[i].kind == .full, end(of: span, i) > segments[i].gcPoint else {
         continue
       }
-      // The last record itself: gcPoint will not go beyond, and the chunk would be folded again and again.
+      // Compare the actual last record. The GC point stops there, so using `maxLSN` could select the chunk forever.
       do throws(StorageBackendError) {
         let last = try store.log.last(of: span.group, atOrBelow: span.maxLSN, from: &fetched)
         if fetched.isLacking || last?.lsn ?? .zero > segments[i].gcPoint { return true }
@@ -132,7 +133,7 @@ extension StorageNode {
     return false
   }
 
-  /// Stages as much of a fold as one job may write.
+  /// Stages as many pages of the current coalescing pass as one job may write.
   mutating func foldStep(now: Instant) {
     canFold = false
     guard !letsCommitsGoFirst else { return }
@@ -143,13 +144,14 @@ extension StorageNode {
       canFold = fold == nil && reads.isReading(for: .folding)
     }
     guard let current = fold, !current.isRetiring else { return }
-    // A copy of pages has begun meanwhile: what is folded stays, and nothing more may come between.
+    // A page copy has begun meanwhile. The pages coalesced so far remain valid, but no more may be written.
     if current.points.contains(where: { point in index(of: point.group).map { segments[$0].isHydrating } ?? false }) {
       fold = nil
       return
     }
     if current.isStaged {
-      // All its pages are installed when none waits (they may have to, for a full disk) and no job has failed.
+      // All pages are installed once none is staged or being written, because a failed job would have ended the pass.
+      // On a full disk, they can stay staged for some time.
       guard !store.pages.hasStaged, store.pages.flight == nil else { return }
       fold = nil
       raiseGCPoints(current)
@@ -163,7 +165,7 @@ extension StorageNode {
     attempt(.folding, horizon: highest) { $0.stageFold(now: now) }
   }
 
-  /// Stages the next pages of the fold, and its end where none is left.
+  /// Stages the next pages of the pass, and finishes it if none is left.
   private mutating func stageFold(now: Instant) {
     guard var current = fold else { return }
     var budget = StorageNodeLimits.coalescePages * (mayFoldLater ? 1 : StorageNodeLimits.coalesceHaste)
@@ -174,24 +176,24 @@ extension StorageNode {
     switch progress {
     case .finished: endFold(current, now: now)
     case .paused: fold = current
-    case .failed: fold = nil  // tried again when what is damaged is repaired
+    case .failed: fold = nil  // The pass is retried after the corruption has been repaired.
     }
   }
 
-  /// How a part of a step of folding has ended.
+  /// The result of one phase of a coalescing step.
   private enum FoldProgress {
-    /// All its pages are staged.
+    /// All pages of the phase are staged.
     case finished
-    /// The job is full, or bytes are lacking: the next step goes on where the fold's cursors stand.
+    /// The job is full or data has yet to be fetched, and the next step continues at the cursors of the pass.
     case paused
-    /// Something cannot be read.
+    /// A record, a page or an index could not be read.
     case failed
   }
 
-  /// Folds the pages that have records in the fold's chunk.
+  /// Coalesces the pages that have records in the chunk of the pass.
   private mutating func foldChunk(_ current: inout Fold, _ budget: inout Int, now: Instant) -> FoldProgress {
     var passes = StorageNodeLimits.foldedPages
-    // From the first page that lacks bytes on, only this cursor moves: the pages behind it just name their places.
+    // After the first page with unfetched data, only this local cursor advances, to collect the reads of later pages.
     var cursor = current.cursor
     while true {
       if !fetched.isLacking { current.cursor = cursor }
@@ -223,14 +225,14 @@ extension StorageNode {
     return .finished
   }
 
-  /// All pages of a fold are staged: has its chunk go with them, where it may.
+  /// Stages the retirement of the chunk, if that is allowed, after all pages of the pass have been staged.
   private mutating func endFold(_ finished: Fold, now: Instant) {
     var current = finished
     guard current.sequence != Fold.noChunk else {
       current.isStaged = true
       return fold = current
     }
-    // A peer may have begun to copy a baseline meanwhile: what is folded stays, the chunk too.
+    // A peer may have begun a page copy meanwhile. The coalesced pages then remain valid, but the chunk must stay.
     let next = chunkToFold(now: now)
     guard !fetched.isLacking else { return fold = current }
     guard let (chunk, retires) = next, chunk.sequence == current.sequence else {
@@ -248,13 +250,13 @@ extension StorageNode {
     fold = current
   }
 
-  /// What segments must remember with the pages of a fold, both or neither.
+  /// Returns the segment state that must become durable atomically with the coalesced pages.
   ///
-  /// Of a page that goes no version is left to say that a read point is too old. PGMRPL says so, and a restart must not
-  /// forget it: a reader that has expired would be shown zeros.
+  /// A removed page leaves no version that would show a read point to be too old. Only the PGMRPL shows that, so it
+  /// must survive a restart, or an expired reader would be served a page of zeros.
   ///
-  /// With the chunk goes what gcPoint is then, so that neither SCL rests on records that are gone nor gcPoint promises
-  /// records that are gone.
+  /// The new GC point is recorded with the retirement of the chunk, so that after a crash neither the SCL nor the GC
+  /// point implies the presence of records that are gone.
   func factsOfFold() -> [JournalFact] {
     var result: [JournalFact] = []
     for group in discarding {
@@ -270,7 +272,7 @@ extension StorageNode {
     return result
   }
 
-  /// Begins with the next chunk, where there is one.
+  /// Starts a pass over the next chunk, or one that a peer's page copy needs.
   private mutating func beginFold(now: Instant) {
     guard let (chunk, retires) = chunkToFold(now: now) else {
       guard !fetched.isLacking, let i = segmentToFoldForPeer(now: now) else { return }
@@ -280,7 +282,7 @@ extension StorageNode {
     var points: [(group: ProtectionGroupID, through: LSN, reach: LSN)] = []
     for span in chunk.groups {
       guard let i = index(of: span.group) else { continue }
-      // The last record, not the highest LSN: the gcPoint to come is a link of the chain.
+      // The new GC point must be the LSN of an actual record, because the next record links back to it.
       let last: RecordEntry?
       do throws(StorageBackendError) {
         last = try store.log.last(of: span.group, atOrBelow: span.maxLSN, from: &fetched)
@@ -293,7 +295,7 @@ extension StorageNode {
     fold = Fold(sequence: chunk.sequence, points: points, retires: retires, isOfLoad: isOfLoad)
   }
 
-  /// Folds the pages of records at or below the fold's points that stand in other chunks.
+  /// Coalesces the pages that have records at or below the target LSNs in other chunks.
   private mutating func foldStrays(_ current: inout Fold, _ budget: inout Int) -> FoldProgress {
     while current.stray.point < current.points.count {
       let (group, through, _) = current.points[current.stray.point]
@@ -328,21 +330,21 @@ extension StorageNode {
     return .finished
   }
 
-  /// Whether a record's page was brought beyond it before, when another chunk was folded.
+  /// Returns whether the stored page already includes the record, as a result of coalescing another chunk.
   ///
-  /// Never so for a discard: with its last record the page may go altogether.
+  /// The result is always false for a discard record, because the page's tombstone may now be removable.
   private func isFolded(_ entry: RecordEntry) -> Bool {
     guard entry.kind != .discard, let version = store.pages.version(entry.group, entry.page) else { return false }
     return version >= entry.lsn
   }
 
-  /// Whether a page was brought beyond all its records in a chunk.
+  /// Returns whether the stored page already includes all of its records in a chunk.
   private func isFolded(_ records: [RecordEntry]) -> Bool {
     guard let last = records.last, isFolded(last) else { return false }
     return !records.contains { $0.kind == .discard }
   }
 
-  /// What a fold has brought into pages is no longer needed from the log; of a chunk that stays, the tail segments' is.
+  /// Raises the GC points to the targets of the pass, except those of tail segments if the chunk is not retired.
   private mutating func raiseGCPoints(_ fold: Fold) {
     for point in fold.points {
       guard let i = index(of: point.group), point.through > segments[i].gcPoint else { continue }
@@ -352,7 +354,7 @@ extension StorageNode {
     }
   }
 
-  /// A background job has ended.
+  /// Updates coalescing, page copies and repairs after a background job.
   mutating func ended(_ outcome: BackgroundOutcome, now: Instant, into out: inout [Outgoing]) {
     guard outcome.kind == .pages else { return }
     discarding.removeAll(keepingCapacity: true)
@@ -375,7 +377,7 @@ extension StorageNode {
 }
 
 extension LogStore {
-  /// Whether another chunk than `sequence` spans LSNs of the group at or below `bound`; cheap, may say yes for nothing.
+  /// Returns whether another chunk may have records of the group at or below `bound`, without reading any index.
   func hasRecords(of group: ProtectionGroupID, atOrBelow bound: LSN, outside sequence: UInt64) -> Bool {
     for chunk in chunks where chunk.sequence != sequence {
       if let part = chunk.group(group), part.minLSN <= bound { return true }
@@ -383,7 +385,6 @@ extension LogStore {
     guard let run = index.run(of: group) else { return false }
     return index.runs[run].minLSN <= bound
   }
-  /// Whether the record stands in that chunk.
   func isIn(_ entry: RecordEntry, chunk sequence: UInt64) -> Bool {
     let slot = Int(entry.position / UInt64(chunkSize))
     return slot < slotSequence.count && slotSequence[slot] == sequence

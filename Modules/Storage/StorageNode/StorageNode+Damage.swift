@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Bytes that are not what was written: found by reads and by the scrub, never served, fetched again from peers.
+// Corrupt records and pages are detected by reads and by the scrubber, are never served, and are replaced from peers.
 
 extension StorageNode {
   mutating func foundDamage(record entry: RecordEntry) {
@@ -14,11 +14,11 @@ extension StorageNode {
   }
 
   private mutating func found(_ damage: Damage) {
-    // Where the whole disk has failed, that a read fails too says nothing of its bytes.
+    // If the whole disk has failed, a failed read is no evidence that this particular data is corrupt.
     if !hasFailedDisk { damages.add(damage) }
   }
 
-  /// Asks peers for what is damaged here.
+  /// Requests intact copies of corrupt records and pages from peers.
   mutating func repairDamage(now: Instant, into out: inout [Outgoing]) {
     guard !damages.isEmpty, diskTrouble == nil else { return }
     for k in damages.all.indices.reversed() where isSuperseded(damages.all[k]) {
@@ -37,7 +37,7 @@ extension StorageNode {
       switch damages.all[k].kind {
       case .record:
         let lsn = damages.all[k].lsn
-        // Folded meanwhile: the record is not needed any more.
+        // The record has been coalesced meanwhile and is no longer needed, so the next request asks for its page.
         if lsn <= segments[i].gcPoint { damages.all[k].kind = .page }
         send(
           .pull(after: LSN(lsn.value - 1), through: lsn, limit: UInt32(StorageNodeLimits.pullBytes)), to: .node(peer),
@@ -63,7 +63,7 @@ extension StorageNode {
     return nil
   }
 
-  /// Whether a newer version has replaced a damaged one, as a copy of all pages does, and no pin needs that.
+  /// Returns whether a corrupt version is not pinned and has been replaced by a newer one, for example by a page copy.
   private func isSuperseded(_ damage: Damage) -> Bool {
     guard damage.kind == .page, let newest = store.pages.version(damage.group, damage.page), newest > damage.lsn else {
       return false
@@ -72,10 +72,10 @@ extension StorageNode {
   }
   private func pin(seeing lsn: LSN, below newest: LSN) -> LSN? { retention.pins.first { $0 >= lsn && $0 < newest } }
 
-  /// The read point at which a peer can give a page that takes the place of the damaged version: as high as this
-  /// segment may fold, because the peer may have folded that far; or the pin that the version is kept for.
+  /// Returns the read point at which to request a replacement for a corrupt version, or nil while an index is read.
   ///
-  /// nil while an index is being read for it.
+  /// For the newest version, this is the highest LSN to which this segment may coalesce, because the peer may already
+  /// have coalesced that far. For an older version, it is the pinned read point that needs it.
   private mutating func pointToFetch(_ k: Int, _ i: Int) -> LSN? {
     let damage = damages.all[k]
     if let newest = store.pages.version(damage.group, damage.page), newest > damage.lsn {
@@ -88,11 +88,10 @@ extension StorageNode {
     return max(last?.lsn ?? .zero, segments[i].gcPoint, damage.lsn)
   }
 
-  /// A peer refuses to give a record: it has folded it.
+  /// Switches from requesting records to requesting their pages, after a peer has reported that it coalesced them.
   ///
-  /// Then its page will do. Only records that this segment may fold too can be meant: of another one the page would be
-  /// a version above PGMRPL, and take the place of one that a read point still holds (I10; found by seed 1139 of the
-  /// SQL workload). Those are asked of the next peer.
+  /// This applies only to records that this segment may coalesce too. For any other record, the page would be a version
+  /// above PGMRPL and would replace one that a read point still needs (I10), so the next peer is asked for the record.
   mutating func refusedRepair(_ group: ProtectionGroupID) {
     guard let i = index(of: group) else { return }
     let foldable = min(knownVDL, segments[i].minReadPoint)
@@ -112,8 +111,10 @@ extension StorageNode {
     damages.all[k].fetched = (lsn, image)
   }
 
-  /// Records of sealed chunks are lost, and it cannot be told which: the chains are followed anew from gcPoint over
-  /// what is left, so that SCL stands before the first one that is missing, and peers send the rest.
+  /// Handles sealed chunks that have lost an unknown set of records.
+  ///
+  /// The SCL of each affected segment is recomputed from its GC point, so that it stops before the first missing
+  /// record. Gossip then fetches the missing records from peers.
   mutating func heedLosses() {
     while let groups = store.log.heedLoss() {
       for k in reads.waiting.indices { reads.waiting[k].fetched.indexes = IndexAnswers(from: .jobs) }
@@ -125,7 +126,7 @@ extension StorageNode {
         segments[i].acked = min(segments[i].acked, segments[i].scl)
         segments[i].needsRebuild = true
         rebuildIfNeeded(i)
-        // A restart must not go on from where SCL stood.
+        // The lowered SCL must be journaled, or a restart would restore the old one.
         journalFacts(i)
       }
     }

@@ -1,20 +1,19 @@
 import BorealisCore
 import BorealisWire
 
-// What comes in, who may say it, and what goes out.
+// The dispatch of incoming messages, the checks of their epochs, and the sending of replies.
 
 extension StorageNode {
-  /// An answer that says something durable, and so waits until the journal has it.
+  /// A reply that reports durable state, and therefore waits until the journal is durable.
   ///
-  /// What it says is decided when it is sent, not when it was asked for.
+  /// Its contents are determined when it is sent, not when the request arrives.
   struct Reply: Sendable, Equatable {
     enum Kind: Sendable, Equatable { case prepared, truncated, configured, retained, status, inventory }
     var kind: Kind
-    /// The request's envelope.
     var request: MessageHeader
   }
 
-  /// Takes in a message: any message; malformed ones are counted and dropped.
+  /// Handles an encoded message; malformed messages are counted and dropped.
   public mutating func receive(_ bytes: [UInt8], now: Instant, into out: inout [Outgoing]) {
     let header: MessageHeader
     let message: Message
@@ -74,13 +73,14 @@ extension StorageNode {
       receiveReject(header, reason, configuration: configuration, now: now, into: &out)
     case .appendAck, .prepared, .truncated, .status, .inventory, .configured, .retained, .attach, .attached, .stream,
       .vdlAdvanced, .readPoint, .detached, .configurations, .pageRun:
-      counters.messagesMalformed += 1  // not for storage nodes
+      counters.messagesMalformed += 1  // These messages are never addressed to storage nodes.
     }
     flushReplies(into: &out)
   }
 
-  /// Whether the request's volume epoch allows it; a newer one is obeyed, a stale one refused, and so is the promised
-  /// one where it was promised to another opening.
+  /// Checks the volume epoch of a request, and returns whether the request may proceed.
+  ///
+  /// A higher epoch is adopted. A lower one is rejected, as is the promised epoch from a different recovery attempt.
   mutating func admit(_ header: MessageHeader, request: UInt64 = 0, into out: inout [Outgoing]) -> Bool {
     if isOutrun(header) {
       if configuration.plantedBug == .acceptStaleEpoch { return true }
@@ -91,12 +91,12 @@ extension StorageNode {
     raise(to: header.volumeEpoch, of: header.opening)
     return true
   }
-  /// Whether the promise that this node has made forbids what is asked here.
+  /// Returns whether the sender has been fenced by the node's promise.
   private func isOutrun(_ header: MessageHeader) -> Bool {
     header.volumeEpoch < volumeEpoch || header.volumeEpoch == volumeEpoch && header.opening != opening
   }
 
-  /// The place of the group's segment in `segments`; nil where this node holds none.
+  /// Returns the index of the group's segment in `segments`, or nil if this node has none.
   func index(of group: ProtectionGroupID) -> Int? {
     var low = 0
     var high = segments.count
@@ -107,10 +107,10 @@ extension StorageNode {
     return low < segments.count && segments[low].group == group ? low : nil
   }
 
-  /// The place of the segment that a request is for; nil where the request was refused for lack of one, or because its
-  /// sender knows only an older configuration.
+  /// Returns the index of a request's segment, or rejects the request if there is none or its membership epoch is old.
   ///
-  /// A higher membership epoch than ours is obeyed: the writer has it from a write quorum, gossip will bring it here.
+  /// A higher membership epoch is accepted, because the writer has it from a write quorum, and gossip will deliver the
+  /// configuration.
   mutating func segment(for header: MessageHeader, request: UInt64 = 0, into out: inout [Outgoing]) -> Int? {
     guard let i = index(of: header.group) else {
       reject(header, request: request, .noSuchSegment, into: &out)
@@ -123,19 +123,18 @@ extension StorageNode {
     return i
   }
 
-  /// The envelope of what this node says about a group.
+  /// Returns the header for this node's messages about a group.
   func envelope(_ group: ProtectionGroupID) -> MessageHeader {
     MessageHeader(
       volume: volume, sender: .node(id), volumeEpoch: volumeEpoch, group: group,
       membershipEpoch: index(of: group).map { segments[$0].configuration.epoch } ?? .zero, opening: opening)
   }
 
-  /// Sends a message about a group.
   func send(_ message: Message, to peer: PeerID, group: ProtectionGroupID, into out: inout [Outgoing]) {
     out.append(Outgoing(to: peer, bytes: message.encoded(envelope(group))))
   }
 
-  /// Refuses a request.
+  /// Rejects a request, unless the current operation is waiting for a read job and will be run again.
   mutating func reject(
     _ header: MessageHeader, request: UInt64 = 0, _ reason: RejectReason,
     configuration: GroupConfiguration? = nil, into out: inout [Outgoing]
@@ -147,13 +146,13 @@ extension StorageNode {
       into: &out)
   }
 
-  /// Answers as soon as everything that the answer may speak of is durable.
+  /// Replies as soon as all state that the reply may report is durable.
   mutating func answer(_ header: MessageHeader, _ kind: Reply.Kind, into out: inout [Outgoing]) {
     if replies.isEmpty && isJournalDurable {
       give(Reply(kind: kind, request: header), into: &out)
       return
     }
-    // A repeat of a question that waits already asks for the same answer.
+    // A retransmitted request shares the reply that is already queued.
     if replies.contains(Reply(kind: kind, request: header)) { return }
     guard replies.count < StorageNodeLimits.repliesMax else { return }
     replies.append(Reply(kind: kind, request: header))
@@ -162,10 +161,10 @@ extension StorageNode {
   /// Whether every protocol fact that this node acts on is durable.
   var isJournalDurable: Bool { barrier <= store.durableTicket }
 
-  /// Sends the answers, and the acks, that no longer wait for the journal.
+  /// Sends all queued replies if the journal is durable.
   ///
-  /// Not one by one: an answer speaks of everything that the node acts on as it is sent, so all of that must be
-  /// durable, not only what was journalled when it was asked for.
+  /// Replies are not released individually. Each reports the node's state at the time of sending, so all of that state
+  /// must be durable, not only the part that was journaled before its request.
   mutating func flushReplies(into out: inout [Outgoing]) {
     guard !replies.isEmpty, isJournalDurable else { return }
     let ready = replies
@@ -176,7 +175,7 @@ extension StorageNode {
   private mutating func give(_ reply: Reply, into out: inout [Outgoing]) {
     let header = reply.request
     if isOutrun(header), reply.kind != .inventory, reply.kind != .status {
-      // Outrun while it waited: the promise made since forbids this answer.
+      // The sender was fenced while the reply was queued.
       counters.staleEpochs += 1
       return reject(header, .staleVolumeEpoch, into: &out)
     }
@@ -186,12 +185,12 @@ extension StorageNode {
     guard let i = index(of: header.group) else {
       return reject(header, .noSuchSegment, into: &out)
     }
-    // It does not know where it stands: the question comes again.
+    // The SCL is unknown until the chain is rebuilt. The reply waits for the index read, or the sender retries.
     guard !segments[i].needsRebuild else {
       if reads.isReading(for: .chain(header.group)) { replies.append(reply) }
       return
     }
-    // Nor is one whose pages are being copied where its SCL says: whoever asks waits for both.
+    // During a page copy, the SCL does not show that the pages are complete, and the requester is waiting for both.
     if reply.kind == .status, segments[i].isHydrating { return }
     let message: Message? =
       switch reply.kind {
@@ -208,7 +207,6 @@ extension StorageNode {
     }
   }
 
-  /// Where a segment stands.
   func status(of segment: Segment) -> SegmentStatus {
     SegmentStatus(
       scl: segment.scl, gcPoint: segment.gcPoint, knownVDL: knownVDL, minReadPoint: segment.minReadPoint,

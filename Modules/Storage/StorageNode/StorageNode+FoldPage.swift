@@ -2,22 +2,22 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// What folding does with one page (protocol §11).
+// Coalescing of a single page (protocol §11).
 
 extension StorageNode {
-  /// What has become of a page.
+  /// The result of coalescing a page.
   enum FoldOutcome {
     /// Its version is staged, or needs no change.
     case done
-    /// The same without reading or writing a byte of it: the journal alone is told.
+    /// Like `done`, but only a journal entry is needed, and no page data is read or written.
     case noted
     case noRoom, failed
   }
 
-  /// Brings one page up to `through`: its version there, and those visible at pins on the way.
+  /// Stages the version of a page as of `through`, and the earlier versions that pinned read points need.
   ///
-  /// Where bytes are lacking it stages nothing, and says `done` when it has named its places.
-  /// - Parameter mayBeWhole: it is worth a look whether its records make the stored version needless.
+  /// If data has yet to be fetched, it stages nothing, and returns `done` after collecting the reads. `mayBeWhole`
+  /// indicates that a record may replace the whole page, in which case the stored version need not be read.
   mutating func foldPage(_ i: Int, _ id: PageID, through: LSN, chunk: UInt64, mayBeWhole: Bool) -> FoldOutcome {
     if configuration.plantedBug == .collectIgnoringReadPoint, through > segments[i].minReadPoint { return .done }
     if mayBeWhole, let outcome = foldWhole(i, id, through: through, chunk: chunk) { return outcome }
@@ -60,7 +60,7 @@ extension StorageNode {
     return .done
   }
 
-  /// Folds a page that one of its records replaces, without reading what is stored; nil where it is no such page.
+  /// Coalesces a page without reading its stored version, or returns nil unless a record replaces the whole page.
   private mutating func foldWhole(_ i: Int, _ id: PageID, through: LSN, chunk: UInt64) -> FoldOutcome? {
     let key = PageStore.Key(group: segments[i].group, page: id)
     let from = max(store.pages.version(key.group, id) ?? .zero, segments[i].gcPoint)
@@ -101,7 +101,7 @@ extension StorageNode {
     return .done
   }
 
-  /// Stages the removal of a page that is absent; nil where a version has to hide its records in other chunks.
+  /// Stages the removal of a discarded page, or returns nil if a tombstone must hide its records in other chunks.
   private mutating func drop(_ key: PageStore.Key, through: LSN, chunk: UInt64) -> FoldOutcome? {
     let (group, id) = (key.group, key.page)
     do throws(StorageBackendError) {
@@ -111,17 +111,17 @@ extension StorageNode {
     } catch { return .failed }
     guard !fetched.isLacking else { return .noted }
     if !discarding.contains(group) { discarding.append(group) }
-    // It can be read, so that nothing of it is missing; what a peer still sends would bring it back.
+    // The page's state is known, so it needs no repair, and a late reply from a peer would restore the dropped page.
     damages.repaired { $0.kind == .page && $0.group == group && $0.page == id && !$0.isStaged }
     guard store.stageDrop(group, id) else { return .noRoom }
     store.pages.stageAheadDrop(key, .zero...through)
     return .noted
   }
 
-  /// Puts the version that folding begins at into `page`; nil where it is damaged.
+  /// Reads the version from which coalescing starts into `page`, or returns nil if it cannot be read.
   ///
-  /// One ahead of the read points that were, if there is one now at or below `through`. (Not with pins, which may need
-  /// what is between.)
+  /// It prefers a version ahead of read points (`StorageNode+Ahead`) at or below `through`, unless there are pinned
+  /// read points, which may need the versions in between.
   private mutating func readFolded(
     _ i: Int, _ id: PageID, through: LSN
   ) -> (page: StoredPage, isAhead: Bool)? {

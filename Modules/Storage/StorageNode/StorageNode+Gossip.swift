@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Peers tell each other where they stand, and fetch what they lack (protocol §9).
+// The members of a group exchange their status and fetch missing records from each other (protocol §9).
 
 extension StorageNode {
   /// Sends this segment's status to the next peer of its configuration.
@@ -40,8 +40,8 @@ extension StorageNode {
     retention peerRetention: Retention, now: Instant, into out: inout [Outgoing]
   ) {
     guard let source = header.sender.node, source != id, configuration.group == header.group else { return }
-    // A list older than the epoch at which recovery has sampled this node may belong to an attempt that recovery has
-    // not seen and will supersede: it must not void what recovery was told of.
+    // A list from before the last recovery that queried this node may belong to an attempt that this recovery has not
+    // seen and will supersede. It must not void records that were reported to the recovery.
     if list.epoch > truncation.epoch, list.epoch >= sampledEpoch { adopt(list) }
     guard unsavedLostCommits == nil else { return }
     adopt(configuration)
@@ -79,21 +79,21 @@ extension StorageNode {
     }
   }
 
-  /// Asks a peer for the records above SCL, unless a request is under way.
+  /// Requests the records above the SCL from a peer, unless a request is outstanding.
   mutating func pull(_ i: Int, from source: NodeID, through: LSN, now: Instant, into out: inout [Outgoing]) {
     guard !segments[i].isHydrating, through > segments[i].scl, diskTrouble == nil else { return }
     expirePull(i, now: now)
     guard segments[i].pull == nil else { return }
     let deadline = segments[i].pace.send(now: now)
     segments[i].pull = Segment.Pull(source: source, after: segments[i].scl, through: through, deadline: deadline)
-    // What does not fit among the staged bytes would be dropped, and asked for again for ever.
+    // A reply that exceeds `stagedLimit` would be dropped and requested again forever.
     let limit = UInt32(min(segments[i].pace.bytes, StorageNodeLimits.pullBytes, configuration.stagedLimit / 2))
     send(
       .pull(after: segments[i].scl, through: through, limit: limit), to: .node(source), group: segments[i].group,
       into: &out)
   }
 
-  /// Gives up a request for records that has not advanced SCL by its deadline.
+  /// Abandons a request for records that has not advanced the SCL by its deadline.
   private mutating func expirePull(_ i: Int, now: Instant) {
     guard let pull = segments[i].pull, pull.deadline <= now else { return }
     segments[i].pull = nil
@@ -128,7 +128,7 @@ extension StorageNode {
     if hides { entries.removeAll { truncation.isVoid($0.lsn) } }
     guard let first = entries.first else { return }
     if first.previousInGroup > after, hides {
-      // Everything before it was folded and retired, and a crash came before gcPoint was written down.
+      // The earlier records were coalesced and retired, but the node crashed before it journaled the GC point.
       segments[i].gcPoint = max(segments[i].gcPoint, first.previousInGroup)
       return reject(header, .belowGCPoint, into: &out)
     }
@@ -153,9 +153,9 @@ extension StorageNode {
     out.append(Outgoing(to: header.sender, bytes: bytes))
   }
 
-  /// Takes records from a peer into the log.
+  /// Stages records from a peer.
   ///
-  /// They carry no promise of epoch: each was accepted under its own.
+  /// They are not subject to fencing, because a node has already accepted each of them under its own epoch.
   mutating func receiveRecords(
     _ header: MessageHeader, vdl: LSN, _ batch: RecordBatch, now: Instant, into out: inout [Outgoing]
   ) {
@@ -196,7 +196,7 @@ extension StorageNode {
     }
   }
 
-  /// Asks again for what did not come, and goes on with what was held up.
+  /// Repeats a segment's requests that have timed out, and resumes its deferred work.
   mutating func repeatRequests(_ i: Int, now: Instant, into out: inout [Outgoing]) {
     rebuildIfNeeded(i)
     if !segments[i].holds.isEmpty { segments[i].holds.removeAll { $0.deadline <= now } }
@@ -207,7 +207,7 @@ extension StorageNode {
     repeatHydration(i, now: now, into: &out)
   }
 
-  /// Somebody (the opener of the volume) wants SCL at `target` now.
+  /// Handles a writer's or a recovery's request to fetch records from `source` until the SCL reaches `target`.
   mutating func receiveCatchUp(
     _ header: MessageHeader, target: LSN, source: NodeID, now: Instant, into out: inout [Outgoing]
   ) {
@@ -227,10 +227,10 @@ extension StorageNode {
     pull(i, from: source, through: target, now: now, into: &out)
   }
 
-  /// After an advance of SCL: answers who waits for it, and asks for the rest.
+  /// Answers the catch-up requests that the SCL now satisfies, and requests the remaining records.
   mutating func advanced(_ i: Int, now: Instant, into out: inout [Outgoing]) {
     let scl = segments[i].scl
-    // Flushes that leave SCL where it is, because records before theirs are missing, are no advance.
+    // A flush of records above a gap leaves the SCL unchanged, and does not count as progress.
     if segments[i].advancedTo != scl {
       segments[i].advancedTo = scl
       segments[i].advancedAt = now

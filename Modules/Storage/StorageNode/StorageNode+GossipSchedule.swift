@@ -1,11 +1,11 @@
 import BorealisCore
 import BorealisWire
 
-// When a segment gossips (protocol §9).
+// The schedule of each segment's gossip (protocol §9).
 //
-// After each change it tells every peer once. It then asks the peers that it does not know to agree, at growing
-// intervals, and is silent once all of them agree. In addition, the node sends one message for one segment in turn at
-// a slow, fixed rate, which repairs any wrong belief that a peer agrees.
+// After each change, a segment sends its status to every peer once. It then polls the peers that are not known to have
+// the same state, at growing intervals, and stops when all of them agree. In addition, the node sends the status of one
+// segment at a time at a slow, fixed rate, which corrects any outdated record that a peer agrees.
 
 /// The state of one segment's gossip.
 struct GossipSchedule: Sendable {
@@ -15,15 +15,15 @@ struct GossipSchedule: Sendable {
     var (volumeEpoch, truncationEpoch) = (VolumeEpoch.zero, VolumeEpoch.zero)
     var opening = OpeningID.none
   }
-  /// The interval between two questions doubles this often at most.
+  /// The maximum number of times that the polling interval doubles.
   static let doublingsMax = 5
   /// The number of gossip intervals between two messages of a node whose segments are all silent.
   static let idleIntervals: UInt64 = 20
 
   var summary = Summary()
-  /// The messages that have announced the last change.
+  /// The number of messages that have announced the last change.
   var announcements = 0
-  /// The rounds of questions since then, up to `doublingsMax`.
+  /// The number of polling rounds since then, up to `doublingsMax`.
   var questions = 0
   var nextQuestion = Instant.zero
 }
@@ -41,7 +41,7 @@ extension Segment {
 }
 
 extension StorageNode {
-  /// Lets every segment gossip that has a reason to.
+  /// Sends the gossip messages that are due for all segments.
   mutating func gossipRound(now: Instant, into out: inout [Outgoing]) {
     nextGossip = now.advanced(byNanoseconds: configuration.gossipInterval)
     if now >= nextIdleGossip, !segments.isEmpty {
@@ -64,7 +64,7 @@ extension StorageNode {
     (activity.hasNews, activity.nextSegmentWork) = (false, next)
   }
 
-  /// Returns when the segment wants to gossip again, or nil if that is in the next round.
+  /// Sends a segment's due gossip, and returns the time of its next message, or nil if that is in the next round.
   private mutating func gossipIfDue(_ i: Int, holdsLog: Bool, now: Instant, into out: inout [Outgoing]) -> Instant? {
     let summary = summary(of: i)
     if summary != segments[i].schedule.summary {
@@ -79,7 +79,7 @@ extension StorageNode {
       segments[i].schedule.announcements += 1
       return nil
     }
-    // A member that a transition leaves out learns of its end only by asking.
+    // A member that a transition removes learns that the transition has ended only by polling.
     let asksAll = holdsLog || segments[i].configuration.pending != nil
     let own = id
     func isAsked(_ peer: Segment.Peer) -> Bool { peer.node != own && (asksAll || !peer.agrees) }

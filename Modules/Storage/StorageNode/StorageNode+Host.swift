@@ -1,29 +1,28 @@
 import BorealisCore
 import BorealisWire
 
-// What a node's host asks and tells it, besides messages, jobs and time.
+// The node's interface to its driver (`StorageNodeHost`), apart from messages, jobs and ticks.
 extension StorageNode {
-  /// Damaged places found, and repaired, since the node was opened.
+  /// The numbers of corrupt records and pages found and repaired since the node started.
   package var damageCounts: (found: UInt64, repaired: UInt64) { damages.counts }
-  /// The configurations of the groups that it has segments of.
+  /// The group configurations of the node's segments.
   package var configurations: [GroupConfiguration] { segments.map(\.configuration) }
 
   /// Whether coalescing will soon read the records that are being appended.
   package var readsLogBack: Bool { storesPages && !store.log.loads.isLoading }
-  /// Whether there is room in the log for a while yet.
+  /// Whether the log and the disk have enough free space for coalescing to be deferred.
   package var mayFoldLater: Bool {
     store.log.fullness < StorageNodeLimits.foldingLogFullness && store.log.diskRoom == .enough
   }
 
-  /// Has it take no records any more, as on a disk that has failed, or take them again; reads and peers are served all
-  /// the while.
+  /// Sets whether the node rejects new records as if its disk had failed; it still serves reads and its peers.
   package mutating func refuseRecords(_ refuses: Bool) {
     diskTrouble = refuses ? DiskTrouble(isFull: false, retryAt: Instant(nanoseconds: .max)) : nil
   }
 
-  /// The journal could not be written: who waits for an answer that needs it is told why, one word for each.
+  /// Reports a failed background write once to each sender whose reply is waiting for the journal.
   ///
-  /// The answers come when there is room again. Until then an opener knows what it waits for.
+  /// The replies stay queued until the disk is writable again. Meanwhile, a recovery can report why it is delayed.
   mutating func explainDelay(_ trouble: DiskTrouble, into out: inout [Outgoing]) {
     var told: [PeerID] = []
     for reply in replies where !told.contains(reply.request.sender) {

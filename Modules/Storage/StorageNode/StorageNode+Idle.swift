@@ -3,9 +3,9 @@ import BorealisWire
 
 // A node without work needs no regular ticks (protocol §9).
 
-/// What decides whether a node needs regular ticks.
+/// The state that determines whether a node needs regular ticks.
 struct NodeActivity: Sendable {
-  /// The appends after which a resting node needs ticks again.
+  /// The number of appends after which an idle node needs ticks again.
   ///
   /// The first commit after an idle period therefore wakes no thread. The heartbeat that follows it does.
   private static let appendsMax = 8
@@ -14,7 +14,7 @@ struct NodeActivity: Sendable {
   var hasNews = true
   /// The appends since the last tick.
   var appends = 0
-  /// When a segment wants to gossip next; nil while one has work that depends on regular ticks.
+  /// The time of the next gossip message, or nil while a segment has work that depends on regular ticks.
   var nextSegmentWork: Instant?
 
   var isCalm: Bool { !hasNews && appends < Self.appendsMax }
@@ -39,7 +39,7 @@ extension StorageNode {
       || !store.log.losses.isEmpty
   }
 
-  /// The values that a message without news leaves unchanged.
+  /// The values that are compared before and after a message to detect whether it has changed the node's state.
   var progressMark: (barrier: UInt64, vdl: LSN, readPoint: LSN) { (barrier, knownVDL, volumeReadPoint.lsn) }
 
   /// Notes whether a message that was just handled can have left work for a tick.
@@ -57,7 +57,7 @@ extension StorageNode {
 }
 
 extension Segment {
-  /// Whether the segment has a request, a copy or a promise whose deadline a tick must check.
+  /// Whether the segment has a request, a page copy or a lease whose deadline a tick must check.
   var hasPendingWork: Bool {
     pull != nil || hydration != nil || isHydrating || needsRebuild || !holds.isEmpty || !catchUps.isEmpty
   }

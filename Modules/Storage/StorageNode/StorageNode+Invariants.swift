@@ -3,18 +3,18 @@ import BorealisStorageBackend
 import BorealisWire
 
 extension StorageNode {
-  /// What is wrong; empty when all of these hold.
+  /// Returns a description of each violated invariant.
   ///
-  /// Numbers are those of the protocol where it has one.
+  /// Invariants with an I are those of the volume protocol, and those with an N are specific to the node.
   ///
-  /// - I2: epochs in memory are not behind those in the journal; SCL is not below what was acked in this epoch.
-  /// - I4: neither SCL nor the known VDL lies in a void range.
-  /// - N1: gcPoint ≤ SCL, unless a baseline is being copied.
-  /// - N2: islands lie above SCL, in order, and begin after the record that they miss.
-  /// - N3: nothing is told to a writer of an older epoch than the one promised.
-  /// - N4: staged bytes are those of the staged batches.
-  /// - N5: segments are in order; each is of a member, or of one that is on its way out.
-  /// - N6: the structures of the store are sound.
+  /// - I2: The epochs in memory are not below those in the journal, and no SCL is below an acknowledged value.
+  /// - I4: Neither an SCL nor the known VDL is in a truncation range.
+  /// - N1: The GC point is at or below the SCL, except during a page copy.
+  /// - N2: The runs of records beyond a gap are above the SCL, are in order, and start above their back-link.
+  /// - N3: No acknowledgements go to a writer whose epoch is below the promised one.
+  /// - N4: The count of staged bytes equals the size of the staged batches.
+  /// - N5: The segments are ordered by group, and the node is a member of each group that is not in a transition.
+  /// - N6: The structures of the store are consistent.
   public func checkInvariants() -> [String] {
     var wrong = store.checkInvariants()
     let state = store.state
@@ -49,7 +49,7 @@ extension StorageNode {
     return wrong
   }
 
-  /// Walks each segment's chain from gcPoint to SCL over the log's index, however long: for tests.
+  /// Verifies the back-links of each segment from its GC point to its SCL; the work is unbounded, so it is for tests.
   package mutating func checkChains() throws(StorageBackendError) -> [String] {
     var wrong: [String] = []
     var atOnce = FetchedBytes(room: 0)

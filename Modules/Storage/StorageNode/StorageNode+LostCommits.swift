@@ -2,9 +2,9 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// A recovery never voids a commit that was acknowledged, unless a disk that it relied on was rolled back to an older
-// copy. A node that was absent from such a recovery finds that the new truncation list voids a VDL that it has heard
-// from a writer. It then stops taking part, and adopts the list only after its host has saved those commits. The
+// A recovery never voids an acknowledged commit, unless a disk that it relied on was rolled back to an older copy. A
+// node that was absent from such a recovery finds that the new truncation list voids a VDL that it has received from a
+// writer. It then stops taking part, and adopts the list only after its driver has saved those commits. The
 // unacknowledged tail after a crash lies above every VDL, so it is discarded as usual.
 
 /// Lost commits that the node has found, and how far they have been saved.
@@ -22,7 +22,7 @@ extension StorageNode {
   /// The shortest time between two journal writes that only record VDL.
   private static let vdlRecordInterval: UInt64 = 1_000_000_000
 
-  /// The commits that the host has to save; the node ignores all messages until it calls `lostCommitsWereSaved`.
+  /// The commits that the driver has to save; the node ignores all messages until `lostCommitsWereSaved` is called.
   package var unsavedLostCommits: LostCommits? { lostCommits?.isSaved == false ? lostCommits?.header : nil }
 
   /// Whether a new truncation list has to wait, because it voids acknowledged commits that are not saved yet.
@@ -99,7 +99,7 @@ extension StorageNode {
     return true
   }
 
-  /// Takes back the read points that lay among the saved commits, when the list that voids them is adopted.
+  /// Lowers the read points that were among the saved commits, when the list that voids them is adopted.
   mutating func forgetLostCommits() {
     guard let after = lostCommits.take()?.header.after else { return }
     for i in segments.indices { segments[i].minReadPoint = min(segments[i].minReadPoint, after) }

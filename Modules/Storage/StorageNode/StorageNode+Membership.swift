@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisWire
 
-// Configurations and retention (protocol §8, §12, the node's side).
+// The node's handling of group configurations and retention settings (protocol §8 and §12).
 
 extension StorageNode {
   mutating func receiveConfigure(
@@ -16,12 +16,12 @@ extension StorageNode {
         reject(header, .noSuchSegment, into: &out)
         return
       }
-      // Held up for long: the group has gone on without this node since.
+      // This is a delayed message, and a later configuration has removed this node from the group.
       if let later = departures.first(where: { $0.group == new.group }), !new.supersedes(later) {
         reject(header, .staleMembershipEpoch, configuration: later, into: &out)
         return
       }
-      // A chunk that goes now took no account of the segment; the writer asks again.
+      // The chunk that is being retired was coalesced without regard to this segment. The writer will retry.
       guard fold?.isRetiring != true else {
         reject(header, .busy, into: &out)
         return
@@ -33,21 +33,21 @@ extension StorageNode {
     answer(header, .configured, into: &out)
   }
 
-  /// Makes an empty segment.
+  /// Creates an empty segment.
   private mutating func create(_ new: GroupConfiguration) {
     let at = segments.firstIndex { $0.group > new.group } ?? segments.count
     let segment = Segment(
       configuration: new, node: id, base: .zero, gcPoint: .zero, requestTimeout: configuration.requestTimeout)
     segments.insert(segment, at: at)
-    fold = nil  // which took no account of it
-    // Records and pages of an earlier life here are as good as any.
+    fold = nil  // The coalescing pass was planned without this segment.
+    // Any records and pages that remain from an earlier segment of this group are still valid.
     dropping.removeAll { $0 == new.group }
     droppedThrough = nil
     departures.removeAll { $0.group == new.group }
     store.log.recountChanges(of: new.group)
     segments[at].needsRebuild = true
     rebuildIfNeeded(at)
-    // Those records wait for an index to be read. They may be of any epoch.
+    // Until their index has been read, such records must be assumed to be from any epoch.
     if segments[at].needsRebuild { segments[at].oldestEpoch = VolumeEpoch(1) }
     journal(.configuration(new))
     journalFacts(at)
@@ -63,7 +63,7 @@ extension StorageNode {
     if store.pages.pageCount(of: group.ahead) > 0 { dropping.append(group.ahead) }
   }
 
-  /// Stages the removal of pages of segments that were dropped; their records go with the chunks that hold them.
+  /// Stages the removal of the pages of dropped segments; their records are freed when their chunks are retired.
   mutating func stageDropping() {
     guard let group = dropping.first, index(of: group) == nil, !store.pages.hasStaged else { return }
     var listed: [PageID] = []
@@ -74,18 +74,18 @@ extension StorageNode {
     }
     guard listed.isEmpty else { return }
     droppedThrough = nil
-    // What a job that failed was to remove is still there: once more from the first page.
+    // If a failed job has left pages behind, the removal starts again at the first page.
     if store.pages.pageCount(of: group) == 0 { dropping.removeFirst() }
   }
 
-  /// Adopts a configuration that supersedes the segment's.
+  /// Adopts a configuration if it supersedes that of the segment.
   ///
-  /// One that leaves this node out, and that is not a transition any more, ends the segment: only then is everything
-  /// that it held held by its successor (P18 §4.1).
+  /// A configuration without this node removes the segment, unless it is a transition. Only after the transition does
+  /// the replacement hold all of the segment's data (P18 §4.1).
   ///
-  /// A member of a coming rule does not go on the word of an earlier writer than the one whose epoch it has promised,
-  /// except from that one's mouth: what an earlier writer proposed and did not decide turns up at any time, and the
-  /// present one may count on what it was told here.
+  /// A member that is joining the group ignores a removal that was proposed before the promised volume epoch, unless
+  /// the current writer sends it. An earlier writer's undecided proposal can arrive at any time, and the current writer
+  /// may rely on what this segment has reported.
   mutating func adopt(_ new: GroupConfiguration, isWritersWord: Bool = false) {
     guard let i = index(of: new.group), new.supersedes(segments[i].configuration) else { return }
     if new.index(of: id) == nil, new.pending == nil {
@@ -99,15 +99,15 @@ extension StorageNode {
     if let index = new.index(of: id), new.members[index].kind != segments[i].kind, let current = fold,
       current.points.contains(where: { $0.group == new.group })
     {
-      // A fold was planned for a segment of the other kind: it has left out the pages of a tail segment. Where its
-      // chunk is going already, the configuration has to wait; whoever sent it sends it again.
+      // The coalescing pass was planned for the other kind of segment, and skips the pages of tail segments. If its
+      // chunk is already being retired, the configuration is ignored for now, and the sender will repeat it.
       if current.isRetiring { return }
       fold = nil
     }
     segments[i].adopt(new, node: id)
     journal(.configuration(new))
-    // A configuration that leaves this node out does not say which kind it is: where it comes back as a full member
-    // after a restart, it must know that it has no pages. (Found by seed 20559.)
+    // A configuration without this node does not record the segment's kind. If the node restarts and then rejoins as a
+    // full member, it must know that it has no pages.
     if new.index(of: id) == nil { journalFacts(i) }
     if wasTail, segments[i].kind == .full {
       becomeFull(i)
@@ -115,7 +115,7 @@ extension StorageNode {
     }
   }
 
-  /// Whether a segment ignores a configuration that has given up its zone, because repair will add the zone again.
+  /// Whether a segment ignores a configuration that has removed its zone, because repair will add the zone again.
   ///
   /// The segment keeps its data and its old configuration, and catches up through gossip in the meantime. This is as
   /// safe as the loss of the message that carried the configuration.
@@ -129,10 +129,10 @@ extension StorageNode {
     return lastTick.nanoseconds(since: since) < configuration.lostZoneRetention
   }
 
-  /// A tail segment is to keep pages from now on.
+  /// Converts a tail segment to a full segment.
   ///
-  /// Those that the records it has given up went into it must copy from a full member first; what it still holds above
-  /// it may fold by itself. SCL stays, but is not said to those who ask for it until the copy has ended: see `give`.
+  /// If it has discarded records, it must first copy the pages from a full member, and can then coalesce the records
+  /// that it still holds. The SCL is unchanged, but status requests are not answered until the copy has finished.
   private mutating func becomeFull(_ i: Int) {
     guard segments[i].gcPoint > .zero else { return }
     endHydration(i)
@@ -140,7 +140,7 @@ extension StorageNode {
     segments[i].isHydrating = true
     segments[i].chain.reset(to: segments[i].scl)
     segments[i].staged = segments[i].chain
-    // With the configuration, both or neither: a restart begins the copy again.
+    // The flag becomes durable atomically with the configuration, so a restart begins the copy again.
     journalFacts(i)
   }
 
@@ -153,7 +153,7 @@ extension StorageNode {
     answer(header, .retained, into: &out)
   }
 
-  /// Adopts a retention that supersedes the one held.
+  /// Adopts retention settings if they supersede the current ones.
   mutating func adopt(_ new: Retention) {
     guard new.supersedes(retention) else { return }
     retention = new

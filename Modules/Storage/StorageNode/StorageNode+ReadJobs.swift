@@ -2,69 +2,67 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Reads as jobs: one mechanism for answers, folding, versions ahead of read points and the scrub.
+// Asynchronous disk reads, which are used for replies, coalescing, versions ahead of read points and scrubbing.
 //
-// An operation takes its records and page slots from `fetched`. Where one is not there, the operation goes on only to
-// name the other places that it needs: it sends nothing, stages nothing, and moves no cursor. It then waits for a
-// `ReadJob`. When that has come back, the operation is run again from its beginning, with all its checks and look-ups.
-// So whatever it does, it does in one step and as of that moment.
+// An operation takes its records and page slots from `fetched`. If one is missing, the operation continues only to
+// collect the other disk ranges that it needs: it sends nothing, stages nothing, and advances no cursor. It then waits
+// for a `ReadJob`. When the job completes, the operation is run again from the start, with all its checks and lookups.
+// Its effects therefore happen in one step, and are based on the node's state at that moment.
 //
-// The bytes of a place do not change while a record or a page version stands there. A place is written or released only
-// after the background job that gave it up has ended. At that moment all who wait forget it (`forgetGivenUpPlaces`).
+// The contents of a disk range do not change while it holds a record or a page version. A range is overwritten or
+// released only after the background job that freed it has ended, and at that moment all waiting operations discard
+// their copy of it (`forgetGivenUpPlaces`).
 //
-// Indexes of sealed chunks that are not in memory are read in the same way, before any place: the operation names its
-// questions, and a job brings the answers. Outside of an operation a look-up that needs such an index fails.
+// Uncached indexes of sealed chunks are read in the same way, before any range: the operation collects its queries, and
+// a job evaluates them. Outside an operation, a lookup that needs such an index fails.
 
-/// An operation that has lacked bytes, and what it has of them so far.
+/// An operation that is waiting for disk reads, with the data fetched for it so far.
 struct WaitingRead: Sendable {
   var purpose: ReadJob.Purpose
   /// The value of `StorageNode.horizon` in each of its runs.
   var horizon: LSN
   var fetched = FetchedBytes(room: StorageNodeLimits.fetchedBytes)
-  /// The job that it waits for, which may be `ReadQueue.indexJob`; nil when that has come back.
+  /// The job that it waits for, which may be `ReadQueue.indexJob`, or nil once that job has completed.
   var job: UInt64?
 }
 
 /// The reads of a node that are not finished.
 struct ReadQueue: Sendable {
-  /// Whether a host performs the jobs.
-  ///
-  /// Otherwise the node performs each at once.
+  /// Whether the driver performs the jobs; otherwise the node performs each of them synchronously.
   var isHandedOut = false
   var waiting: [WaitingRead] = []
-  /// The jobs that the host has not taken yet.
+  /// The jobs that the driver has not taken yet.
   var jobs: [ReadJob] = []
   var lastJob: UInt64 = 0
-  /// The job that reads indexes for an answer.
+  /// The job that is reading indexes for a request.
   ///
-  /// Other answers that lack an index wait for it: they mostly lack the same one, and an index takes megabytes.
+  /// Other requests that need an index wait for it, because they usually need the same one, and each takes megabytes.
   var indexJob: UInt64?
   /// The request to truncate that waits for indexes.
   var truncate: (header: MessageHeader, list: TruncationList, vdl: LSN)?
 
-  /// Whether a job for this operation is under way.
+  /// Returns whether a job for this operation is in progress.
   func isReading(for purpose: ReadJob.Purpose) -> Bool { waiting.contains { $0.job != nil && $0.purpose == purpose } }
 }
 
 extension StorageNode {
-  /// From now on the node hands its reads out as jobs.
+  /// Makes the node return its reads as jobs instead of performing them.
   ///
-  /// The caller asks `nextRead` after each step of the node. It gives every job back.
+  /// The caller must call `nextRead` after each step of the node, and must pass every job back to `complete`.
   package mutating func handOutReads() {
     reads.isHandedOut = true
     fetched.indexes.source = .nowhere
   }
 
-  /// Whether `nextRead` would give a job.
+  /// Whether `nextRead` would return a job.
   package var hasReads: Bool { !reads.jobs.isEmpty }
-  /// The next read job; nil where there is none.
   package mutating func nextRead() -> ReadJob? { reads.jobs.isEmpty ? nil : reads.jobs.removeFirst() }
 
-  /// Takes a read job back, and runs the operations that have waited for it.
+  /// Accepts a completed read job, and runs the operations that were waiting for it.
   package mutating func complete(_ job: ReadJob, now: Instant, into out: inout [Outgoing]) {
     precondition(job.isDone, "a read job comes back before it is done")
     if reads.indexJob == job.id { reads.indexJob = nil }
-    // The job's own operation has waited longest.
+    // The operation that created the job has waited longest, so it runs first.
     while let k = reads.waiting.firstIndex(where: { $0.job == job.id }) {
       let purpose = reads.waiting[k].purpose
       reads.waiting[k].job = nil
@@ -82,26 +80,26 @@ extension StorageNode {
       attempt(purpose, into: &out) { $0.answerFromDisk(header, message, list, now: now, into: &$1) }
     case .scrub: verifyNextPlaces()
     case .truncation:
-      // A list that came by gossip comes again, and finds its answers.
+      // A list that arrived by gossip is not queued. It will be sent again, and then uses the fetched results.
       guard let (header, list, vdl) = reads.truncate.take(), admit(header, into: &out) else { return }
       receiveTruncate(header, list, vdl: vdl, into: &out)
     case .chain, .links:
       if case .chain(let group) = purpose, let i = index(of: group) { resumeRebuild(i, now: now, into: &out) }
       flushReplies(into: &out)
-      // Nobody has come for the answers: the segment, or the opener, has gone.
+      // Results that are still unused belong to a removed segment or an abandoned recovery.
       reads.waiting.removeAll { $0.job == nil && $0.purpose == purpose }
-    // These go on in `nextJob` and `tick`.
+    // These operations resume in `nextJob` and `tick`.
     case .folding, .versionsAhead, .repair, .coalescingForCopy: break
     }
   }
 
-  /// Takes in a message whose answer is made of records or pages.
+  /// Handles a request for records or pages.
   mutating func receiveQuestion(
     _ bytes: [UInt8], _ header: MessageHeader, _ message: Message, _ list: PageList?, now: Instant,
     into out: inout [Outgoing]
   ) {
     if reads.isReading(for: .answer(bytes)) {
-      // The answer comes. A reader is told so, or it would give up on a node that is merely slow.
+      // The same request is already in progress. The reader gets `busy`, so that it keeps waiting for a slow node.
       if case .readPage(let request, _, _, _) = message { reject(header, request: request, .busy, into: &out) }
     } else if reads.waiting.count < StorageNodeLimits.waitingReadsMax {
       attempt(.answer(bytes), into: &out) { $0.answerFromDisk(header, message, list, now: now, into: &$1) }
@@ -135,9 +133,9 @@ extension StorageNode {
     attempt(purpose, horizon: horizon, into: &none) { node, _ in operation(&node) }
   }
 
-  /// Runs an operation with the bytes that have come for it, and has it wait where it lacks some.
+  /// Runs an operation with the data fetched for it, and queues a read job if it needs more.
   ///
-  /// - Parameter firstHorizon: counts only in the operation's first run; the later ones keep it.
+  /// `firstHorizon` is used only if this is the operation's first run; later runs keep the original value.
   private mutating func attempt(
     _ purpose: ReadJob.Purpose, horizon firstHorizon: LSN = .max, into out: inout [Outgoing],
     _ operation: (inout StorageNode, inout [Outgoing]) -> Void
@@ -173,7 +171,7 @@ extension StorageNode {
     }
   }
 
-  /// The job that answers the questions, or without any the one that reads the places that are lacking.
+  /// Returns a job that evaluates the index queries or, if there are none, reads the missing disk ranges.
   private mutating func makeJob(for read: inout WaitingRead, _ questions: [IndexAnswers.Key]) -> ReadJob {
     reads.lastJob += 1
     if questions.isEmpty { return ReadJob(id: reads.lastJob, purpose: read.purpose, places: read.fetched.beginJob()) }
@@ -182,9 +180,10 @@ extension StorageNode {
       memory: configuration.indexMemory)
   }
 
-  /// Has all who wait forget the page slots and the chunks that a background job has just given up.
+  /// Removes the page slots and chunks that a background job has just freed from the data of all waiting operations.
   ///
-  /// Other bytes may come to stand there. The old ones would fail their check, and good data would count as damaged.
+  /// These ranges can be reused. The stale data would then fail verification, and intact data would be reported as
+  /// corrupt.
   mutating func forgetGivenUpPlaces() {
     guard configuration.plantedBug != .useStaleBytes else { return }
     for k in reads.waiting.indices {
@@ -196,7 +195,7 @@ extension StorageNode {
 }
 
 extension LogStore {
-  /// Gives what a job has read to its operation, and keeps the indexes among it.
+  /// Passes the results of a job to its operation, and caches the indexes that it has read.
   fileprivate mutating func take(_ job: ReadJob, into fetched: inout FetchedBytes) {
     guard !job.indexes.isEmpty else { return fetched.take(job) }
     for read in job.indexes {

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Pages that lie one behind the other, in one message: what a scan asks for.
+// Reads of consecutive pages with one request, as used by sequential scans.
 
 extension StorageNode {
   mutating func receiveReadPages(
@@ -24,7 +24,7 @@ extension StorageNode {
     sendRun(header, request: request, i, first, most, at: readPoint, &out)
   }
 
-  /// Sends as many of the pages as can be made; a refusal where that is none.
+  /// Sends the pages up to the first one that cannot be built, or rejects the request if that is the first page.
   private mutating func sendRun(
     _ header: MessageHeader, request: UInt64, _ i: Int, _ first: PageID, _ count: Int, at readPoint: LSN,
     _ out: inout [Outgoing]

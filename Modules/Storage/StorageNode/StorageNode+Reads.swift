@@ -2,18 +2,18 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Pages at a read point from one segment (protocol §5, I9).
+// Serving pages as of a read point from a single segment (protocol §5, invariant I9).
 
 extension StorageNode {
-  /// What a page is at a read point; its bytes are in `page`.
+  /// The state of a page at a read point; its contents are in `page`.
   enum PageState: Sendable, Equatable {
     /// All visible changes up to `lsn` are in `page`.
     case present(lsn: LSN)
-    /// Never written, or discarded.
+    /// The page was never written, or has been discarded.
     case absent
-    /// The versions asked for are gone.
+    /// The version for the read point has been garbage-collected.
     case tooOld
-    /// Bytes that are needed are damaged, or cannot be read now.
+    /// Required data is corrupt or currently unreadable.
     case damaged
   }
 
@@ -27,7 +27,7 @@ extension StorageNode {
       floor: max(segments[i].minReadPoint, segments[i].gcPoint), into: &out)
   }
 
-  /// A peer's page is damaged: it wants ours.
+  /// Serves a page to a peer whose own copy is corrupt.
   mutating func receiveFetchPage(
     _ header: MessageHeader, request: UInt64, _ id: PageID, at readPoint: LSN, into out: inout [Outgoing]
   ) {
@@ -35,10 +35,10 @@ extension StorageNode {
       reject(header, request: request, .noSuchSegment, into: &out)
       return
     }
-    // The peer asks at a record of the group, so that SCL can be compared with the read point itself; at a pin it
-    // knows nothing better than what is below GC point anyway.
+    // The peer's read point is the LSN of a record of this group, so it is also the required SCL. A pinned read point
+    // is exempt: the peer knows no required SCL for it other than one that is below the GC point anyway.
     let required = retention.pins.contains(readPoint) ? LSN.zero : readPoint
-    // PGMRPL is a point of the volume and may lie above the group's last record: only what is folded sets a bound.
+    // PGMRPL applies to the whole volume and can be above the group's last record, so only the GC point is a bound.
     serve(
       header, request: request, i, id, at: readPoint, requiredSCL: required, floor: segments[i].gcPoint, into: &out)
   }
@@ -59,7 +59,7 @@ extension StorageNode {
     }
   }
 
-  /// Why a segment does not serve reads at a read point; nil where it does.
+  /// Returns the reason why a segment cannot serve reads at a read point, or nil if it can.
   func refusal(
     _ header: MessageHeader, _ i: Int, at readPoint: LSN, requiredSCL: LSN, floor: LSN
   ) -> RejectReason? {
@@ -70,7 +70,7 @@ extension StorageNode {
     return isComplete || configuration.plantedBug == .serveIncompleteRead ? nil : .notComplete
   }
 
-  /// Encodes straight from `page`, trailing zeros left out.
+  /// Sends the contents of `page` without trailing zeros, encoding them directly into the message.
   private mutating func sendPage(
     _ header: MessageHeader, request: UInt64, lsn: LSN, isAbsent: Bool, into out: inout [Outgoing]
   ) {
@@ -85,13 +85,13 @@ extension StorageNode {
     out.append(Outgoing(to: header.sender, bytes: bytes))
   }
 
-  /// Puts the page as of `readPoint` into `page`: the stored version, and the visible records above it.
+  /// Builds the page as of `readPoint` in `page`, by applying the visible records to a stored version.
   mutating func makePage(_ i: Int, _ id: PageID, at readPoint: LSN) -> PageState {
     let group = segments[i].group
     let newest = store.pages.version(group, id)
     var from = segments[i].gcPoint
     if let newest, newest > readPoint, configuration.plantedBug != .coalesceAboveMinReadPoint {
-      // Folded beyond the read point: only the versions at pins are exact below that.
+      // The page was coalesced beyond the read point, and older versions are exact only at pinned read points.
       guard retention.pins.contains(readPoint) else { return .tooOld }
       from = readPoint
     }
@@ -117,7 +117,7 @@ extension StorageNode {
     return bring(i, id, state, from: from, to: readPoint)
   }
 
-  /// Puts the newest stored version at or below `bound` into `page`; nil, and zeros, where there is none.
+  /// Reads the newest stored version at or below `bound` into `page`; without one, it zeroes `page` and returns nil.
   mutating func readVersion(
     _ group: ProtectionGroupID, _ id: PageID, atOrBelow bound: LSN
   ) throws(StoreReadError) -> StoredPage? {
@@ -128,7 +128,7 @@ extension StorageNode {
     }
   }
 
-  /// Applies the records in `(from, readPoint]` to what `page` holds.
+  /// Applies the page's records in `(from, readPoint]` to `page`.
   private mutating func bring(
     _ i: Int, _ id: PageID, _ before: PageState, from: LSN, to readPoint: LSN
   ) -> PageState {
@@ -153,9 +153,7 @@ extension StorageNode {
     return state
   }
 
-  /// Applies `entries`, less those that do not count, to `page`; false where one of them is damaged.
-  ///
-  /// - Parameter state: what the page is before and after.
+  /// Applies the visible records in `entries` to `page` and updates `state`; returns false if one cannot be read.
   mutating func applyEntries(_ state: inout PageState) -> Bool {
     if entries.contains(where: { !shows($0) }) { entries = entries.filter { shows($0) } }
     guard let last = entries.last else { return true }
@@ -177,16 +175,18 @@ extension StorageNode {
     return true
   }
 
-  /// The first of `entries` that matters: what came before a whole new page does not.
+  /// The index of the first entry to apply; the records before the last full-page image or discard have no effect.
   private var firstNeeded: Int { entries.lastIndex { replacesPage($0) } ?? 0 }
-  /// Whether a record leaves nothing of what the page was.
+  /// Returns whether a record replaces the entire contents of its page.
   ///
-  /// (One that is too long cannot be applied, and changes nothing.)
+  /// A record with an oversized payload does not, because it cannot be applied.
   func replacesPage(_ entry: RecordEntry) -> Bool {
     entry.kind != .delta && Int(entry.length) <= RecordHeader.encodedSize + (entry.kind == .image ? page.count : 0)
   }
 
-  /// The end of those of `entries` from `first` on that the node reads at once, where no job may bring them.
+  /// Returns the end of the entries, starting at `first`, that are read with one call.
+  ///
+  /// Several records are read together only if the operation's memory budget for read jobs is exhausted.
   private func endOfRead(from first: Int) -> Int {
     guard fetched.isFull, !fetched.isLacking, entries.count - first > StorageNodeLimits.recordsTogether else {
       return first + 1
@@ -196,7 +196,7 @@ extension StorageNode {
     ).end
   }
 
-  /// Applies records that are read at once to `page`; returns how many are good, nil where the first is damaged.
+  /// Reads several records synchronously and applies them; returns their number, or nil if the first cannot be read.
   private mutating func applyTogether(_ some: ArraySlice<RecordEntry>) -> Int? {
     record.removeAll(keepingCapacity: true)
     let count: Int
@@ -214,20 +214,20 @@ extension StorageNode {
     return count
   }
 
-  /// Whether a record counts in what is read: neither void nor in a part of history that was rewound.
+  /// Returns whether a record is visible to reads, which means neither void nor hidden by the retention settings.
   func shows(_ entry: RecordEntry) -> Bool {
     retention.isVisible(entry.lsn)
       && (!truncation.isVoid(entry.lsn) || configuration.plantedBug == .gossipResurrectsVoid)
   }
 
-  /// Applies one record to `page`; false where its bytes are damaged.
+  /// Applies one record to `page`, or returns false if it cannot be read.
   mutating func apply(_ entry: RecordEntry) -> Bool {
     guard readRecord(entry) else { return false }
     if !fetched.isLacking { applyPayload(entry, at: 0) }
     return true
   }
 
-  /// Puts a record into `record`, unless it is lacking; false where it is damaged or cannot be read now.
+  /// Reads a record into `record` unless it has yet to be fetched; returns false if it is corrupt or unreadable.
   mutating func readRecord(_ entry: RecordEntry) -> Bool {
     record.removeAll(keepingCapacity: true)
     do throws(StoreReadError) { try store.log.read(entry, into: &record, from: &fetched) } catch {
@@ -237,7 +237,7 @@ extension StorageNode {
     return true
   }
 
-  /// Applies the record that stands at `offset` of `record` to `page`.
+  /// Applies the record at `offset` of the buffer `record` to `page`.
   private mutating func applyPayload(_ entry: RecordEntry, at offset: Int) {
     counters.recordsApplied += 1
     let isApplied = page.withUnsafeMutableBytes { target in
@@ -250,12 +250,12 @@ extension StorageNode {
         } catch { return false }
       }
     }
-    // A payload that was written so by its writer: every copy has it, and none can apply it. It changes nothing.
+    // The checksum is valid, so the writer produced this malformed payload. Every copy skips it in the same way.
     if !isApplied { counters.messagesMalformed += 1 }
   }
 }
 
-/// Bytes up to the last one that is not zero.
+/// Returns the length of the data without its trailing zeros.
 func significantBytes(_ raw: UnsafeRawBufferPointer) -> Int {
   var count = raw.count
   while count >= 8, raw.loadUnaligned(fromByteOffset: count - 8, as: UInt64.self) == 0 { count -= 8 }

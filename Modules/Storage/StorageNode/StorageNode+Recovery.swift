@@ -2,21 +2,21 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Volume epochs, `prepare`, `truncate` (protocol §6, the node's side).
+// The node's part in fencing and recovery: volume epochs, `prepare` and `truncate` (protocol §6).
 
 extension StorageNode {
-  /// Obeys a volume epoch newer than the promised one.
+  /// Promises a volume epoch if it is higher than the current one.
   ///
-  /// In memory at once; whatever depends on it being durable waits for the journal (`barrier`).
+  /// The promise takes effect in memory immediately, and replies wait until it is durable (`barrier`).
   ///
-  /// PGMRPL does not begin anew with the epoch, it even rises to VDL as known here. A VDL is on write quorums, so the
-  /// VDL' that any later opening finds is not below it, and the next writer and its readers begin at VDL': none of them
-  /// can ever want a page at a lower read point. Those who may have held one are of an older epoch, and refused here
-  /// from now on. Without that a log that an old reader had kept full could not be folded until the opening has ended,
-  /// and the opening cannot end while the log has no room for what it must catch up with.
+  /// A new epoch does not reset PGMRPL, but raises it to the VDL known here. This is safe because the records up to a
+  /// VDL are on write quorums, so any later recovery finds at least that VDL, and the next writer and its readers start
+  /// there. Instances with lower read points belong to an older epoch and are now rejected. It is also necessary: a log
+  /// that an old reader had kept full could otherwise not be coalesced until the recovery ends, while the recovery
+  /// cannot end until the log has space for the missing records.
   ///
-  /// Where a segment does not know all that is void as of the epoch before, nothing rises: VDL is that of a writer
-  /// whose list is missing here, and void records may lie below.
+  /// PGMRPL is not raised for a segment that lacks the truncation list of the previous epoch, because it may have void
+  /// records below the VDL.
   mutating func raise(to epoch: VolumeEpoch, of opening: OpeningID) {
     guard epoch > volumeEpoch else { return }
     for i in segments.indices where isCurrent(volumeEpoch, segments[i]) {
@@ -27,7 +27,7 @@ extension StorageNode {
     wasOpened = true
     journal(.volumeEpoch(epoch, opening))
     for i in segments.indices {
-      // So that a restart does not forget what may be folded.
+      // The raised PGMRPL is journaled, so that coalescing can also proceed after a restart.
       recordFacts(i)
       segments[i].writer = nil
       segments[i].owesAck = false
@@ -35,18 +35,17 @@ extension StorageNode {
     }
   }
 
-  /// Goes over to the opening that has won the promised epoch, where this node had promised it to another one.
+  /// Switches to the recovery attempt that has won the promised epoch, if this node promised it to another attempt.
   ///
-  /// A truncation list of an epoch is written by an opening that had the promises of write quorums, and a promise is
-  /// never taken back: the other one has lost, whatever it may still ask. So whoever hands on such a list names the
-  /// winner.
+  /// Only an attempt that has promises from a quorum writes the truncation list of an epoch, and promises are never
+  /// withdrawn, so the other attempt cannot succeed. A peer that sends this list therefore identifies the winner.
   mutating func follow(winner opening: OpeningID, of epoch: VolumeEpoch, by list: TruncationList) {
     guard epoch == volumeEpoch, opening != self.opening, list.epoch == epoch else { return }
     self.opening = opening
     journal(.volumeEpoch(epoch, opening))
   }
 
-  /// Promises the epoch durably, then says what this node holds of the group.
+  /// Reports the segment's state to a recovery, once the promise of its epoch is durable.
   mutating func receivePrepare(_ header: MessageHeader, into out: inout [Outgoing]) {
     guard index(of: header.group) != nil else {
       reject(header, .noSuchSegment, into: &out)
@@ -56,9 +55,9 @@ extension StorageNode {
     answer(header, .prepared, into: &out)
   }
 
-  /// What this node holds of the group as of now, said when the epoch is durable.
+  /// Returns the reply to `prepare`, with the segment's current status and the back-links of its records above the VDL.
   ///
-  /// nil where the log's index is being read, or cannot be: no answer is better than one that leaves out a record.
+  /// The result is nil while an index is being read or is unreadable, because a reply must never omit a record.
   mutating func preparedMessage(_ i: Int) -> Message? {
     let segment = segments[i]
     guard !segment.needsRebuild else { return nil }
@@ -74,7 +73,7 @@ extension StorageNode {
     return .prepared(status(of: segment), truncation, retention, segment.configuration, links: links)
   }
 
-  /// Puts a segment's records above an LSN into `entries`; false where an index is lacking, or cannot be read.
+  /// Collects a segment's records above an LSN in `entries`, or returns false if an index is unavailable.
   private mutating func findRecords(_ i: Int, after: LSN, limit: Int = .max) -> Bool {
     entries.removeAll(keepingCapacity: true)
     do throws(StorageBackendError) {
@@ -87,9 +86,9 @@ extension StorageNode {
     return !fetched.isLacking
   }
 
-  /// Replaces the truncation list, clips SCL, and answers when that is durable.
+  /// Adopts a recovery's truncation list, lowers the SCLs accordingly, and replies when that is durable.
   ///
-  /// `tail` is not needed: the last record kept at or below the VDL is found in the index, for every segment.
+  /// The message's `tail` is not needed, because the index yields each segment's last record at or below the VDL.
   mutating func receiveTruncate(
     _ header: MessageHeader, _ list: TruncationList, vdl: LSN, into out: inout [Outgoing]
   ) {
@@ -106,17 +105,17 @@ extension StorageNode {
         if reads.isReading(for: .truncation) { reads.truncate = (header, list, vdl) }
         return
       }
-      // Not a maximum: an attempt that was superseded may have told this node of a VDL that lies in a void range.
+      // The VDL can decrease here, because a superseded recovery attempt may have sent one that is now void.
       knownVDL = vdl
       settledVDL = vdl
     }
     answer(header, .truncated, into: &out)
   }
 
-  /// Adopts a newer truncation list: voids records, clips SCL of every segment to the last record that was kept.
+  /// Adopts a newer truncation list, and lowers the SCL of each affected segment to its last record that is not void.
   ///
-  /// Returns false, and changes nothing, where the log's index is being read, or cannot be read now, and
-  /// while acknowledged commits that the list voids are being saved.
+  /// Returns false without adopting it while an index is being read or is unreadable, and while acknowledged commits
+  /// that the list voids are being saved.
   @discardableResult mutating func adopt(_ list: TruncationList) -> Bool {
     guard !waitsForLostCommits(under: list) else { return false }
     var isAdopted = false
@@ -128,16 +127,17 @@ extension StorageNode {
     return isAdopted
   }
 
-  /// Where the SCL of each segment is to be taken back to under a new list; nil where an index is not there.
+  /// Returns the lowered SCL of each segment under a new list (see `clipped`), or nil if an index is unavailable.
   ///
-  /// It also looks up all that following the chains anew will need, so that the list is adopted in one step.
+  /// It also performs all lookups that rebuilding the chains needs, so that the list can be adopted in one step.
   private mutating func chainBases(under list: TruncationList) -> [LSN?]? {
     let old = truncation
     truncation = list
     defer { (truncation, store.log.truncation) = (old, old) }
     var bases: [LSN?] = []
-    // With the records of new void ranges still to be seen: whether the chain has gone into a range shows by them. Into
-    // one that was known it has not: to see those too would take SCL back to before it, and follow all the log anew.
+    // The records in new truncation ranges stay visible here, because they show whether a chain has entered a range.
+    // Those in known ranges stay hidden. No chain includes them, and finding them would lower the SCL to before that
+    // range and rebuild the chain over the whole log.
     store.log.truncation = TruncationList(ranges: old.ranges.filter { list.ranges.contains($0) })
     do throws(StorageBackendError) {
       for i in segments.indices { bases.append(try clipped(i)) }
@@ -167,13 +167,13 @@ extension StorageNode {
     for i in segments.indices { journalFacts(i) }
   }
 
-  /// A VDL that lies in a void range was that of an attempt to open that was superseded.
+  /// Lowers a VDL that is in a truncation range, which can come from a superseded recovery attempt.
   mutating func lowerVoidVDL() {
     for range in truncation.ranges where range.contains(knownVDL) { knownVDL = range.after }
     for range in truncation.ranges where range.contains(settledVDL) { settledVDL = range.after }
   }
 
-  /// Where SCL is to be taken back to, if the chain has gone into a void range; nil if it has not.
+  /// Returns the LSN to which the SCL must be lowered if the chain includes void records, and nil otherwise.
   mutating func clipped(_ i: Int) throws(StorageBackendError) -> LSN? {
     let segment = segments[i]
     for range in truncation.ranges where range.after < segment.scl && range.through > segment.gcPoint {
@@ -185,12 +185,12 @@ extension StorageNode {
     return nil
   }
 
-  /// Follows the chain anew if that was asked for; tried again on ticks while the log's index cannot be read.
+  /// Rebuilds the segment's chain if that is pending; ticks retry this while an index is unreadable.
   mutating func rebuildIfNeeded(_ i: Int) {
     if segments[i].needsRebuild { attempt(.chain(segments[i].group)) { $0.rebuild(i) } }
   }
 
-  /// Indexes have come for a chain that is to be followed anew: tells those who wait for SCL, where it has risen.
+  /// Continues a rebuild after its indexes have been read, and reports the SCL if it has advanced.
   mutating func resumeRebuild(_ i: Int, now: Instant, into out: inout [Outgoing]) {
     let before = segments[i].scl
     rebuildIfNeeded(i)
@@ -199,10 +199,10 @@ extension StorageNode {
     ack(i, into: &out)
   }
 
-  /// Follows the chain again from SCL over the records that are held.
+  /// Rebuilds the chain above the SCL from the stored records.
   ///
-  /// From the highest record down: where two records link to the same one, one of them is void under a list that this
-  /// node has not heard of, and the higher one is the live one. (Acks may have counted it before a restart.)
+  /// Records are inserted in descending LSN order. If two link back to the same record, the lower one is void under a
+  /// list that this node does not know yet. The higher one is live, and may have been acknowledged before a restart.
   mutating func rebuild(_ i: Int) {
     let base = segments[i].scl
     guard segments[i].isHydrating || findRecords(i, after: base) else { return }
@@ -212,7 +212,7 @@ extension StorageNode {
       return
     }
     segments[i].chain.reset(to: base)
-    // (What is at or below SCL was counted when SCL was written down.)
+    // The epochs of the records at or below the SCL were journaled together with that SCL.
     for entry in entries { segments[i].oldestEpoch = min(segments[i].oldestEpoch, entry.epoch) }
     for entry in entries.reversed() where !truncation.isVoid(entry.lsn) {
       segments[i].chain.insert(entry.lsn, previous: entry.previousInGroup)
@@ -221,7 +221,7 @@ extension StorageNode {
     releaseEntries()
   }
 
-  /// Gives the memory of an exceptionally long look-up back.
+  /// Frees the lookup buffer if an unusually large result has grown it.
   mutating func releaseEntries() {
     if entries.capacity > StorageNodeLimits.entriesKept { entries = [] }
   }

@@ -2,26 +2,26 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// When a node looks after the room on its disk.
+/// The schedule of a node's checks of its free disk space.
 struct SpaceWatch: Sendable {
   private static let interval: UInt64 = 1_000_000_000
   private(set) var next = Instant.zero
 
   func isDue(_ now: Instant) -> Bool { now >= next }
   mutating func looked(_ now: Instant) { next = now.next(multipleOf: SpaceWatch.interval) }
-  /// The host looks from now on.
+  /// Stops the node's own checks, because its driver performs them.
   mutating func handOver() { next = Instant(nanoseconds: .max) }
 }
 
-// Removed data comes back to the disk soon, and most of all when little room is left.
+// The disk space of deleted data is reclaimed promptly, especially when the disk is nearly full.
 //
-// A discard is a record like any other: its page is there until the chunk that it stands in is folded. Three things
-// bring that about where it would take long:
-// - A chunk whose discards free more than it takes itself is ended before it is full. An idle node would never fill it.
-// - With little room left, folding waits for nobody, and the log gives back what is free of it.
-// - As long as there is something to fold, the log then leaves one chunk's room unused. When the disk is full, this is
-//   what folding goes on with: the pages of a chunk take about as much as the chunk itself, which is free afterwards,
-//   and helps with the next one.
+// A discard is an ordinary log record, so its page takes space until its chunk is coalesced. Three rules ensure that
+// this happens soon:
+// - A chunk whose discards free more than its own size is closed early, because an idle node would never fill it.
+// - On a nearly full disk, coalescing is never deferred, and the log releases the space of its free slots.
+// - While there is something to coalesce, the log then leaves the space of one chunk unused, so that coalescing can
+//   proceed on a full disk. The pages of a chunk take about as much space as the chunk, which is freed afterward and
+//   provides the space for the next one.
 extension StorageNode {
   mutating func watchSpace(now: Instant) {
     space.looked(now)
@@ -35,21 +35,21 @@ extension StorageNode {
     UInt64(max(0, store.pages.kept.pages * store.pages.pageSize - store.pages.kept.bytes) + store.log.savedBytes)
   }
 
-  /// From now on the node does not ask its disk for room, which may hang: the caller tells it, about once a second.
+  /// Stops the node from querying its free space, which can block; the caller must call `heed` about once a second.
   package mutating func handOverSpaceWatch() { space.handOver() }
 
-  /// Takes in how much room the disk has; nil where that is not known.
+  /// Updates the node's space management with the disk's free bytes, which are nil if unknown.
   package mutating func heed(freeBytes: ByteCount?) {
     let free = freeBytes?.value ?? .max
     let chunk = UInt64(store.log.chunkSize)
-    // After a write that has failed for want of room there is none until there is some for what waits.
+    // Once the disk is full, it counts as full until two chunks are free, so that the pending writes have space.
     let isNone = free < chunk || (store.log.diskRoom == .none && free < 2 * chunk)
     store.log.diskRoom = isNone ? .none : free < configuration.logLimit / 2 ? .little : .enough
     store.pages.hasLittleRoom = store.log.diskRoom != .enough
     store.log.lookAtLoad()
     if store.log.isQuiet || store.log.diskRoom != .enough { store.closeSparsePack() }
     mayClean = true
-    // Under a load it is full soon.
+    // Under load, the chunk fills up soon anyway.
     if appendPressure + appendedBytes <= configuration.busyBytes { store.log.endChunkForDiscards() }
   }
 }

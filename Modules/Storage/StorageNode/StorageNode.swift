@@ -2,61 +2,65 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-/// A storage node: one log shared by the segments that it holds, at most one of each protection group.
+/// The state machine of a storage node, which holds at most one segment of each protection group in one shared log.
 ///
-/// Foreground: take records in, make them durable, ack with SCL. Background: gossip, fold the log into pages, copy
-/// baselines, scrub, repair. A pure machine: messages and outcomes of jobs come in, messages and jobs come out.
+/// In the foreground, the node receives records, makes them durable and acknowledges them with the segment's SCL. In
+/// the background, it gossips, coalesces the log into pages, copies pages from peers, scrubs and repairs. It is
+/// deterministic and has no threads or clock. Its driver, such as `StorageNodeHost`, passes in messages, job results
+/// and the time, and then sends the returned messages and performs the returned jobs.
 ///
-/// What the protocol decides, and where:
+/// The protocol is implemented in these files:
 ///
-///     volume epochs, prepare, truncate, catchUp   StorageNode+Recovery     P18 §2.4, protocol §6
-///     append, advance, ack                        StorageNode+Append       P18 §2.3, protocol §3
+///     volume epochs, prepare, truncate            StorageNode+Recovery     P18 §2.4, protocol §6
+///     append, advance, acknowledgements           StorageNode+Append       P18 §2.3, protocol §3
 ///     page reads                                  StorageNode+Reads        P18 §3.1, protocol §5
-///     reading the disk, by jobs                   StorageNode+ReadJobs
-///     gossip, pull                                StorageNode+Gossip       protocol §9
-///     silence of idle segments and nodes          StorageNode+GossipSchedule, StorageNode+Idle
-///     baseline copies                             StorageNode+Baseline     P18 §4.2, protocol §9
+///     asynchronous disk reads                     StorageNode+ReadJobs
+///     gossip, pull, catchUp                       StorageNode+Gossip       protocol §9
+///     idle segments and nodes                     StorageNode+GossipSchedule, StorageNode+Idle
+///     page copies                                 StorageNode+Baseline     P18 §4.2, protocol §9
 ///     membership, retention                       StorageNode+Membership   P18 §4.1, protocol §8, §12
-///     folding, garbage collection                 StorageNode+Coalesce     protocol §11
+///     coalescing, garbage collection              StorageNode+Coalesce     protocol §11
 ///     chunks and packs that hold page versions    LogStore+Loads, NodeStore+Packs, StorageNode+Cleaning
-///     pages that are changed all the time         StorageNode+Ahead
-///     damage                                      StorageNode+Damage, StorageNode+Scrub
+///     frequently changed pages                    StorageNode+Ahead
+///     corruption                                  StorageNode+Damage, StorageNode+Scrub
 ///
-/// A fact that the node acts on (epoch, truncation list, configuration, retention) holds in memory at once, and goes to
-/// the journal; every answer and ack that depends on it waits until the journal is durable up to `barrier`.
+/// A change of protocol state, called a *fact* (an epoch, truncation list, configuration or retention setting), takes
+/// effect in memory immediately and is queued for the journal. Every reply and acknowledgement that depends on it waits
+/// until the journal is durable up to `barrier`.
 ///
-/// Invariants are numbered in `StorageNode+Invariants`.
+/// `StorageNode+Invariants` lists the invariants.
 public struct StorageNode: ~Copyable, Sendable {
-  /// This node.
+  /// The ID of this node.
   public let id: NodeID
   /// The volume whose segments it holds.
   public let volume: VolumeID
   let configuration: StorageNodeConfiguration
   var store: NodeStore
-  /// By group, ascending.
+  /// The segments, ordered by group; a parameter named `i` in the node's methods is an index into this array.
   var segments: [Segment] = []
 
   // MARK: Volume-wide facts
 
-  /// The volume epoch promised: requests with a lower one are refused.
+  /// The promised volume epoch; requests with a lower one are rejected.
   package internal(set) var volumeEpoch: VolumeEpoch
-  /// The opening that it was promised to: the same epoch is refused to any other.
+  /// The recovery attempt to which the epoch was promised; other attempts with the same epoch are rejected.
   var opening: OpeningID
-  /// The highest epoch for which an opener was told what this node holds.
+  /// The highest epoch in which a recovery may have been told which records this node holds.
   var sampledEpoch: VolumeEpoch
   var truncation: TruncationList
   var retention: Retention
-  /// Highest VDL heard of.
+  /// The highest VDL known to the node.
   var knownVDL: LSN
-  /// The same without what only the log's blocks tell of: those may be durable before the journal has the volume epoch
-  /// of the writer whose VDL it was.
+  /// Like `knownVDL`, but excluding values that were only read from flush blocks at startup.
+  ///
+  /// A flush block can become durable before the journal has the volume epoch of the writer that sent its VDL.
   var settledVDL = LSN.zero
   /// The highest PGMRPL that the writer of a volume epoch has sent for any group.
   var volumeReadPoint = (epoch: VolumeEpoch.zero, lsn: LSN.zero)
 
   // MARK: Lost commits
 
-  /// Whether the host saves acknowledged commits that a recovery has voided: see `StorageNode+LostCommits`.
+  /// Whether the driver saves acknowledged commits that a recovery has voided; see `StorageNode+LostCommits`.
   package var keepsLostCommits = false
   var lostCommits: LostCommitsExport?
   /// The highest VDL that is known to be on the disk, and the earliest time at which a higher one is recorded.
@@ -65,7 +69,7 @@ public struct StorageNode: ~Copyable, Sendable {
 
   // MARK: Waiting for the journal
 
-  /// Ticket of the last fact that acks and answers depend on.
+  /// The journal ticket of the last fact on which acknowledgements and replies depend.
   var barrier: UInt64 = 0
   var replies: [Reply] = []
 
@@ -73,17 +77,17 @@ public struct StorageNode: ~Copyable, Sendable {
 
   var staged: [PendingBatch] = []
   var stagedBytes = 0
-  /// Bytes staged since the last tick, and a decaying sum of those before: how busy the foreground is.
+  /// The bytes staged since the last tick; with the decaying average `appendPressure`, it measures the write load.
   var appendedBytes = 0
   var appendPressure = 0
-  /// Another writer has opened the volume since the last tick.
+  /// Whether a new writer has opened the volume since the last tick.
   var wasOpened = false
-  /// Until then folding waits for whoever has opened it.
+  /// The time until which coalescing is paused, so that it does not slow down the new writer's startup.
   var openingPauseEnd: Instant?
-  /// Whether coalescing waits now.
+  /// Whether coalescing is currently deferred in favor of commits.
   ///
-  /// Under load, it waits while the log is short, and then keeps pace with the appends. A node without pages only has
-  /// to retire chunks, which costs next to nothing.
+  /// Under load, it is deferred while the log is short, and then keeps pace with the appends. Load does not defer it on
+  /// a node without pages, because retiring chunks is cheap.
   var letsCommitsGoFirst: Bool {
     guard mayFoldLater, !store.pack.isCollecting else { return false }
     if wasOpened || openingPauseEnd != nil { return true }
@@ -94,13 +98,12 @@ public struct StorageNode: ~Copyable, Sendable {
   var storesPages = true
   /// `LogStore.excess` at the last tick.
   var logExcess = 0
-  /// Records that may be folded beside a load: one for each that comes in, and as many times more as the log is too
-  /// long.
+  /// The number of records that may be coalesced under load; each incoming record adds `logExcess`.
   ///
-  /// A whole chunk at once takes the disk from commits for seconds. They get fewer then, which must not look like no
-  /// load.
+  /// Coalescing a whole chunk at once would occupy the disk for seconds, and the resulting drop in commits could be
+  /// mistaken for an idle node.
   var foldCredit = 0
-  /// Groups whose SCL may have moved in the flush just ended; kept for its storage.
+  /// The indexes of the segments that had records in the last flush; the array is reused to avoid allocations.
   var touched: [Int] = []
 
   // MARK: Jobs
@@ -114,9 +117,9 @@ public struct StorageNode: ~Copyable, Sendable {
   var fold: Fold?
   var canFold = false
   var cleaning: Cleaning?
-  /// Whether a kept chunk may be worth cleaning; false until the next look at the disk where none was.
+  /// Whether a kept chunk may be worth cleaning; after a search finds none, it is false until the next space check.
   var mayClean = true
-  /// Groups of which folding has staged the removal of pages, until the job with it has ended.
+  /// The groups for which coalescing has staged the removal of pages, until that job has ended.
   var discarding: [ProtectionGroupID] = []
   /// Pages from peers that are not durable yet, at most one reply for each group; the first is being staged.
   var incoming: [IncomingBaseline] = []
@@ -125,39 +128,39 @@ public struct StorageNode: ~Copyable, Sendable {
   /// Whether every peer understands page lists, so that a copy transfers only the pages that differ.
   package var comparesPages = true
   var copyMeter = CopyMeter()
-  /// The configurations that left this node out, of groups that it holds no segment of: see `receiveConfigure`.
+  /// For each segment that was removed from this node, the configuration that removed it; see `receiveConfigure`.
   var departures: [GroupConfiguration] = []
-  /// Groups whose pages are being given back.
+  /// The groups of removed segments whose pages have yet to be freed.
   var dropping: [ProtectionGroupID] = []
   /// Pages that may need a version ahead of read points, and wait for the next tick: see `StorageNode+Ahead`.
   var unsettledPages: [PageStore.Key] = []
-  /// How often a read has found a version ahead of read points damaged.
+  /// The number of times that a read has found a version ahead of read points to be corrupt.
   package internal(set) var damagedVersionsRead = 0
-  /// Whether the next background job folds before it drops.
+  /// Whether coalescing has priority over `dropping` in the next background job.
   var foldsFirst = false
-  /// Of the first of them: the last page whose removal was staged.
+  /// The last page of `dropping.first` whose removal has been staged.
   var droppedThrough: PageID?
 
   // MARK: Reading the disk
 
   var reads = ReadQueue()
-  /// The bytes of the operation that is being run: see `StorageNode+ReadJobs`.
+  /// The data fetched for the operation that is currently running; see `StorageNode+ReadJobs`.
   var fetched = FetchedBytes(room: 0)
-  /// That operation takes no records above this LSN.
+  /// The highest LSN that the current operation considers.
   ///
-  /// Under load it would otherwise lack newer ones in each run.
+  /// Without this bound, every run of the operation under load would find newer records that it has yet to fetch.
   var horizon = LSN.max
 
   // MARK: Disk
 
-  /// Of the log: appends are refused.
+  /// The current failure of log writes, during which appends are rejected.
   var diskTrouble: DiskTrouble?
-  /// Of journal and pages: work there waits, and so do answers that depend on it.
+  /// The current failure of journal or page writes, which delays background work and the replies that depend on it.
   var backgroundTrouble: DiskTrouble?
 
   var space = SpaceWatch()
 
-  // MARK: Damage
+  // MARK: Corruption
 
   var damages = DamageList()
   var scrubState = ScrubState()
@@ -171,13 +174,13 @@ public struct StorageNode: ~Copyable, Sendable {
   var idleGossipCursor = 0
   var nextScrub: Instant
   var nextScrubSave: Instant
-  /// The wall clock in seconds since 1970, as the host told it last.
+  /// The wall-clock time in seconds since 1970, which the driver keeps up to date.
   package var wallClockSeconds: UInt32 = 1
   var activity = NodeActivity()
   var nextRequest: UInt64
   var lastTick: Instant
 
-  // MARK: Kept for their storage
+  // MARK: Reusable buffers
 
   var entries: [RecordEntry] = []
   var foldEntries: [RecordEntry] = []
@@ -186,10 +189,11 @@ public struct StorageNode: ~Copyable, Sendable {
 
   var counters = StorageNodeStatistics()
 
-  /// Formats an empty backend, else recovers from what is there.
+  /// Formats an empty backend, or restores the node's state from an existing one.
   ///
-  /// - Parameter incarnation: drawn at random by the caller; written down where the backend is formatted.
-  /// - Throws: what the backend throws; `.cannotOpen` where it belongs to another node or volume.
+  /// `incarnation` is a random disk identifier, which is stored if the backend is formatted.
+  ///
+  /// - Throws: The backend's error, or `.cannotOpen` if the files belong to another node or volume.
   public init(
     id: NodeID, volume: VolumeID, backend: any StorageBackend, configuration: StorageNodeConfiguration,
     incarnation: UInt64 = 0, now: Instant
@@ -208,21 +212,21 @@ public struct StorageNode: ~Copyable, Sendable {
     retention = state.retention
     knownVDL = store.opening.knownVDL
     page = [UInt8](repeating: 0, count: configuration.pageSize)
-    // Nodes that start together do not all gossip at once.
+    // The offset keeps nodes that start together from gossiping at the same time.
     let stagger = configuration.gossipInterval / 8 * UInt64(id.value % 8)
     nextGossip = now.advanced(byNanoseconds: stagger)
     nextScrub = now.advanced(byNanoseconds: configuration.scrubInterval)
     nextScrubSave = now.advanced(byNanoseconds: configuration.scrubPeriod / Self.firstScrubSaveDivisor)
-    // Apart for each life of the node, so that a late answer to an earlier one is not mistaken.
+    // Request IDs differ between runs of the node, so that a late reply to an earlier run matches no request.
     nextRequest = (now.nanoseconds << 12) | 1
     lastTick = now
     reopen(state)
   }
 
-  /// Rebuilds the segments from the journal's facts and the log's index.
+  /// Rebuilds the segments from the journal and the log's index.
   ///
-  /// Where the log's index cannot be read now, the chain stands at gcPoint and is followed on a later tick; until then
-  /// the segment does not say where it stands.
+  /// If an index cannot be read, the segment's SCL falls back to its GC point, and a later tick rebuilds its chain. The
+  /// segment answers no status requests until then.
   private mutating func reopen(_ state: JournalState) {
     store.log.truncation = truncation
     store.log.hidesVoidRecords = configuration.plantedBug != .gossipResurrectsVoid
@@ -230,7 +234,7 @@ public struct StorageNode: ~Copyable, Sendable {
       let facts = state.segments.first { $0.group == c.group } ?? SegmentFacts(group: c.group)
       knownVDL = max(knownVDL, facts.knownVDL)
       settledVDL = max(settledVDL, facts.knownVDL)
-      // A record that is gone for certain may lie below the SCL that was remembered: follow the chain from its base.
+      // If the log is corrupt, a lost record may be below the journaled SCL, so the chain restarts at the GC point.
       let base = store.opening.damagedLog.isEmpty ? facts.scl : min(facts.scl, facts.gcPoint)
       var segment = Segment(
         configuration: c, node: id, base: base, gcPoint: facts.gcPoint, requestTimeout: configuration.requestTimeout)
@@ -256,15 +260,15 @@ public struct StorageNode: ~Copyable, Sendable {
     }
   }
 
-  /// Whether `nextJob(.log)` would give a job.
+  /// Whether `nextJob(.log)` would return a job.
   public var hasLogWork: Bool { logJob == nil && store.hasFlush }
-  /// Whether `nextJob(.background)` would (probably) give a job.
+  /// Whether `nextJob(.background)` is likely to return a job.
   public var hasBackgroundWork: Bool {
     guard backgroundJob == nil else { return false }
     if store.hasBackgroundWork { return true }
     if store.pack.isCollecting { return !reads.isReading(for: .folding) }
     guard store.pack.bytes.isEmpty else { return false }
-    // After a failure everything that would be staged waits for the next try.
+    // After a write failure, no new work is reported until the retry is due.
     guard backgroundTrouble == nil, lostCommits == nil else { return false }
     let folds = (canFold || fold?.isRetiring == false || cleaning != nil) && !reads.isReading(for: .folding)
     return (folds && !letsCommitsGoFirst) || incoming.first?.isDone == false || damages.hasFetched || !dropping.isEmpty
@@ -272,14 +276,14 @@ public struct StorageNode: ~Copyable, Sendable {
       || (hasBusyPages && !reads.isReading(for: .versionsAhead))
   }
 
-  /// The next job of a lane; nil when there is nothing to do, or one is under way.
+  /// Returns the next job of a lane, or nil if the lane has no work or already has a job in progress.
   public mutating func nextJob(_ lane: StorageLane, now: Instant) -> StorageJob? {
     let operations: [StorageOperation]?
     switch lane {
     case .log:
       guard logJob == nil else { return nil }
       logJobStart = now
-      // The VDL of a recovery must not become durable before its truncation list, or it would pass for a writer's.
+      // A recovery's VDL must not be durable before its truncation list, or it would be mistaken for a writer's VDL.
       operations = store.beginPackWrite() ?? store.nextFlush(knownVDL: isJournalDurable ? knownVDL : .zero)
     case .background:
       guard backgroundJob == nil else { return nil }
@@ -322,7 +326,8 @@ public struct StorageNode: ~Copyable, Sendable {
     damages.stageFetched(into: &store, pins: retention.pins)
     if hasNoJob, !store.pages.hasStaged { stageCoalescingForCopy(now: now) }
     if hasNoJob { stageBusyPages() }
-    // In turn: a group that goes takes thousands of jobs, and the log of the others must not fill up meanwhile.
+    // Coalescing and dropping alternate, because dropping a segment takes thousands of jobs, during which the records
+    // of the other segments must not fill the log.
     if foldsFirst, hasNoJob { foldStep(now: now) }
     if hasNoJob { stageDropping() }
     if !foldsFirst, hasNoJob { foldStep(now: now) }
@@ -330,7 +335,7 @@ public struct StorageNode: ~Copyable, Sendable {
   }
   private var hasNoJob: Bool { !store.hasBackgroundWork && store.pack.bytes.isEmpty }
 
-  /// Takes in the outcome of a job: nil for success.
+  /// Handles the result of a job; `error` is nil if it succeeded.
   public mutating func complete(
     _ job: StorageJob, error: StorageBackendError?, now: Instant, into out: inout [Outgoing]
   ) {
@@ -339,7 +344,7 @@ public struct StorageNode: ~Copyable, Sendable {
       guard logJob == job.id else { return }
       logJob = nil
       if store.pack.phase == .writing {
-        // No commit depends on a pack, so its failure is one of the background.
+        // No commit depends on a pack, so a failed write counts as a background failure.
         noteBackgroundJob(error, now: now, into: &out)
         if let outcome = store.endPackWrite(succeeded: error == nil) { ended(outcome, now: now, into: &out) }
         return
@@ -357,7 +362,7 @@ public struct StorageNode: ~Copyable, Sendable {
       let outcome = store.endBackgroundJob(succeeded: error == nil)
       forgetGivenUpPlaces()
       if outcome.sealed != nil { hasFactsForSealing = false }
-      store.log.truncation = truncation  // which may be newer than the one that has just become durable
+      store.log.truncation = truncation  // This list may be newer than the one that has just become durable.
       ended(outcome, now: now, into: &out)
       flushReplies(into: &out)
       sendOwedAcks(into: &out)
@@ -372,9 +377,9 @@ public struct StorageNode: ~Copyable, Sendable {
     explainDelay(found, into: &out)
   }
 
-  /// The work that comes with time: gossip, repeats of lost requests, scrub, another try on a full disk.
+  /// Performs periodic work: gossip, retransmissions, scrubbing, and retries after disk errors.
   ///
-  /// Call it about every 10 ms. The hosts of this package omit the calls while the node rests (`restsUntil`).
+  /// Call it about every 10 ms. The drivers in this package skip the calls while the node is idle (`restsUntil`).
   public mutating func tick(now: Instant, into out: inout [Outgoing]) {
     guard unsavedLostCommits == nil else { return }
     appendPressure = (appendPressure + appendedBytes) / 2
@@ -385,7 +390,7 @@ public struct StorageNode: ~Copyable, Sendable {
     wasOpened = false
     if let end = openingPauseEnd, now >= end { openingPauseEnd = nil }
     if let trouble = diskTrouble, trouble.retryAt <= now {
-      // The next write is the probe: if it fails, trouble is back.
+      // The next write tests the disk, and sets the failure again if it does not succeed.
       diskTrouble = nil
     }
     if let trouble = backgroundTrouble, trouble.retryAt <= now {
@@ -409,12 +414,12 @@ public struct StorageNode: ~Copyable, Sendable {
     flushReplies(into: &out)
   }
 
-  /// Where the segment of a group stands; nil where this node holds none.
+  /// Returns the status of the group's segment, or nil if this node has none.
   public func status(of group: ProtectionGroupID) -> SegmentStatus? {
     index(of: group).map { status(of: segments[$0]) }
   }
 
-  /// What the node has done, and what it holds.
+  /// The node's counters and current space usage.
   public var statistics: StorageNodeStatistics {
     var s = counters
     (s.damageFound, s.damageRepaired) = damages.counts
@@ -429,7 +434,7 @@ public struct StorageNode: ~Copyable, Sendable {
     return s
   }
 
-  /// Whether writes fail, and not for lack of space.
+  /// Whether writes are failing for a reason other than lack of space.
   var hasFailedDisk: Bool { diskTrouble?.isFull == false || backgroundTrouble?.isFull == false }
 
   private mutating func trouble(_ error: StorageBackendError, now: Instant) -> DiskTrouble {
@@ -440,13 +445,13 @@ public struct StorageNode: ~Copyable, Sendable {
 
   // MARK: Facts
 
-  /// Records a fact that acks and answers depend on.
+  /// Queues a fact for the journal, and delays acknowledgements and replies until it is durable.
   mutating func journal(_ fact: JournalFact) { barrier = store.record(fact) }
 
-  /// Records what a segment must remember; nothing waits for it.
+  /// Queues a segment's state for the journal without delaying acknowledgements or replies.
   mutating func recordFacts(_ i: Int) { _ = store.record(.segment(facts(of: segments[i]))) }
 
-  /// Records what a segment must remember; acks and answers wait for it.
+  /// Queues a segment's state for the journal, and delays acknowledgements and replies until it is durable.
   mutating func journalFacts(_ i: Int) { journal(.segment(facts(of: segments[i]))) }
 
   func facts(of segment: Segment) -> SegmentFacts {
@@ -459,7 +464,7 @@ public struct StorageNode: ~Copyable, Sendable {
 }
 
 extension Segment {
-  /// Takes from the facts what `facts(of:)` put into `mark`: the epochs of the oldest record and of PGMRPL.
+  /// Restores the PGMRPL, and the two epochs that `facts(of:)` has packed into `mark`.
   fileprivate mutating func recall(_ facts: SegmentFacts) {
     guard facts.mark != .zero else { return }
     oldestEpoch = VolumeEpoch(UInt32(truncatingIfNeeded: facts.mark.value))
@@ -469,11 +474,9 @@ extension Segment {
 }
 
 extension SegmentFacts {
-  /// Flag: a baseline copy was begun and has not ended; pages are a mixture.
+  /// The flag for a segment with an unfinished page copy, whose pages are therefore inconsistent.
   static let hydrating: UInt32 = 1
-  /// Flag: the segment keeps no pages.
-  ///
-  /// For configurations that do not name the node.
+  /// The flag for a tail segment, which is needed when the configuration no longer lists this node.
   static let tail: UInt32 = 2
 
   static func flags(of segment: Segment) -> UInt32 {
@@ -481,7 +484,7 @@ extension SegmentFacts {
   }
 }
 
-/// What a disk last failed with, and when it is tried again.
+/// The kind of the last disk failure, and the time of the next retry.
 struct DiskTrouble: Sendable, Equatable {
   var isFull: Bool
   var retryAt: Instant

@@ -1,41 +1,43 @@
 import BorealisCore
 
-/// Sizes, intervals and switches of a storage node.
+/// The sizes, intervals and options of a storage node.
 ///
-/// Times are nanoseconds.
+/// All times are in nanoseconds.
 public struct StorageNodeConfiguration: Sendable, Hashable {
-  /// Bytes of a page: the same for the whole volume, fixed when the node is formatted.
+  /// The size of a page in bytes, which is the same for the whole volume and is fixed when the node is formatted.
   public var pageSize: Int
-  /// Bytes of a chunk of the log: what is sealed, folded into pages and retired at once.
+  /// The size in bytes of a log chunk, the unit in which the log is indexed, coalesced and freed.
   ///
-  /// Fixed when formatted.
+  /// It is fixed when the node is formatted.
   public var chunkSize: Int
-  /// Bytes that the log may take; appends are refused as `busy` above it.
+  /// The maximum size of the log in bytes, above which appends are rejected as `busy`.
   ///
   /// Under load, coalescing waits until the log has an eighth of this size or `indexMemory` is used up, so that a
   /// frequently changed page is written once for many changes. After that it keeps pace with the appends.
   public var logLimit: UInt64
-  /// Bytes of indexes of sealed chunks kept in memory.
+  /// The size of the cache for the indexes of log chunks, in bytes.
   public var indexMemory: Int
-  /// Bytes of records that wait for the log's disk; appends are refused as `busy` above it.
+  /// The maximum bytes of records that wait for a flush, above which appends are rejected as `busy`.
   public var stagedLimit: Int
-  /// Whether records are folded into pages and the log is retired.
+  /// Whether the node coalesces records into pages and frees their log space.
   public var isCoalescing: Bool
   /// Bytes appended between two ticks above which the node does not end a chunk early to free discarded pages.
   public var busyBytes: Int
-  /// How long folding waits after the volume was opened, as long as the log is less than half full: whoever has opened
-  /// it may have a database to recover, and all of its clients wait for that.
+  /// The time for which coalescing pauses after a writer opens the volume, provided that the log is under half full.
+  ///
+  /// The database engine may be running crash recovery, for which all of its clients are waiting.
   public var openingPause: UInt64
-  /// Pages in one answer to a peer that copies a baseline: bounds the work of one step where pages are nearly empty.
+  /// The maximum number of pages in one reply to a peer's page copy, which bounds the work for nearly empty pages.
   public var baselinePages: Int
   /// The time between two gossip messages of a segment that is changing; idle segments are silent.
   public var gossipInterval: UInt64
-  /// How long SCL must have stood still before gossip asks for records: what a peer is ahead by is normally under way
-  /// from the writer.
+  /// The time for which the SCL must be unchanged before a segment requests records from a peer.
+  ///
+  /// Records that only a peer has are normally already in transit from the writer.
   public var pullDelay: UInt64
   /// The shortest timeout of a request for records or pages; it grows with the measured response time.
   public var requestTimeout: UInt64
-  /// How long the log above a baseline is kept for the peer that copies it, after its last request.
+  /// The time after a peer's last request for pages during which the node keeps the log that the peer needs next.
   public var baselineHold: UInt64
   /// The longest time between two steps of the scrubber; 0 switches it off.
   ///
@@ -43,21 +45,21 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   public var scrubInterval: UInt64
   /// The time within which the scrubber verifies all data of the node.
   package var scrubPeriod: UInt64 = 7 * 86_400_000_000_000
-  /// After which writes are tried again on a disk that was full or failed.
+  /// The delay before writes are retried on a disk that was full or has failed.
   public var diskRetryInterval: UInt64
-  /// Changes of a page after which a version of it is kept ahead of the oldest read point; at least 16.
+  /// The number of changes to a page after which a version above the oldest read point is stored; at least 16.
   ///
-  /// It bounds the work for a read, however many changes somebody's old read point holds back from folding. Fewer cost
-  /// more writes and more space: a page for so many records.
+  /// This bounds the cost of a read, however many records an old read point keeps from being coalesced. A lower value
+  /// costs more writes and more space, because one page is stored for this many records.
   public var changesPerVersion: Int
   /// How long a segment is kept after the node has learned that its group continues without the node's zone.
   package var lostZoneRetention: UInt64 = 3_600_000_000_000
   /// Whether new page versions are compressed and written sequentially, unless the disk is nearly full.
   package var packsPages = true
-  /// A deliberate bug.
+  /// A deliberate bug, which tests use to verify the simulator's checks.
   package var plantedBug: PlantedBug?
 
-  /// Makes a configuration with intervals for a local network.
+  /// Creates a configuration whose default intervals suit a local network.
   public init(
     pageSize: Int = 8192, chunkSize: Int = 16 << 20, logLimit: UInt64 = 1 << 30, indexMemory: Int = 6 << 20,
     stagedLimit: Int = 4 << 20, isCoalescing: Bool = true, busyBytes: Int = 64 << 10,

@@ -1,22 +1,22 @@
-/// What a storage node has done since it was opened, and what it holds.
+/// The counters of a storage node since it started, and its current space usage.
 public struct StorageNodeStatistics: Sendable, Hashable {
-  /// Messages received, well formed.
+  /// Well-formed messages received.
   public var messagesReceived: UInt64 = 0
   /// Messages dropped because they were malformed or for another volume.
   public var messagesMalformed: UInt64 = 0
-  /// Requests refused, for whatever reason.
+  /// Requests rejected for any reason.
   public var rejects: UInt64 = 0
-  /// Requests refused because their volume epoch was stale.
+  /// Requests rejected because their volume epoch was stale.
   public var staleEpochs: UInt64 = 0
   /// Records accepted into the log, from writers.
   public var recordsAppended: UInt64 = 0
   /// Records accepted into the log, from peers.
   public var recordsPulled: UInt64 = 0
-  /// Records dropped because they were held already.
+  /// Records dropped as duplicates.
   public var recordsRepeated: UInt64 = 0
   /// Records dropped because a truncation had made them void.
   public var recordsVoid: UInt64 = 0
-  /// Records dropped because their volume epoch was outrun while they were written.
+  /// Records dropped because their writer was fenced while they were being flushed.
   public var recordsFenced: UInt64 = 0
   /// Flushes of the log that succeeded.
   public var flushes: UInt64 = 0
@@ -24,35 +24,35 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   package var flushNanoseconds: UInt64 = 0
   /// Bytes of records that these flushes made durable.
   public var bytesFlushed: UInt64 = 0
-  /// Acks sent.
+  /// Acknowledgements sent.
   public var acks: UInt64 = 0
   /// Pages served.
   public var pagesServed: UInt64 = 0
-  /// Records applied in order to serve pages.
+  /// Records applied to pages, for reads and for coalescing.
   public var recordsApplied: UInt64 = 0
-  /// Gossip sent.
+  /// Gossip messages sent.
   public var gossipSent: UInt64 = 0
   /// Bytes of records sent to peers.
   public var bytesToPeers: UInt64 = 0
-  /// Pages sent to peers as baselines.
+  /// Pages sent to peers in page copies.
   public var baselinePagesSent: UInt64 = 0
-  /// Pages installed from peers' baselines.
+  /// Pages installed from peers in page copies.
   public var baselinePagesInstalled: UInt64 = 0
-  /// Baseline copies finished.
+  /// Page copies from peers that have finished.
   public var baselinesFinished: UInt64 = 0
   /// Pages written by coalescing.
   public var pagesCoalesced: UInt64 = 0
-  /// Those of them that came whole with a load, and stay where they were written.
+  /// Coalesced pages that a bulk load wrote as full-page images, and that stay in place in the log file.
   public var pagesKept: UInt64 = 0
-  /// Indexes of the log's chunks read again because memory did not hold them all.
+  /// Indexes of log chunks that were read from the disk because they were not cached.
   public var indexesRead: UInt64 = 0
-  /// Chunks of the log retired.
+  /// Log chunks that were retired because their records were no longer needed.
   public var chunksRetired: UInt64 = 0
   /// Slots and records that scrubbing has read.
   public var scrubbed: UInt64 = 0
-  /// Damaged slots and records found.
+  /// Corrupt pages and records found.
   public var damageFound: UInt64 = 0
-  /// Damaged slots and records that were replaced.
+  /// Corrupt pages and records repaired.
   public var damageRepaired: UInt64 = 0
   /// Writes and flushes that failed.
   public var storageFailures: UInt64 = 0
@@ -76,11 +76,11 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   /// The progress of catching up with its peers; nil if the node is not far behind.
   package var copy: CopyProgress?
 
-  /// All zero.
+  /// Creates statistics in which all counters are zero.
   public init() {}
 }
 
-/// How far the scrubber of a node has come.
+/// The progress of a node's scrubber.
 package struct ScrubReport: Sendable, Hashable, Codable {
   /// The part of the current pass that is done, from 0 to 100.
   package var percent: Int
