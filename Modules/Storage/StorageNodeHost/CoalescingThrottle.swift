@@ -1,20 +1,21 @@
 import BorealisCore
 
-/// Whether folding lets others read first.
+/// Decides whether coalescing slows down in favor of page reads that are waiting for the disk.
 ///
-/// A recovery, or a cache that fills, is over soon, and the sooner the less it has to share the disk. Under a load that
-/// reads from the disk all the time folding must go on, or the log would be half full one day, and commits wait for it.
+/// Crash recovery and cache warm-up are short, and finish sooner if they need not share the disk. The slowdown is
+/// limited in time, because under a constant read load the log would otherwise reach half of its limit, at which point
+/// coalescing delays commits.
 package struct CoalescingThrottle: Sendable {
-  /// Others go first for so long.
+  /// The longest time for which page reads have priority.
   private static let yieldNanoseconds: UInt64 = 20_000_000_000
-  /// Who has not waited for so long begins anew.
+  /// After this long without waiting reads, the next one starts a new period of priority.
   private static let pauseNanoseconds: UInt64 = 5_000_000_000
   private var began = Instant.zero
   private var last: Instant?
 
   package init() {}
 
-  /// Takes in whether others wait now.
+  /// Records whether page reads are currently waiting, and returns whether coalescing should yield to them.
   package mutating func yields(othersWait: Bool, now: Instant) -> Bool {
     guard othersWait else { return false }
     if last.map({ now.nanoseconds(since: $0) > Self.pauseNanoseconds }) ?? true { began = now }

@@ -4,15 +4,15 @@ import BorealisStorageNode
 import BorealisSystem
 import Synchronization
 
-/// Performs a node's read jobs on the calling thread, and keeps count of the threads that are at the disk.
+/// Performs a node's read jobs on the calling thread, and counts the active reads so that shutdown can wait for them.
 final class DiskReader: Sendable {
-  /// A page whose job takes longer has waited for the disk: from memory it takes some 10 us.
+  /// A page read that takes longer has waited for the disk; a read from the page cache takes about 10 µs.
   private static let slowNanoseconds: UInt64 = 200_000
-  /// Callers that waited so lately wait still, or soon again.
+  /// The time after a slow read during which further reads are assumed to be waiting.
   private static let waitNanoseconds: UInt64 = 50_000_000
-  /// When somebody last waited for a page, of whatever node: those of one process mostly share a disk.
+  /// The time of the last slow page read on any node, because the nodes of one process usually share a disk.
   ///
-  /// No other memory depends on it, so it is relaxed.
+  /// Relaxed ordering suffices, because no other memory depends on the value.
   private static let lastWait = Atomic<UInt64>(0)
 
   private let readers = Atomic(0)
@@ -21,17 +21,17 @@ final class DiskReader: Sendable {
 
   init(_ backend: any StorageBackend) { self.backend = backend }
 
-  /// Whether others wait for pages from this process's disks: what can wait should let them go first.
+  /// Returns whether page reads in this process have recently waited for a disk, so that background work should yield.
   static func isAnybodyWaiting(_ now: Instant) -> Bool {
     now.nanoseconds < lastWait.load(ordering: .relaxed) + waitNanoseconds
   }
 
-  /// Reads a job's places, and stops after the first that has ended behind `deadline`.
+  /// Performs the reads of a job, and stops after the first one that ends past `deadline`.
   ///
-  /// The job is not done afterwards where the deadline has passed, or the node is stopping.
+  /// The job can remain unfinished if the deadline has passed or the node is stopping.
   func read(_ job: inout ReadJob, until deadline: Instant = Instant(nanoseconds: .max)) {
     let start = SystemClock.now
-    // In one order with `close`: it sees this reader, or this reader sees that it is closed.
+    // Sequential consistency ensures that either `close` sees this reader, or this reader sees `isClosed`.
     readers.add(1, ordering: .sequentiallyConsistent)
     var now = start
     while !job.isDone, !isClosed.load(ordering: .sequentiallyConsistent) {
@@ -45,8 +45,7 @@ final class DiskReader: Sendable {
     }
   }
 
-  /// Lets nobody begin another place, and waits for those who read; false where one is not done in time: the disk
-  /// hangs.
+  /// Prevents new reads and waits for the active ones; returns false on a timeout, which means that the disk hangs.
   func close(within milliseconds: Int) -> Bool {
     isClosed.store(true, ordering: .sequentiallyConsistent)
     for _ in 0..<milliseconds {

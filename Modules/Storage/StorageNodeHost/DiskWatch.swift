@@ -1,31 +1,30 @@
 import BorealisCore
 public import BorealisStorageBackend
 
-/// What a look at a node's disk has found.
+/// A result of the periodic check of a node's disk.
 public enum DiskFinding: Sendable {
   /// The backend's files are lost.
   case loss(StorageBackendError)
-  /// They are there, after all.
+  /// The files that were reported as lost are available again.
   case isFound
-  /// Damaged places: found and repaired since the last word.
+  /// The numbers of corrupt records and pages found and repaired since the last report.
   case damage(found: UInt64, repaired: UInt64)
 }
 
-/// Looks at a node's disk once a second, and tells each finding once.
+/// Checks a node's disk once a second, and reports lost files and corruption.
 struct DiskWatch {
   private static let second: UInt64 = 1_000_000_000
-  /// Damage is told of when it has stood still for so many looks: one event for a disk that rots, not one for each
-  /// place.
+  /// Corruption is reported once its counts are unchanged for this many checks, so that a burst causes one event.
   private static let calmLooks = 3
-  /// And after so many in any case.
+  /// The number of checks after which corruption is reported even if its counts are still changing.
   private static let looksMax = 60
 
   private(set) var next = Instant.zero
-  /// Looks in a row at which the files were lost.
+  /// The number of consecutive checks in which the files were lost.
   private var losses = 0
   private var told: (found: UInt64, repaired: UInt64) = (0, 0)
   private var seen: (found: UInt64, repaired: UInt64) = (0, 0)
-  /// Looks since damage was found that was not told of, and since it has changed.
+  /// The numbers of checks since unreported corruption was first seen, and since its counts last changed.
   private var (looks, calm) = (0, 0)
 
   func isDue(_ now: Instant) -> Bool { now >= next }
@@ -37,8 +36,8 @@ struct DiskWatch {
     next = now.next(multipleOf: DiskWatch.second)
     if let loss = backend.findLoss() {
       losses += 1
-      // Twice: who replaces a file by another name of the same one takes a moment. And again and again: what is to be
-      // done about it depends on the other nodes.
+      // The first failed check is ignored, because a file is briefly missing while it is replaced by another link to
+      // itself. After that, every check reports the loss, because the response depends on the other nodes' state.
       if losses > 1 { tell(.loss(loss)) }
     } else {
       if losses > 1 { tell(.isFound) }

@@ -55,7 +55,7 @@ final class FilterJobs: Sendable {
     }
   }
   private func takeJob(answeredBy outgoing: Outgoing) -> Job? {
-    // Both a run and a refusal begin with the number of the request.
+    // Both a page run and a rejection begin with the request ID.
     guard outgoing.bytes.count >= MessageHeader.encodedSize + 8 else { return nil }
     let request = outgoing.bytes.withUnsafeBytes {
       UInt64(littleEndian: $0.loadUnaligned(fromByteOffset: MessageHeader.encodedSize, as: UInt64.self))

@@ -1,12 +1,12 @@
 import BorealisStorageNode
 import BorealisWire
 
-/// What tells a `readPage` from another one, and is the same when it is repeated.
+/// Identifies a `readPage` request, so that its retransmissions can be recognized.
 struct ReadQuestion: Sendable {
-  /// Made of the sender and of its number for the request.
+  /// A hash of the sender and its request ID.
   let number: UInt64
 
-  /// nil for other messages.
+  /// Returns nil if the message is not a page read.
   init?(_ message: [UInt8]) {
     guard Message.isRead(message), message.count >= MessageHeader.encodedSize + 8 else { return nil }
     number = message.withUnsafeBytes {
@@ -16,7 +16,7 @@ struct ReadQuestion: Sendable {
     }
   }
 
-  /// The question that a job reads for; nil for other jobs.
+  /// Identifies the request that a job serves, or returns nil if it does not serve a page read.
   init?(_ job: ReadJob) {
     guard case .answer(let message) = job.purpose else { return nil }
     self.init(message)

@@ -1,27 +1,26 @@
 import BorealisStorageNode
 import BorealisSystem
 
-/// The threads that wait for a node's disk, so that nobody who asks the node has to.
+/// A thread pool for a node's blocking disk reads, so that the threads that deliver messages never wait for them.
 ///
-/// They are made as jobs come, and end when they have had none for a while. No job is dropped: the node bounds their
-/// number.
+/// Threads are created on demand and exit when idle. The queue drops no jobs, because the node limits their number.
 final class ReadThreads: Sendable {
-  /// A disk has so many reads under way at most, and one that hangs keeps so many threads.
+  /// The maximum number of concurrent reads, and therefore of threads that a hanging disk can block.
   private static let threadsMax = 16
-  /// A thread ends after so long without a job.
+  /// The idle time after which a thread exits.
   private static let idleMilliseconds: UInt64 = 2000
 
-  /// A job, and what performs it and gives it back to the node.
+  /// A job, and the function that performs it and returns it to the node.
   private typealias Work = (job: ReadJob, finish: @Sendable (ReadJob) -> Void)
   private struct State: Sendable {
     var waiting: [Work] = []
-    /// What wakes each thread that has no job; the last one is woken first, so that the others can end.
+    /// The signals of the idle threads; the most recent one is woken first, so that the others can time out.
     var idle: [ThreadSignal] = []
     var threads = 0
   }
   private let state = Guarded(State())
 
-  /// Has `finish` called with the job, soon, and on another thread.
+  /// Schedules a call of `finish` with the job on a thread of the pool.
   func add(_ job: ReadJob, _ finish: @escaping @Sendable (ReadJob) -> Void) {
     let (idle, needsThread) = state.withLock { state -> (ThreadSignal?, Bool) in
       state.waiting.append((job, finish))
@@ -41,7 +40,7 @@ final class ReadThreads: Sendable {
         work.finish(work.job)
       } else if !signal.wait(milliseconds: Self.idleMilliseconds) {
         if retire(signal) { return }
-        // Somebody has just chosen this thread, and is about to wake it.
+        // `add` has just selected this thread and is about to signal it.
         signal.wait()
       }
     }
@@ -55,7 +54,7 @@ final class ReadThreads: Sendable {
     }
   }
 
-  /// Takes an idle thread off the list; false where it is not on it any more.
+  /// Removes an idle thread from the pool, or returns false if it has been selected for a job meanwhile.
   private func retire(_ signal: ThreadSignal) -> Bool {
     state.withLock { state in
       guard let k = state.idle.firstIndex(where: { $0 === signal }) else { return false }

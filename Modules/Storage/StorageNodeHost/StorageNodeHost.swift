@@ -6,26 +6,26 @@ import BorealisTransport
 import BorealisWire
 import Synchronization
 
-/// Runs one storage node in this process: the machine in a lock, two threads of its own, a backend and a transport.
+/// The driver that runs one `StorageNode` state machine in this process, with a backend and a transport.
 ///
-/// The log thread appends and flushes, unless the backend takes that on without a thread that waits (`begin`); the
-/// other one ticks, coalesces, gossips and scrubs. Messages are handled on the thread that delivers them. Effects are
-/// performed after the lock is let go.
+/// A lock protects the state machine. Messages are handled on the thread that delivers them, and the resulting messages
+/// and jobs are processed after the lock is released. The log thread writes and syncs the log, unless the backend does
+/// that asynchronously (`begin`). The background thread runs ticks, coalescing, gossip and scrubbing.
 ///
-/// The node hands its reads out as jobs, and they are performed without the lock. Who asks for pages reads those that
-/// are in memory itself, since that is quicker than waking a thread. Only the node's own threads wait for the disk: the
-/// background thread for folding and the scrub, and `ReadThreads` for all else. So a disk that hangs holds up nobody
-/// but its node. Where one of those threads hangs within the lock, the others go on without the node (`ask`).
+/// Read jobs also run without the lock. The requesting thread reads cached pages itself, which is faster than waking
+/// another thread. Only the node's own threads block on the disk: the background thread for coalescing and scrubbing,
+/// and `ReadThreads` for all other reads. A hanging disk therefore blocks only its own node. If one of these threads
+/// hangs while it holds the lock, other callers time out and continue without the node (`ask`).
 public final class StorageNodeHost: MessageReceiver, LogLane {
-  /// The node.
+  /// The ID of the node.
   public let id: NodeID
   private let node: Guarded<StorageNode>
   private let backend: any StorageBackend
   private let transport: any Transport
   private let logSignal = ThreadSignal()
   private let backgroundSignal = ThreadSignal()
-  // Set in `receive`, taken in `endOfBurst` on the same thread, so that a wake-up is given by the one or by another
-  // thread that came in between.
+  // `receive` sets these flags, and the same thread then calls `endOfBurst`. The wake-up is therefore never lost:
+  // either that call performs it, or another thread's call has already done so.
   private let wantsLog = Atomic<Bool>(false)
   private let wantsBackground = Atomic<Bool>(false)
   /// Whether the background thread sleeps beyond the next regular tick; changed only under the node's lock.
@@ -33,36 +33,36 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private let isRunning = Atomic<Bool>(true)
   /// The node's `reservedBytes` at its last tick.
   private let reserved = Atomic<UInt64>(0)
-  /// The disk space of the node's files at the last look; 0 if it is not known.
+  /// The disk space of the node's files at the last check, or 0 if it is unknown.
   private let diskBytes = Atomic<UInt64>(0)
   private let threads = Mutex<[WorkerThread]>([])
   private let tickMilliseconds: UInt64
   private let queuesLogJobs: Bool
-  /// Told of each job that has failed with `.inputOutput`.
+  /// Called for each job that fails with `.inputOutput`.
   private let onDiskFailure: @Sendable () -> Void
-  /// Told what a look at the disk has found.
+  /// Called with the findings of the periodic disk check.
   private let onFinding: @Sendable (DiskFinding) -> Void
   /// Called on the background thread when the node has found lost commits.
   private let onLostCommits = Callback<@Sendable (LostCommits) -> Void>()
   /// The node's `logPosition` when it was opened, and a random number that identifies this run.
   package let start: (run: UInt64, logPosition: UInt64)
-  /// Lets a waiting client flush this node's log itself; nil where the disk cannot do that.
+  /// Lets a waiting client thread flush this node's log itself; nil if the backend does not support that.
   package var leadership: (any FlushLeadership)? { backend.leadership }
-  /// A job that the backend did not take, for the log thread.
+  /// A job that the backend did not accept, and that the log thread must perform.
   private let returnedJob = Guarded<StorageJob?>(nil)
 
-  /// Milliseconds for which others wait while the node is at work: more than it ever is, with a slow disk and a busy
-  /// machine, too.
+  /// The timeout for acquiring the node's lock, in milliseconds.
   ///
-  /// What is lost by mistake delays commits by as long as it takes to send it again.
+  /// It exceeds the longest step even with a slow disk on a busy machine, because a spurious timeout drops a message
+  /// and delays commits until it is retransmitted.
   private static let patience = 2000
-  /// Milliseconds that the last job of a node may take.
+  /// The time for which `stop` waits for the node's last job, in milliseconds.
   private static let endPatience: UInt64 = 30_000
-  /// Time between two steps of folding while others wait for pages from the disk.
+  /// The interval between coalescing steps while page reads are waiting for the disk.
   private static let foldMilliseconds: UInt64 = 500
-  /// Somebody has waited for so long in vain, and nobody has got in since.
+  /// Whether an attempt to acquire the lock has timed out, and none has succeeded since.
   private let isStuck = Atomic<Bool>(false)
-  /// What others left to the log thread, which may wait for the node.
+  /// Work that other threads have deferred to the log thread, which may block on the node's lock.
   private struct Late: Sendable {
     var ended: (job: StorageJob, error: StorageBackendError?)?
     var isLogDue = false
@@ -72,14 +72,16 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private let reader: DiskReader
   private let readThreads = ReadThreads()
   private let filters: FilterJobs
-  /// Number of the read that the node is answering; 0: none. (Relaxed: a question that is asked once more for nothing
-  /// does no harm.)
+  /// The identifier of the page read that the node is processing, or 0 if there is none.
+  ///
+  /// Relaxed ordering suffices, because a stale value only causes a harmless repetition of a request.
   private let answering = Atomic<UInt64>(0)
 
-  /// Opens the node on `backend` (formats it when empty, recovers otherwise), starts its threads and registers with
-  /// `transport`.
+  /// Opens the node on `backend`, starts its threads, and registers it with `transport`.
   ///
-  /// - Throws: what the backend throws while opening.
+  /// An empty backend is formatted.
+  ///
+  /// - Throws: The error of opening the node's files.
   public convenience init(
     id: NodeID, volume: VolumeID, backend: any StorageBackend, transport: any Transport,
     configuration: StorageNodeConfiguration, tickMilliseconds: UInt64 = 10,
@@ -91,10 +93,10 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     connect()
   }
 
-  /// Lets others talk to the node.
+  /// Registers the node with its transport, so that it receives messages.
   package func connect() { transport.register(.node(id), self) }
 
-  /// The same, but nobody can talk to the node before `connect`.
+  /// Opens the node and starts its threads; it receives no messages until `connect` is called.
   package init(
     unconnected id: NodeID, volume: VolumeID, backend: any StorageBackend, transport: any Transport,
     configuration: StorageNodeConfiguration, tickMilliseconds: UInt64 = 10,
@@ -125,7 +127,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
   }
 
-  /// Takes one message; answers on this thread, unless that would have to wait for the disk.
+  /// Handles one message, and replies on the calling thread unless that would block on the disk.
   public func receive(_ bytes: [UInt8]) {
     guard isRunning.load(ordering: .acquiring) else { return }
     let plain = FilteredRead.isOne(bytes) ? filters.begin(bytes) : nil
@@ -134,14 +136,14 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     if let question, answering.load(ordering: .relaxed) == question.number { return sayBusy(to: bytes) }
     var out: [Outgoing] = []
     let answer = ask { node in work(on: question, &node) { $0.receive(bytes, now: SystemClock.now, into: &out) } }
-    // A message to a node that does not answer is lost, as on any network: who needs an answer asks again.
+    // If the node is blocked, the message is dropped as a network might drop it, and the sender retries.
     guard let job = answer else { return }
     send(out)
     // Filtered reads go to the disk threads even if their pages are in memory, so that they use all processors.
     if let job { plain == nil ? tryAtOnce(job) : handOver(job) }
   }
 
-  /// Tells who repeats a question that it need not: the answer comes.
+  /// Replies `busy` to the retransmission of a page read that is still being processed.
   private func sayBusy(to bytes: [UInt8]) {
     guard let (header, message) = try? Message.decode(bytes), case .readPage(let request, _, _, _) = message else {
       return
@@ -152,7 +154,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     send([Outgoing(to: header.sender, bytes: answer.encoded(reply))])
   }
 
-  /// Performs a small job for pages on the thread that has asked, as far as that takes no waiting.
+  /// Performs a small page read on the requesting thread if that does not block, and otherwise passes it to the pool.
   private func tryAtOnce(_ begun: consuming ReadJob) {
     var job = begun
     guard case .answer(let message) = job.purpose, Message.asksForPages(message), job.isSmall else {
@@ -165,10 +167,10 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     if let following { handOver(following) }
   }
 
-  /// Leaves a job to a thread that may wait for the disk and for the node.
+  /// Passes a job to the thread pool, which may block on the disk and on the node's lock.
   private func handOver(_ job: ReadJob) { readThreads.add(job) { [weak self] in self?.finish($0) } }
 
-  /// Performs a read job, and those that follow from it, and sends what the node says then.
+  /// Performs a read job and its follow-up jobs, and sends the resulting messages.
   private func finish(_ first: ReadJob) {
     var next: ReadJob? = first
     while var job = next.take() {
@@ -177,7 +179,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       var out: [Outgoing] = []
       node.withLock { node in
         next = complete(job, &node, into: &out)
-        // Answers that have waited for the same index go on side by side.
+        // The requests that were waiting for the same index continue in parallel.
         while let other = node.nextRead() { handOver(other) }
       }
       send(out)
@@ -185,14 +187,14 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
   }
 
-  /// Gives a read job back to the locked node, and returns the one that follows from it.
+  /// Completes a read job on the locked node, and returns its follow-up job, if any.
   private func complete(_ job: ReadJob, _ node: inout StorageNode, into out: inout [Outgoing]) -> ReadJob? {
     work(on: ReadQuestion(job), &node) { $0.complete(job, now: SystemClock.now, into: &out) }
   }
 
-  /// Lets the locked node take a step, notes which threads have work then, and returns the read job that it has made.
+  /// Runs one step on the locked node, records which threads must be woken, and returns the first new read job.
   ///
-  /// The background thread takes any further ones.
+  /// The background thread takes any further read jobs.
   private func work(
     on question: ReadQuestion?, _ node: inout StorageNode, _ step: (inout StorageNode) -> Void
   ) -> ReadJob? {
@@ -215,16 +217,18 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   }
   private static var wallClockSeconds: UInt32 { UInt32(clamping: SystemClock.wallClock / 1_000_000_000) }
 
-  /// Calls `body` with the node; nil where it is stuck, which costs the first one a moment and the others nothing.
+  /// Calls `body` with the locked node, or returns nil if the node is blocked.
+  ///
+  /// Only the first caller waits for the timeout. Later ones fail immediately until the lock is available again.
   private func ask<T>(_ body: (inout StorageNode) -> T) -> T? {
     let patience = isStuck.load(ordering: .relaxed) ? 0 : StorageNodeHost.patience
     let answer = node.withLock(within: patience, body)
-    // Not written without need: all who talk to the node read it.
+    // The flag is written only when it changes, because every thread that calls the node reads it.
     if isStuck.load(ordering: .relaxed) != (answer == nil) { isStuck.store(answer == nil, ordering: .relaxed) }
     return answer
   }
 
-  /// Wakes the threads for what was received.
+  /// Starts the log and background work that the received messages have caused.
   public func endOfBurst() {
     if wantsLog.load(ordering: .relaxed), wantsLog.exchange(false, ordering: .relaxed) { goOnWithLog() }
     if wantsBackground.load(ordering: .relaxed), wantsBackground.exchange(false, ordering: .relaxed) {
@@ -232,25 +236,25 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
   }
 
-  /// The node's disk, the disks that it remembers, and the nodes that its configurations name.
+  /// The node's disk identity, the identities that it has recorded, and the members of its groups.
   package var acquaintance: (disk: NodeDisk, disks: [NodeDisk], members: [NodeID]) {
     node.withLock { ($0.disk, $0.knownDisks, $0.knownMembers) }
   }
-  /// Has the node remember the disks of the volume's nodes.
+  /// Records the disk identities of the volume's nodes in this node's journal.
   package func remember(_ disks: [NodeDisk]) {
-    // One that hangs is told when it starts again.
+    // A node that is blocked receives the list when it is restarted.
     if ask({ $0.remember(disks) }) != nil { backgroundSignal.raise() }
   }
 
-  /// Where the node's segment of `group` stands; nil where it holds none, or does not answer.
+  /// Returns the status of the node's segment of `group`, or nil if it has none or does not respond.
   public func status(of group: ProtectionGroupID) -> SegmentStatus? { ask { $0.status(of: group) } ?? nil }
 
-  /// Bytes that are free on the node's disk; nil where its backend does not know.
+  /// The free bytes on the node's disk, or nil if the backend does not report them.
   package var freeBytes: UInt64? { backend.freeBytes?.value }
   /// The part of the free space that the node's compressed pages may still need; never blocks.
   package var reservedBytes: UInt64 { reserved.load(ordering: .relaxed) }
 
-  /// The node's counters, as it told them last.
+  /// The node's statistics, or the last known values if it does not respond.
   public var statistics: StorageNodeStatistics {
     guard var now = ask({ $0.statistics }) else { return lastStatistics.withLock { $0 } }
     if case let bytes = diskBytes.load(ordering: .relaxed), bytes > 0 { now.diskBytes = bytes }
@@ -259,17 +263,17 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     return now
   }
 
-  /// The configurations of the groups that the node has segments of; nil where it does not answer.
+  /// The group configurations of the node's segments, or nil if it does not respond.
   package var configurations: [GroupConfiguration]? { ask { $0.configurations } }
-  /// The volume epoch that the node has promised; nil where it does not answer.
+  /// The volume epoch that the node has promised, or nil if it does not respond.
   package var promisedEpoch: VolumeEpoch? { ask { $0.volumeEpoch } }
-  /// Has the node take no records any more, or take them again; it goes on to serve reads and its peers.
+  /// Sets whether the node rejects new records; it still serves reads and its peers.
   package func refuseRecords(_ refuses: Bool) { _ = ask { $0.refuseRecords(refuses) } }
 
-  /// Has the node hand over acknowledged commits that a recovery has voided, instead of discarding them.
+  /// Sets a handler that saves acknowledged commits that a recovery has voided, which are otherwise discarded.
   ///
-  /// The handler is called on the node's background thread. It reads the commits with `nextLostRecords`, and then
-  /// calls `lostCommitsWereSaved` or has the node stopped.
+  /// The handler is called on the node's background thread. It reads the commits with `nextLostRecords`, and then calls
+  /// `lostCommitsWereSaved` or arranges for the node to be stopped.
   package func keepLostCommits(_ handler: @escaping @Sendable (LostCommits) -> Void) {
     onLostCommits.current = handler
     node.withLock { $0.keepsLostCommits = true }
@@ -285,14 +289,14 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// See `StorageNode.logPosition`; nil if the node does not respond.
   package var logPosition: UInt64? { ask { $0.logPosition } }
 
-  /// Violated invariants; empty when all hold.
+  /// Returns a description of each violated invariant.
   public func checkInvariants() -> [String] {
     ask { $0.checkInvariants() } ?? ["\(id) is not responding because its disk I/O is blocked"]
   }
 
-  /// Stops threads and delivery and closes the backend.
+  /// Stops the node's threads and message delivery, and closes the backend.
   ///
-  /// What was not durable is not made durable: as after kill -9.
+  /// As with `kill -9`, pending writes are not flushed.
   public func stop() {
     guard isRunning.exchange(false, ordering: .acquiringAndReleasing) else { return }
     transport.unregister(.node(id))
@@ -310,7 +314,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       backend.close()
       isClosed.raise()
     }
-    // A disk that hangs, or one write or flush: then they end when that does.
+    // If the disk or a single write or sync hangs, the threads exit and the backend closes when that call returns.
     if answers { isClosed.wait(milliseconds: StorageNodeHost.endPatience) }
   }
 
@@ -331,14 +335,14 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
   }
 
-  /// Performs the job that the backend gave back; whether there was one.
+  /// Performs the job that the backend did not accept, and returns whether there was one.
   private func performReturned() -> Bool {
     guard let job = returnedJob.withLock({ $0.take() }) else { return false }
     perform(job)
     return true
   }
 
-  /// Does what others could not wait for; whether there was anything.
+  /// Performs the work that other threads have deferred, and returns whether there was any.
   private func finishLate() -> Bool {
     let found = late.withLock { late in
       defer { late = Late() }
@@ -346,7 +350,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
     if let ended = found.ended { complete(ended.job, ended.error) }
     if found.isLogDue {
-      // Waits until it answers again.
+      // Block until the lock is available again.
       node.withLock { _ in }
       isStuck.store(false, ordering: .relaxed)
       wantsLog.store(true, ordering: .relaxed)
@@ -354,7 +358,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     return found.ended != nil || found.isLogDue
   }
 
-  /// There is something to flush: begins with it, or wakes the thread that does.
+  /// Submits the next log job to the backend, or wakes the log thread to perform it.
   private func goOnWithLog() {
     guard queuesLogJobs else { return logSignal.raise() }
     guard isRunning.load(ordering: .acquiring) else { return }
@@ -365,23 +369,23 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     guard let job = next else { return }
     if !backend.begin(job, for: self) { returned(job) }
   }
-  /// The backend has done a job of the log lane.
+  /// Handles the completion of a log job that the backend has performed asynchronously.
   public func ended(_ job: StorageJob, error: StorageBackendError?) {
-    // On a thread that other nodes need.
+    // Other nodes share the calling thread, so it must not block indefinitely.
     if complete(job, error, mayWait: false) { return }
     late.withLock { $0.ended = (job, error) }
     logSignal.raise()
   }
-  /// The backend has not: the log thread does it.
+  /// Passes a job that the backend could not perform to the log thread.
   public func returned(_ job: StorageJob) {
     returnedJob.withLock { $0 = job }
     logSignal.raise()
   }
-  /// The job of the log lane that has ended is gone: the next one takes its buffers.
+  /// Starts the next log job after the previous one has been released, so that its buffers can be reused.
   public func goOn() { endOfBurst() }
 
   private func runBackground() {
-    // The time of the next regular tick, and the time of the next tick, which is later while the node rests.
+    // The time of the next regular tick, and the time of the next actual tick, which is later while the node is idle.
     var (regular, due) = (Instant.zero, Instant.zero)
     var reads = BackgroundReads()
     var watch = DiskWatch()
@@ -428,7 +432,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     return Format.messageKind.allows(PageList.requestKind, at: source.formatLevel)
   }
 
-  /// Looks after the disk's room and its files, without the node's lock: a disk may hang at that, too.
+  /// Checks the disk's free space and the node's files, without holding the lock during these calls, which can hang.
   private func look(_ watch: inout DiskWatch, _ now: Instant) {
     let free = backend.freeBytes
     let comparesPages = Self.carriesPageLists(transport)
@@ -445,15 +449,15 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     if let lost = node.withLock({ $0.unsavedLostCommits }) { onLostCommits.current?(lost) }
   }
 
-  /// The read jobs of folding and of the scrub, for the thread that performs them.
+  /// The read jobs of coalescing and scrubbing, which the background thread performs.
   private struct BackgroundReads {
     var jobs: [ReadJob] = []
-    /// The earliest time at which folding begins another job, while others go first.
+    /// The earliest start of the next coalescing job while page reads have priority.
     var nextFold = Instant.zero
     var courtesy = CoalescingThrottle()
   }
 
-  /// Takes the node's read jobs, and hands over those that somebody waits for: they must not stand behind folding.
+  /// Takes the node's read jobs, and passes the urgent ones to the pool so that they do not queue behind coalescing.
   private func takeReads(from node: inout StorageNode, into reads: inout BackgroundReads) {
     while let job = node.nextRead() {
       switch job.purpose {
@@ -463,7 +467,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
   }
 
-  /// Reads for the background until the next tick is due; whether there is more that could be read at once.
+  /// Performs background reads until `deadline`, and returns whether more could be performed immediately.
   private func performReads(_ reads: inout BackgroundReads, until deadline: Instant) -> Bool {
     let now = SystemClock.now
     let yields = reads.courtesy.yields(othersWait: DiskReader.isAnybodyWaiting(now), now: now)
@@ -487,7 +491,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   private func perform(_ job: StorageJob) { complete(job, backend.perform(job)) }
 
-  /// Tells the node how a job went; false where it does not answer, and the thread may not wait.
+  /// Reports the result of a job to the node, or returns false if the node is blocked and `mayWait` is false.
   @discardableResult
   private func complete(_ job: StorageJob, _ error: StorageBackendError?, mayWait: Bool = true) -> Bool {
     guard isRunning.load(ordering: .acquiring) else { return true }
@@ -499,7 +503,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
     guard let work = mayWait ? node.withLock(tell) : ask(tell) else { return false }
     if work.log {
-      // After one of the log lane the job is held by the callers yet: `goOn` follows.
+      // The callers still hold the buffers of a completed log job, so the next one starts later, in `goOn`.
       if job.lane != .log { goOnWithLog() } else if queuesLogJobs { wantsLog.store(true, ordering: .relaxed) }
     }
     if work.background, job.lane != .background { backgroundSignal.raise() }
