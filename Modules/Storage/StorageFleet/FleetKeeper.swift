@@ -3,25 +3,25 @@ import BorealisReplicationPolicy
 import BorealisSystem
 import Synchronization
 
-/// Looks after files beside the nodes' own, about once a second, as long as nodes run.
+/// Checks the volume's files outside the node directories about once a second, for as long as any node is running.
 final class FleetKeeper: Sendable {
   typealias Look = @Sendable () -> [StorageFleetEvent]
   private struct State {
     var looks: [Look] = []
-    /// Troubles that were told and are not over.
+    /// The descriptions of the problems that have been reported and still persist.
     var told: [String] = []
   }
-  /// Held during a look.
+  /// The lock is held for the duration of a check.
   private let state = Guarded(State())
 
-  /// Adds a look; whether it is the first one.
+  /// Adds a check, and returns whether it is the first one.
   func add(_ look: @escaping Look) -> Bool {
     state.withLock { state in
       state.looks.append(look)
       return state.looks.count == 1
     }
   }
-  /// Looks, where `isWanted` says so, and tells what is new.
+  /// Runs the checks if `isWanted` returns true, and reports the events that the previous run did not find.
   func look(isWanted: () -> Bool, tell: (StorageFleetEvent) -> Void) {
     let events = state.withLock { state -> [StorageFleetEvent] in
       guard isWanted() else { return [] }
@@ -32,10 +32,10 @@ final class FleetKeeper: Sendable {
     }
     for event in events { tell(event) }
   }
-  /// Waits for a look under way, a few seconds at most: nothing is written after that.
+  /// Waits up to five seconds for a check in progress, so that no file is written after the fleet has stopped.
   func settle() { _ = state.withLock(within: 5000) { _ in } }
 
-  /// Has a thread look, until the fleet is gone.
+  /// Starts a thread that runs the checks until the fleet is deallocated.
   static func run(for fleet: StorageFleet) {
     _ = WorkerThread("volume files") { [weak fleet] in
       while fleet != nil {
@@ -48,8 +48,9 @@ final class FleetKeeper: Sendable {
 }
 
 extension StorageFleet {
-  /// Has `look` called about every second, as long as nodes run, on a thread that may wait: it writes files anew that
-  /// the next start needs and somebody has deleted, and says so.
+  /// Calls `look` about once a second while any node is running, on a thread that may block.
+  ///
+  /// The function should recreate deleted files that the next start needs, and return events that describe them.
   package func keepFiles(_ look: @escaping @Sendable () -> [StorageFleetEvent]) {
     if keeper.add(look) { FleetKeeper.run(for: self) }
   }

@@ -2,22 +2,22 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisVolumeHost
 
-/// The storage nodes of a volume where they run in other processes, as a `StorageFleet` needs them.
+/// The interface through which a `StorageFleet` observes and controls storage nodes in other processes.
 package protocol RemoteNodes: Sendable {
-  /// The way to them.
+  /// The handle through which writers and readers reach the nodes.
   var access: VolumeAccess { get }
-  /// What they have told last, of all their segments, in the order of the topology.
+  /// The latest report of each node, covering all its segments, in the order of the topology.
   var reports: [NodeReport] { get }
-  /// What the disks of most nodes have for one copy, and have free, as they have told last; never waits.
+  /// The total and free disk space that most nodes have for one copy, as last reported; never blocks.
   var room: (total: ByteCount, free: ByteCount)? { get }
   /// The alerts in the latest reports of their machines.
   var alerts: [StorageAlert] { get }
-  /// Whether `close` was not called yet.
+  /// Whether `close` has not been called yet.
   var isOpen: Bool { get }
-  /// Why a node is not heard, or does not run; nil where it runs, or was stopped. Never waits.
+  /// Returns why a node is unreachable or down, or nil if it is running or was stopped deliberately; never blocks.
   func failure(of node: NodeID) -> StorageBackendError?
-  /// Has a node's process start it, or stop it as kill -9 would; blocks.
+  /// Asks a node's process to start it, or to stop it as `kill -9` would; blocks.
   func setRunning(_ isRunning: Bool, _ node: NodeID) throws(StorageBackendError)
-  /// Ends the connections; the nodes go on.
+  /// Closes the connections, and leaves the nodes running.
   func close()
 }

@@ -4,30 +4,29 @@ import BorealisStorageBackend
 import BorealisSystem
 import Synchronization
 
-/// What a fleet knows of a node's disk.
+/// The state of a node's disk and of its automatic restarts.
 struct DiskState: Sendable {
-  /// Whether the node is to run: nobody has stopped it.
+  /// Whether the node should be running, because it has not been stopped.
   var isWanted = false
-  /// It is about to be opened again.
+  /// Whether a restart is scheduled.
   var isAwaited = false
-  /// How often that was done lately, and when last.
+  /// The number of recent restarts; `last` is the time at which the latest was scheduled.
   var openings: UInt64 = 0
   var last = Instant.zero
-  /// What has become of it, where its files were lost while it ran.
+  /// The node's state if its files were lost while it was running.
   var loss: LostNodeState?
 }
 
-// A disk that has failed to write or to flush: what it holds is only known when it is opened again.
+// After a failed write or sync, the contents of a disk are unknown until the node is opened again.
 extension StorageFleet {
   private static let second: UInt64 = 1_000_000_000
-  /// The longest pause before it is opened again, and how long it has to go well for the next one to be short, in
-  /// seconds.
+  /// The longest delay before a restart, and the time without failures after which the delay is reset, in seconds.
   private static let (pauseMax, calm): (UInt64, UInt64) = (60, 600)
 
-  /// Starts a node again, as after kill -9: after a second, and after twice as long each time that it soon fails again.
+  /// Schedules a restart of a node, as after `kill -9`, with a delay that starts at one second and doubles.
   ///
-  /// Without that one failed flush would be the end of the node, though the disk works again; and where nodes share a
-  /// disk, of all.
+  /// Without this, one failed sync would disable the node even after its disk recovers, or all nodes that share the
+  /// disk.
   func diskHasFailed(_ i: Int) {
     let pause = disks.withLock { disks -> UInt64? in
       guard disks[i].isWanted, !disks[i].isAwaited else { return nil }
@@ -52,18 +51,19 @@ extension StorageFleet {
       hasFailed = true
       guard canBeginAgain(i) else { return }
       halt(i)
-      // It may have hung for so long that `stop` did not wait.
+      // Stopping the node may have blocked for so long that a concurrent `stop` has timed out and returned.
       guard isWanted() else { return }
       do throws(StorageBackendError) { try begin(i) } catch { return }
       hasFailed = false
-      // `stop` did not wait so long.
+      // A concurrent `stop` may also have timed out while the node was starting.
       if !isWanted() { halt(i) }
     }
     disks.withLock { $0[i].isAwaited = false }
     if hasFailed { diskHasFailed(i) }
   }
-  /// Whether a node that runs could be opened again; on a disk that can only be read it could not, and still serves
-  /// reads.
+  /// Returns whether a running node could be reopened.
+  ///
+  /// On a read-only disk it could not, so it is left running to serve reads.
   private func canBeginAgain(_ i: Int) -> Bool {
     guard host(placements[i].node) != nil else { return true }
     do throws(StorageBackendError) { try openBackend(placements[i]).close() } catch { return error.code == .locked }

@@ -7,7 +7,7 @@ import BorealisStorageNode
 extension StorageFleet {
   /// The keys of the fleet that is being opened.
   ///
-  /// A `StorageLocation` of an application creates its own fleet, and this reaches that fleet too.
+  /// The value is task-local so that it also reaches a fleet that an application's own `StorageLocation` creates.
   @TaskLocal static var openingWith: (any DataEncryption)?
 
   /// Runs `open`, and encrypts the nodes of the fleet that it creates if `keys` has a key for writing; blocks.
@@ -26,7 +26,9 @@ extension StorageFleet {
     return fleet
   }
 
-  /// Returns a function that opens each backend with `keys`, and refuses a node that was created the other way.
+  /// Returns a function that opens each backend with `keys`.
+  ///
+  /// It rejects an unencrypted node if there are keys, and an encrypted node if there are none.
   static func decrypting(_ open: @escaping OpenBackend, with keys: (any DataEncryption)?) -> OpenBackend {
     { placement throws(StorageBackendError) in
       let backend = try open(placement)

@@ -5,25 +5,25 @@ import BorealisReplicationPolicy
 import BorealisStorageBackend
 import BorealisStorageNode
 
-// A node that comes back without its disk, or with another one, must not be taken for the one that it was: it would
-// answer for records that it has forgotten. The nodes know each other's disks (`NodeDisk`), so this holds for every
+// A node that restarts with an empty or a different disk must be rejected, because it would count toward quorums for
+// records that it has lost. The nodes record each other's disk identities (`NodeDisk`), so this check works with every
 // backend and metadata store.
 extension StorageFleet {
-  /// A node that has been opened, or whose backend is empty, before it is known whether it is the right one.
+  /// A node whose disk identity has not been verified yet; `host` is nil if its backend is empty.
   private struct Candidate {
     var place: Int
     var host: StorageNodeHost?
     var backend: any StorageBackend
   }
 
-  /// Starts all nodes: first those that hold something, because they know whether the others may be empty.
+  /// Starts all nodes, opening those with data first, because their journals show whether the others may be empty.
   ///
-  /// - Parameter refused: is told of each node that cannot be started; what it throws ends the start.
+  /// - Parameter refused: Called for each node that cannot be started. If it throws, the start is aborted.
   func startAll(
     refused: (Int, StorageBackendError) throws(StorageBackendError) -> Void
   ) throws(StorageBackendError) {
     var candidates: [Candidate] = []
-    // Who has not begun to run is not stopped by `stop`.
+    // The fleet's `stop` covers only running nodes, so the remaining candidates are closed here.
     defer {
       for candidate in candidates {
         if let host = candidate.host { host.stop() } else { candidate.backend.close() }
@@ -57,7 +57,7 @@ extension StorageFleet {
     tellDisks()
   }
 
-  /// The disk that stands on a backend; nil where that is empty.
+  /// Returns the disk identity stored on a backend, or nil if it is empty; the backend is closed on failure.
   func disk(of i: Int, on backend: any StorageBackend) throws(StorageBackendError) -> NodeDisk? {
     do throws(StorageBackendError) {
       return try NodeDisk.incarnation(on: backend).map { NodeDisk(node: placements[i].node, incarnation: $0) }
@@ -67,18 +67,18 @@ extension StorageFleet {
     }
   }
 
-  /// Refuses, and closes, a backend that is not the one that the node is known by.
+  /// Closes the backend and throws if its disk identity differs from the one recorded for the node.
   func check(_ disk: NodeDisk?, _ i: Int, _ backend: any StorageBackend) throws(StorageBackendError) {
     let disks = knownDisks.withLock { $0 }
     let known = disks.first { $0.node == placements[i].node }
-    // Where nobody knows anybody, all disks of a volume that exists have come back empty.
+    // If the volume exists but no identities are known, all of its disks are empty and have lost their data.
     let isRight = known.map { $0 == disk } ?? (disk != nil || !disks.isEmpty || !exists)
     guard !isRight else { return }
     backend.close()
     throw disk == nil ? emptied(i) : anotherDisk(i)
   }
 
-  /// Has every running node remember the disks of all.
+  /// Records all known disk identities on every running node.
   func tellDisks() {
     let disks = knownDisks.withLock { $0 }
     for host in running { host.remember(disks) }
@@ -92,15 +92,16 @@ extension StorageFleet {
       }
       for node in found { add(node.disk) }
       for node in found { for disk in node.disks { add(disk) } }
-      // Of a volume from before disks had numbers: a member has had one.
+      // In a volume that predates disk identities, every group member had a disk, whose incarnation is 0.
       for node in found { for member in node.members { add(NodeDisk(node: member, incarnation: 0)) } }
       known.sort { $0.node < $1.node }
     }
   }
 
-  /// Places, from the last to the first, of nodes whose disks others know differently.
+  /// Returns the indexes, in descending order, of the candidates for which other nodes have recorded a different disk.
   ///
-  /// One that is contradicted by more nodes goes first: a disk of another volume contradicts everybody.
+  /// The candidates that most nodes contradict are removed first, because a disk from another volume contradicts all of
+  /// the correct nodes.
   private func strangers(_ candidates: [Candidate]) -> [Int] {
     let known = candidates.map { $0.host?.acquaintance }
     var left = Array(candidates.indices.filter { known[$0] != nil })

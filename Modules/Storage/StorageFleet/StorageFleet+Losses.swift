@@ -7,9 +7,9 @@ import BorealisVolume
 import BorealisWire
 import Synchronization
 
-// Nodes whose files were deleted, moved or cut off while they run.
+// The handling of nodes whose files are deleted, moved or truncated while they are running.
 extension StorageFleet {
-  /// Takes what a node's host has found at its disk; on that node's own thread, which must not stop it.
+  /// Handles the result of a disk check; it runs on the node's own thread, and so must not stop the node directly.
   func found(_ finding: DiskFinding, at i: Int) {
     let node = placements[i].node
     switch finding {
@@ -23,19 +23,19 @@ extension StorageFleet {
     }
   }
 
-  /// A node's files are lost: it goes down, so that a spare takes its place.
+  /// Stops a node that has lost its files, so that a spare replaces it.
   ///
-  /// Not where the others have no write quorum without it. It then serves on until spares have taken the place of
-  /// enough of them: several directories that were deleted at once cost no commit. Where not even a read quorum is left
-  /// of what the next start would find, it takes no writes any more, since they would be acknowledged and gone with the
-  /// process; its data can still be read, and saved.
+  /// If the other nodes have no write quorum without it, the node keeps running until spares have replaced enough
+  /// nodes, so that deleting several directories at once loses no commit. If the intact nodes do not even form a read
+  /// quorum, the node rejects writes, because they would be acknowledged and then lost when the process exits. Its data
+  /// can still be read and exported.
   private func lose(_ i: Int, _ error: StorageBackendError) {
-    // One after the other: two that go at once would each count on the other.
+    // The decisions are serialized, or two nodes could both stop while each relies on the other for the quorum.
     losing.withLock { _ in
       guard disks.withLock({ $0[i].isWanted }) else { return }
       let outcome = fate(of: i)
       let before = disks.withLock { disks in disks[i].loss.exchange(with: outcome) }
-      // Again and again: a flush that fails meanwhile puts another trouble in its place.
+      // This is repeated on every report, because a failed flush replaces the rejection with a temporary one.
       if outcome == .servesReads { host(placements[i].node)?.refuseRecords(true) }
       guard before != outcome else { return }
       setFailure(error, of: i)
@@ -52,7 +52,7 @@ extension StorageFleet {
   }
 
   private func fate(of i: Int) -> LostNodeState {
-    // Nodes of other processes are not seen from here, and each machine's disk is lost by itself.
+    // The state of nodes in other processes is unknown here, and the disks of different machines fail independently.
     guard network == nil else { return .isDown }
     let (lost, own) = (placements[i].node, host(placements[i].node))
     let states = disks.withLock { $0 }
@@ -75,7 +75,7 @@ extension StorageFleet {
 }
 
 extension Optional {
-  /// Puts a value in its place, and gives what was there.
+  /// Replaces the value and returns the previous one.
   fileprivate mutating func exchange(with new: Wrapped?) -> Wrapped? {
     defer { self = new }
     return self

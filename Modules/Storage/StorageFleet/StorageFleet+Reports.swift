@@ -8,14 +8,14 @@ import BorealisWire
 /// The free bytes on a storage node's disk, and the size of that disk if it is known.
 package typealias DiskSpace = (free: UInt64, total: UInt64?)
 
-/// How a storage node is, as a value.
+/// A snapshot of the status of a storage node.
 package struct NodeReport: Sendable {
   package let place: NodePlacement
-  /// Its counters; nil where it does not run.
+  /// The node's statistics, or nil if it is not running.
   package let statistics: StorageNodeStatistics?
-  /// Where its segments stand, of those groups that were asked for.
+  /// The status of the node's segments of the requested groups.
   package let segments: [ProtectionGroupID: SegmentStatus]
-  /// Its machine's address, and the zone that this names; nil for a node of this process.
+  /// The address and the zone name of the node's machine, or nil for a node in this process.
   package let machine: (address: String, zone: String)?
   /// The disk space that its machine has reported; nil for a node of this process.
   package let disk: DiskSpace?

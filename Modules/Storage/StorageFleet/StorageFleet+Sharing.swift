@@ -4,31 +4,31 @@ import BorealisSystem
 import BorealisTransport
 import BorealisWire
 
-/// What a fleet does besides where its nodes are in a store that other hosts reach, too.
+/// The additional settings of a fleet whose nodes are on storage that is shared with other hosts.
 struct Sharing: Sendable {
   var readTimeout: UInt64?
   var atStop: (@Sendable () -> Void)?
 }
 
 extension StorageFleet {
-  /// Says that the nodes are in a store that other hosts reach, too; to be called before anybody uses `access`.
+  /// Declares that the nodes are on storage shared with other hosts; it must be called before `access` is used.
   ///
   /// - Parameters:
-  ///   - readTimeout: nanoseconds for which writers and readers wait for a page: the store may pause to mend itself.
-  ///   - atStop: lets go of the store; called at the end of each `stop()`, on its thread.
+  ///   - readTimeout: The timeout of page reads in nanoseconds, which must allow for pauses during storage repair.
+  ///   - atStop: Releases the storage. It is called at the end of each `stop()`, on the same thread.
   package func setShared(readTimeout: UInt64, atStop: @escaping @Sendable () -> Void) {
     sharing.withLock { $0 = Sharing(readTimeout: readTimeout, atStop: atStop) }
   }
 
-  /// Has a node that could not be opened tried again, with growing pauses, until it runs or is stopped.
+  /// Retries opening a node, with growing delays, until it runs or is stopped.
   package func keepTrying(_ node: NodeID) {
     if let i = placements.firstIndex(where: { $0.node == node }) { diskHasFailed(i) }
   }
 
-  /// Ends the nodes, whose places another host has taken; blocks.
+  /// Stops the nodes after another host has taken over their storage; blocks.
   ///
-  /// Their writer and readers are told what the nodes of that host would tell them: that they are fenced. Otherwise
-  /// commits would wait for ever for nodes that never come back.
+  /// From then on, the writer and the readers are told that they are fenced, as that host's nodes would tell them.
+  /// Otherwise commits would wait forever for nodes that never restart.
   package func giveWay() {
     let answerers = topology.map { SupersededNode(node: $0.node, transport: transport) }
     for answerer in answerers {
@@ -38,7 +38,7 @@ extension StorageFleet {
   }
 }
 
-/// Stands where a node ran, and refuses every message for its epoch.
+/// Replaces a stopped node on the transport, and rejects every message from an instance as having a stale epoch.
 private final class SupersededNode: MessageReceiver, @unchecked Sendable {
   // @unchecked: `transport` is only assigned in `init`, and a weak reference may be read by any thread.
   let node: NodeID
@@ -50,7 +50,7 @@ private final class SupersededNode: MessageReceiver, @unchecked Sendable {
     guard let (header, _) = try? Message.decode(bytes), header.sender.node == nil else { return }
     var reply = header
     reply.sender = .node(node)
-    // Whoever has taken the places opens the volume with a higher epoch; which one is not known here.
+    // The other host opens the volume with a higher epoch, whose exact value is unknown here.
     reply.volumeEpoch = header.volumeEpoch.next
     let refusal = Message.reject(request: 0, reason: .staleVolumeEpoch, configuration: nil)
     transport?.send(refusal.encoded(reply), to: header.sender)

@@ -29,9 +29,9 @@ public final class StorageFleet: Sendable {
   public let transport: InProcessTransport
   /// The nodes of this process.
   let placements: [NodePlacement]
-  /// Leads to the nodes of other processes, where these are only some of the volume's.
+  /// The transport to the nodes in other processes, if this process runs only some of the volume's nodes.
   let network: (any Transport)?
-  /// The nodes, where all of them run in other processes.
+  /// The remote nodes, if all nodes of the volume run in other processes.
   package let remote: (any RemoteNodes)?
   /// The store that holds the volume's metadata.
   public let metadataStore: any MetadataStore
@@ -43,22 +43,22 @@ public final class StorageFleet: Sendable {
   private let hosts = Mutex<[StorageNodeHost?]>([])
   private let failures = Mutex<[StorageBackendError?]>([])
   let disks = Mutex<[DiskState]>([])
-  /// The disks that the nodes are known by, by node.
+  /// The recorded disk identity of each node, ordered by node.
   let knownDisks = Mutex<[NodeDisk]>([])
-  /// Each held while a node is started or stopped.
+  /// One lock for each node, which is held while that node is started or stopped.
   let turns: [Guarded<Void>]
   let news = FleetNews()
   let keeper = FleetKeeper()
   let lostCommits = Guarded(LostCommitsKeeping())
-  /// Held by whoever decides about a node that has lost its files.
+  /// Serializes the decisions about nodes that have lost their files.
   let losing = Guarded(())
-  /// What a place that other hosts reach, too, has added.
+  /// The settings for nodes on storage that is shared with other hosts.
   let sharing = Guarded(Sharing())
   /// Returns the size of a node's disk in bytes, which a storage backend does not report.
   package let diskSize = Callback<@Sendable (NodePlacement) -> UInt64?>()
   /// Identifies the disk of a node; by default, all nodes share one.
   package let diskIdentity = Callback<@Sendable (NodePlacement) -> UInt64?>()
-  /// The way to the nodes, without what only this object knows.
+  /// The basis of `access`, without the callbacks that refer to this fleet.
   private let plainAccess: VolumeAccess
 
   /// Starts every node of `topology`.
@@ -74,7 +74,7 @@ public final class StorageFleet: Sendable {
       volume: volume, topology: topology, metadataStore: metadataStore, configuration: configuration, network: nil,
       openBackend: openBackend)
   }
-  /// Stands for nodes that run in other processes.
+  /// Creates a fleet that represents nodes in other processes.
   package convenience init(_ remote: any RemoteNodes, configuration: StorageNodeConfiguration) {
     self.init(remote.access.volume, [], remote.access.metadataStore, configuration, nil, remote) {
       node throws(StorageBackendError) in
@@ -103,7 +103,7 @@ public final class StorageFleet: Sendable {
     failures.withLock { $0 = Array(repeating: nil, count: topology.count) }
     disks.withLock { $0 = Array(repeating: DiskState(isWanted: true), count: topology.count) }
   }
-  /// Starts the nodes of `topology`, which talk to the volume's others by `network` where that is given.
+  /// Starts the nodes of `topology`, which reach the volume's other nodes through `network` if it is given.
   package convenience init(
     volume: VolumeID, topology: [NodePlacement], metadataStore: any MetadataStore,
     configuration: StorageNodeConfiguration, network: (any Transport)?, openBackend: @escaping OpenBackend
@@ -111,8 +111,8 @@ public final class StorageFleet: Sendable {
     self.init(volume, topology, metadataStore, configuration, network, nil, openBackend)
     do throws(StorageBackendError) {
       try startAll { (i, error) throws(StorageBackendError) in
-        // A volume that exists goes on without a node whose disk is gone, or holds what cannot be read. Who has another
-        // process in its place must not.
+        // An existing volume can run without a node whose disk is missing or unreadable. The start must fail if another
+        // process has locked the node's files, or if there is a problem with the key.
         guard error.code != .locked, !error.isKeyProblem, self.exists else { throw error }
         self.failures.withLock { $0[i] = error }
       }
@@ -121,7 +121,7 @@ public final class StorageFleet: Sendable {
       throw error
     }
   }
-  /// Whether the volume was created, by its metadata.
+  /// Whether the metadata shows that the volume has been created; false if the metadata cannot be read.
   var exists: Bool { (try? metadataStore.load())?.isBeingCreated == false }
 
   /// Creates the nodes that `policy` requires (six by default) in memory.
@@ -132,7 +132,7 @@ public final class StorageFleet: Sendable {
     configuration: StorageNodeConfiguration = StorageNodeConfiguration()
   ) throws(StorageBackendError) -> StorageFleet {
     let topology = StorageFleet.topology(for: policy, spares: spares)
-    // Closed at first: a node opens its backend when it starts, and again when it starts anew.
+    // The backends are closed initially, because a node opens its backend each time it starts.
     let backends = topology.map { _ in InMemoryStorageBackend() }
     for backend in backends { backend.close() }
     return try StorageFleet(
@@ -174,7 +174,7 @@ public final class StorageFleet: Sendable {
     run(host, i)
     tellDisks()
   }
-  /// Opens a node of which nobody hears before it runs.
+  /// Opens a node without connecting it to the transport, which `run` does.
   func open(_ i: Int, on backend: any StorageBackend) throws(StorageBackendError) -> StorageNodeHost {
     try StorageNodeHost(
       unconnected: placements[i].node, volume: volume, backend: backend, transport: network ?? transport,
@@ -184,7 +184,7 @@ public final class StorageFleet: Sendable {
   func run(_ host: StorageNodeHost, _ i: Int) {
     setFailure(nil, of: i)
     disks.withLock { $0[i].loss = nil }
-    // Before it hears of any configuration: whoever knows a member knows its disk.
+    // Disk identities are recorded before any configuration can arrive, so a node knows the disk of every member.
     learnDisks([host])
     host.remember(knownDisks.withLock { $0 })
     host.keepLostCommits { [weak self] in self?.keep($0, of: i) }
@@ -198,7 +198,7 @@ public final class StorageFleet: Sendable {
     transport.share(isShared ? first : nil)
   }
 
-  /// The nodes that run.
+  /// The nodes that are running in this process.
   var running: [StorageNodeHost] { hosts.withLock { $0.compactMap { $0 } } }
 
   /// Stops a node immediately without flushing, as `kill -9` would.
@@ -206,7 +206,7 @@ public final class StorageFleet: Sendable {
     try? remote?.setRunning(false, node)
     guard let i = placements.firstIndex(where: { $0.node == node }) else { return }
     disks.withLock { $0[i].isWanted = false }
-    // One that is being started again on a disk that hangs is not waited for.
+    // The timeout avoids waiting for a restart that is blocked on a hanging disk.
     if turns[i].withLock(within: 10_000, { _ in halt(i) }) == nil { halt(i) }
   }
   func halt(_ i: Int) {

@@ -65,13 +65,13 @@ public enum LostNodeState: String, Sendable, Hashable {
   }
 }
 
-/// Takes events to whoever listens, those of before included.
+/// Delivers fleet events to a handler, and buffers them while no handler is set.
 final class FleetNews: Sendable {
   private struct State {
     var handler: (@Sendable (StorageFleetEvent) -> Void)?
     var untold: [StorageFleetEvent] = []
   }
-  /// Events that wait for a listener.
+  /// The maximum number of buffered events; later ones are dropped.
   private static let untoldMax = 100
   private let state = Guarded(State())
 
