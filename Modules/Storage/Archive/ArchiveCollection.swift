@@ -56,12 +56,12 @@ package struct ArchiveCollection: Sendable {
     // A delayed write of a replaced archiver can store the list of a base backup after its parts were deleted. Such a
     // base backup must not be kept in place of a complete one.
     let bases = listed.allBases
-    let hollow = bases.filter { base in
+    let incompleteBases = bases.filter { base in
       guard base.run != head.run else { return false }
       return listed.lists[base.name].map { !listed.hasParts(of: base, $0) } ?? listed.names(in: base.partPrefix).isEmpty
     }.map(\.name)
-    let all = listed.without(unusable.union(hollow))
-    let withUnusable = unusable.isEmpty ? nil : listed.without(Set(hollow).subtracting(unusable))
+    let all = listed.without(unusable.union(incompleteBases))
+    let withUnusable = unusable.isEmpty ? nil : listed.without(Set(incompleteBases).subtracting(unusable))
     (self.all, self.withUnusable) = (all, withUnusable)
     announcement = ArchiveName.trash + hexadecimal(number, digits: 16)
     announcements = Array(all.names(in: ArchiveName.trash))
@@ -125,14 +125,14 @@ package struct ArchiveCollection: Sendable {
     for position in Set(pinned + pinned.compactMap(all.endOfRun(before:))) {
       if let withUnusable, let plan = withUnusable.plan(to: position) { doomed.subtract(withUnusable.names(of: plan)) }
       guard let plan = all.plan(to: position) else {
-        spareLateBase(of: position)
+        keepObjectsOfLateBase(of: position)
         continue
       }
       doomed.subtract(all.plantedBug == .collectLogOfSnapshot ? all.names(of: plan.base) : all.names(of: plan))
     }
   }
   /// Keeps every object that a position could need if its base backup was completed after the listing.
-  private mutating func spareLateBase(of position: ArchivePosition) {
+  private mutating func keepObjectsOfLateBase(of position: ArchivePosition) {
     let layers = all.steps(backFrom: position).map(\.layer)
     doomed.subtract(layers.map(\.name))
     doomed.subtract(all.objects(of: Set(layers.map(\.through.run))).filter { $0.hasPrefix("pages/") })

@@ -12,13 +12,13 @@ package struct CommitSearch: Sendable {
     case time(UInt64, complete: UInt64?)
   }
   /// The log files that are searched backward for one commit, and the earliest LSN that they can restore.
-  private struct Trail: Sendable {
+  private struct Candidate: Sendable {
     var steps: ArraySlice<ArchiveMap.Step>
     let earliest: LSN
   }
   private let moment: Moment
   private let plantedBug: PlantedBug?
-  private var trails: [Trail] = []
+  private var candidates: [Candidate] = []
   /// The gap-free ranges of the log that have a base backup, newest first.
   package let stretches: [ArchiveMap.Stretch]
   /// The matching commits, each with its archiver run.
@@ -43,24 +43,26 @@ package struct CommitSearch: Sendable {
           )
         }
       let earliest = stretch.bases[0].end
-      trails += places.map { Trail(steps: stretch.steps[...$0].drop { $0.upTo < earliest }, earliest: earliest) }
+      candidates += places.map {
+        Candidate(steps: stretch.steps[...$0].drop { $0.upTo < earliest }, earliest: earliest)
+      }
     }
-    trails.removeAll(where: \.steps.isEmpty)
+    candidates.removeAll(where: \.steps.isEmpty)
   }
 
   /// The log file whose commits must be passed to `take` next, or nil when the search has ended.
-  package var wanted: LogLayer? { trails.first?.steps.last?.layer }
+  package var wanted: LogLayer? { candidates.first?.steps.last?.layer }
 
   package mutating func take(_ commits: [ArchivedCommit]) {
-    guard let step = trails.first?.steps.last else { return }
-    trails[0].steps.removeLast()
-    let onTheWay = commits.filter { $0.lsn <= step.upTo }
-    var commit = onTheWay.last(where: isEarly)
-    if plantedBug == .timeRoundsUp, case .time = moment { commit = onTheWay.first { !isEarly($0) } ?? commit }
-    if let commit, commit.lsn >= trails[0].earliest { found.append((commit, step.layer.through.run)) }
-    if commit != nil || trails[0].steps.isEmpty { trails.removeFirst() }
+    guard let step = candidates.first?.steps.last else { return }
+    candidates[0].steps.removeLast()
+    let inChain = commits.filter { $0.lsn <= step.upTo }
+    var commit = inChain.last(where: isAtOrBeforeTarget)
+    if plantedBug == .timeRoundsUp, case .time = moment { commit = inChain.first { !isAtOrBeforeTarget($0) } ?? commit }
+    if let commit, commit.lsn >= candidates[0].earliest { found.append((commit, step.layer.through.run)) }
+    if commit != nil || candidates[0].steps.isEmpty { candidates.removeFirst() }
   }
-  private func isEarly(_ commit: ArchivedCommit) -> Bool {
+  private func isAtOrBeforeTarget(_ commit: ArchivedCommit) -> Bool {
     switch moment {
     case .latest: true
     case .lsn(let lsn): commit.lsn <= lsn

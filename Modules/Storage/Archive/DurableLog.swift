@@ -17,7 +17,7 @@ package struct DurableLog: Sendable {
   /// The minimum number of requests before records count as lost, so that each of six members has been asked.
   private static let requestsMin = 7
   /// The maximum number of rounds to wait for a reply before another node is asked.
-  private static let patienceMax = 40
+  private static let waitRoundsMax = 40
 
   private let envelope: MessageHeader
   private let truncation: TruncationList
@@ -33,9 +33,9 @@ package struct DurableLog: Sendable {
   /// The requests since the last progress, and the round of the latest one.
   private var (requests, requestRound) = (0, 0)
   /// The reply timeout in rounds, which adapts so that a reply still arriving over a slow link is not requested again.
-  private var patience = 1
+  private var waitRounds = 1
   /// Selects the member to ask; it advances only when a request brings no progress.
-  private var turn = 0
+  private var memberIndex = 0
   var plantedBug: PlantedBug?
 
   /// Creates a log that continues after `lsn` and sends its requests as `envelope.sender`.
@@ -64,7 +64,7 @@ package struct DurableLog: Sendable {
   /// Processes a node's reply to a pull.
   package mutating func receive(_ bytes: [UInt8], vdl: LSN) {
     guard let (header, message) = try? Message.decode(bytes), header.volume == envelope.volume else { return }
-    if case .reject(_, .belowGCPoint, _) = message { (refusals, patience) = (refusals + 1, 1) }
+    if case .reject(_, .belowGCPoint, _) = message { (refusals, waitRounds) = (refusals + 1, 1) }
     guard case .records(_, let batch) = message else { return }
     // A node that missed a recovery may still have void records below the VDL.
     var (kept, last): ([UInt8], LSN) = ([], .zero)
@@ -84,12 +84,12 @@ package struct DurableLog: Sendable {
   package mutating func pull(upTo vdl: LSN, from groups: [GroupConfiguration], now: Instant, into out: inout [Outgoing])
   {
     guard reached < vdl else {
-      (stalledAt, isPulling, rounds, refusals, requests, patience) = (nil, false, 0, 0, 0, 1)
+      (stalledAt, isPulling, rounds, refusals, requests, waitRounds) = (nil, false, 0, 0, 0, 1)
       return
     }
     if stalledAt != reached {
       // Only the reply to a single request shows how long a reply takes.
-      if requests == 1 { patience = min(Self.patienceMax, max(patience - 1, 2 * (rounds - requestRound) + 1)) }
+      if requests == 1 { waitRounds = min(Self.waitRoundsMax, max(waitRounds - 1, 2 * (rounds - requestRound) + 1)) }
       // The first pull is delayed, because the writer's batches normally arrive without one. After a pull has made
       // progress, the next one follows immediately.
       (stalledAt, rounds, refusals, requests) = (reached, 0, 0, 0)
@@ -99,14 +99,14 @@ package struct DurableLog: Sendable {
     (nextPull, isPulling) = (now.advanced(byNanoseconds: Self.pullAfter), true)
     rounds += 1
     if requests > 0 {
-      guard rounds - requestRound >= patience else { return }
-      (patience, turn) = (min(Self.patienceMax, 2 * patience), turn + 1)
+      guard rounds - requestRound >= waitRounds else { return }
+      (waitRounds, memberIndex) = (min(Self.waitRoundsMax, 2 * waitRounds), memberIndex + 1)
     }
     (requests, requestRound) = (requests + 1, rounds)
     for group in groups where pulled[group.group] ?? .zero <= reached {
       var header = envelope
       header.group = group.group
-      let member = group.members[turn % group.members.count].node
+      let member = group.members[memberIndex % group.members.count].node
       let pull = Message.pull(after: reached, through: plantedBug == .archiveAboveVDL ? .max : vdl, limit: 4 << 20)
       out.append(Outgoing(to: .node(member), bytes: pull.encoded(header)))
     }

@@ -18,7 +18,7 @@ package struct Inheritance: Sendable {
   package static let cursorPage = PageID(object: firstReserved, index: 1)
   private static let magic: UInt64 = 0x5449_5245_484E_4942
   /// The size in bytes of a bitmap page's header: the generation, and whether the whole object was discarded.
-  static let mapHead = 16
+  static let mapHeaderSize = 16
 
   package let generation: UInt64
   /// The encoded source of the inherited pages, which is opaque to this type.
@@ -55,8 +55,8 @@ package struct Inheritance: Sendable {
 
   /// Returns the location of a page's ownership bit.
   package func bit(of page: PageID) -> (map: PageID, byte: Int, mask: UInt8) {
-    let (number, bit) = page.index.quotientAndRemainder(dividingBy: UInt64(pageSize - Self.mapHead) * 8)
-    return (Self.map(of: page.object, number), Self.mapHead + Int(bit / 8), 1 << UInt8(bit % 8))
+    let (number, bit) = page.index.quotientAndRemainder(dividingBy: UInt64(pageSize - Self.mapHeaderSize) * 8)
+    return (Self.map(of: page.object, number), Self.mapHeaderSize + Int(bit / 8), 1 << UInt8(bit % 8))
   }
   package static func map(of object: ObjectID, _ number: UInt64) -> PageID {
     PageID(object: ObjectID(object.value | firstReserved.value), index: number)
@@ -83,13 +83,13 @@ package struct Inheritance: Sendable {
   package func pagesOwned(in map: PageID, old: [UInt8], new: [UInt8]) -> [PageID] {
     guard map.object > Self.firstReserved, new.withUnsafeBytes(isCurrent) else { return [] }
     let (object, wasCurrent) = (ObjectID(map.object.value - Self.firstReserved.value), old.withUnsafeBytes(isCurrent))
-    let first = map.index * UInt64(pageSize - Self.mapHead) * 8
+    let first = map.index * UInt64(pageSize - Self.mapHeaderSize) * 8
     var pages: [PageID] = []
-    for byte in Self.mapHead..<pageSize {
+    for byte in Self.mapHeaderSize..<pageSize {
       var bits = new[byte] & ~(wasCurrent ? old[byte] : 0)
       while bits != 0 {
         pages.append(
-          PageID(object: object, index: first + UInt64((byte - Self.mapHead) * 8 + bits.trailingZeroBitCount)))
+          PageID(object: object, index: first + UInt64((byte - Self.mapHeaderSize) * 8 + bits.trailingZeroBitCount)))
         bits &= bits - 1
       }
     }
