@@ -27,7 +27,7 @@ extension BackupHistory {
   }
   /// Reads the lists of base backups, and omits those that are missing or damaged.
   func baseLists(_ names: [String]) async throws(BackupError) -> [(String, BaseList)] {
-    let lists = try await sideBySide(names) { name async throws(BackupError) -> BaseList? in
+    let lists = try await concurrentMap(names) { name async throws(BackupError) -> BaseList? in
       do throws(BackupError) { return try await document(name) } catch {
         guard error.code == .damaged else { throw error }
         return nil
@@ -67,7 +67,7 @@ extension BackupHistory {
     do throws(BackupSinkError) {
       if !isMissing { try await place.sink.delete("histories/" + identifier) }
     } catch { throw BackupError(error, in: place.address) }
-    try await introduce(replacement)
+    try await writeCardIfAbsent(replacement)
     return true
   }
 }

@@ -90,7 +90,7 @@ public struct BackupHistory: Sendable {
     return try decoding(Self.cards + identifier) { () throws(DecodeError) in try HistoryCard(decoding: bytes) }
   }
   /// Writes the `HistoryCard` that lists the history in its destination, unless the card exists.
-  func introduce(_ described: HistoryCard) async throws(BackupError) {
+  func writeCardIfAbsent(_ described: HistoryCard) async throws(BackupError) {
     var card = described
     card.isEncrypted = place.keys?.keyName != nil
     guard try await Self.list(Self.cards + identifier, in: place).isEmpty else { return }
@@ -124,7 +124,7 @@ public struct BackupHistory: Sendable {
     return (sizes, objects.filter(\.isArchived).map { String($0.name.dropFirst(17)) })
   }
   /// Returns the total size in bytes of all objects in the destination, including those of other histories.
-  func bytesOfPlace() async throws(BackupError) -> UInt64 {
+  func destinationBytes() async throws(BackupError) -> UInt64 {
     try await Self.list("", in: place).reduce(0) { $0 + UInt64($1.size) }
   }
   /// Reads a document, and returns nil if it was deleted after it was listed.

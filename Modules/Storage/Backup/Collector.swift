@@ -91,7 +91,7 @@ struct Collector {
 
 extension BackupHistory {
   /// Waits up to ten seconds until no deletion is announced, and returns false on timeout.
-  func isSettled() async throws(BackupError) -> Bool {
+  func waitForCollection() async throws(BackupError) -> Bool {
     for _ in 0..<200 {
       if try await sizes(ArchiveName.trash).isEmpty { return true }
       try? await Task.sleep(for: .milliseconds(50))

@@ -16,19 +16,19 @@ extension LogArchiverHost {
   /// One is due if the head cannot be restored, if the newest one is older than the retention period, if the
   /// destination is nearly full, or if the log since the newest one has become larger than it. The last rule bounds
   /// both the space for base backups and the log that a restore reads.
-  func keepBases() async throws(BackupError) {
+  func runBaseBackups() async throws(BackupError) {
     var last = SystemClock.now
     while !Task.isCancelled {
       let isWritten = try await retrying("base") { () async throws(BackupError) in
         let isLate = SystemClock.now.nanoseconds(since: last) >= settings.baseInterval.nanoseconds
         guard let run, run.number == verifiedRun,
-          !isRestorable || isBaseExpired || isCrowded || isLate && logBytes > max(settings.logBytesMin, baseBytes)
+          !isRestorable || isBaseExpired || isLowOnSpace || isLate && logBytes > max(settings.logBytesMin, baseBytes)
         else { return false }
         try await writeBase(in: run)
         return true
       }
       let pause = isRestorable ? SystemClock.untilNextSecond : .milliseconds(500)
-      if isWritten { last = SystemClock.now } else { await nap("base", for: pause) }
+      if isWritten { last = SystemClock.now } else { await sleepJob("base", for: pause) }
     }
   }
   private func writeBase(in run: Run) async throws(BackupError) {
@@ -42,9 +42,9 @@ extension LogArchiverHost {
       if !isRestorable { try await confirmBase(in: run) }
       return
     }
-    baseUnderWay = base.partPrefix
+    baseInProgress = base.partPrefix
     defer {
-      baseUnderWay = nil
+      baseInProgress = nil
       shown.withLock { $0.fullCopyBytes = nil }
     }
     let list = try await writeParts(of: &base, in: run.history)

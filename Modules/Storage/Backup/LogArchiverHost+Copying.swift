@@ -36,7 +36,7 @@ extension LogArchiverHost {
       // A clone waits here until it is detached.
       while shown.withLock({ $0.copiedBytes }) == nil {
         guard !Task.isCancelled else { return }
-        await nap("copy", for: .seconds(3600))
+        await sleepJob("copy", for: .seconds(3600))
       }
     }
     let (spans, volume) = (try await differing(from: source, origin, history), volume)
@@ -71,12 +71,12 @@ extension LogArchiverHost {
       // wait for a backup that is failing, because the source may expire meanwhile.
       if settings.isOn, let committed { unarchived.append(committed) }
       if unarchived.count > Self.unarchivedPortionsMax {
-        try? await waitForLog(upTo: unarchived.removeFirst(), givesUpAtOnce: true)
+        try? await waitForLog(upTo: unarchived.removeFirst(), returnsOnProblem: true)
       }
     }
     try await onVolume { () throws(VolumeError) in try volume.endInheriting(heir) }
     shown.withLock { ($0.origin, $0.copiedBytes, $0.bytesToCopy) = (nil, nil, nil) }
-    tell(.copied)
+    emit(.copied)
     wake("source")
     await retire(origin)
   }
@@ -114,7 +114,7 @@ extension LogArchiverHost {
     // After a backtrack, only the pages that the log has changed since the target differ, provided that the volume
     // inherited no pages at the target.
     if !source.inherits, let steps = try await history.map().steps(backFrom: left, to: origin.commit.lsn) {
-      let indexes = try await sideBySide(steps) { step async throws(BackupError) in
+      let indexes = try await concurrentMap(steps) { step async throws(BackupError) in
         try await history.index(of: step.layer.name, size: step.layer.size)
       }
       return Spans { page in indexes.compactMap { $0.span(from: page) }.min { $0.first < $1.first } }

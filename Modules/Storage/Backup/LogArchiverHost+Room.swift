@@ -11,7 +11,7 @@ extension LogArchiverHost {
   private var usableBytes: UInt64? { settings.place.sink.capacity.map { $0 - min($0 / 16, 1 << 20) } }
 
   /// Whether space is so low that a new base backup is needed, because only then can older log files be deleted.
-  var isCrowded: Bool {
+  var isLowOnSpace: Bool {
     guard let capacity = settings.place.sink.capacity else {
       // A new base backup is at most as large as the previous one and its log, and the log keeps growing meanwhile.
       guard let freeBytes, freeBytes > baseBytes, logBytes > max(baseBytes / 2, 1 << 20) else { return false }
@@ -22,7 +22,7 @@ extension LogArchiverHost {
     return logBytes > min(max(capacity / 4, baseBytes), early > capacity / 16 ? early : .max)
   }
   /// Throws the sink error `.full` if `bytes` more would make this history use the space reserved for deletions.
-  func checkRoom(for bytes: Int, _ name: String) throws(BackupError) {
+  func checkCapacity(for bytes: Int, _ name: String) throws(BackupError) {
     guard let usableBytes, shown.withLock({ $0.bytes }) + UInt64(bytes) > usableBytes else { return }
     let detail =
       "the backup destination can hold only \(ByteCount(usableBytes)) of log files and base backups; choose a "
@@ -30,7 +30,7 @@ extension LogArchiverHost {
     throw BackupError(BackupSinkError(.full, name, detail), in: settings.place.address)
   }
   /// Requests garbage collection after the sink has rejected an object for lack of space.
-  func makeRoom() {
+  func handleFullSink() {
     // The nodes may share the full disk and have priority, so they stop retaining log for the backup.
     volume.holdLog(after: nil)
     // Deleting from the destination frees no space in a spool whose forwarding fails for another reason.
@@ -46,9 +46,11 @@ extension LogArchiverHost {
   /// Nothing is deleted if a new one would still not fit. On a disk that other files can fill, the newest base backup
   /// is always kept, because the freed space might be taken before a new one is complete.
   func startOverIfStuck(_ stuck: Run) async throws(BackupError) {
-    guard baseUnderWay == nil, ContinuousClock.now >= nextSizing else { return }
+    guard baseInProgress == nil, ContinuousClock.now >= nextSizing else { return }
     var room = await settings.place.freeBytes()
-    if let usableBytes { room = max(0, Int64(clamping: usableBytes) - Int64(try await stuck.history.bytesOfPlace())) }
+    if let usableBytes {
+      room = max(0, Int64(clamping: usableBytes) - Int64(try await stuck.history.destinationBytes()))
+    }
     guard let free = room else { return }
     guard free < storingBytes || !isRestorable else { return }
     let (begin, pages) = (ContinuousClock.now, try await livePages())

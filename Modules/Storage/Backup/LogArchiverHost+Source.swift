@@ -14,7 +14,7 @@ extension LogArchiverHost {
     }
     while run == nil {
       guard !Task.isCancelled else { return }
-      await nap("source", for: .milliseconds(100))
+      await sleepJob("source", for: .milliseconds(100))
     }
     guard !Task.isCancelled else { return }
     await reportPosition(end: nil)
@@ -29,7 +29,7 @@ extension LogArchiverHost {
         // The retry backs off, because a failed copy may have read the whole source.
         pause = min(pause * 2, .seconds(1800))
       }
-      await nap("source", for: pause)
+      await sleepJob("source", for: pause)
     }
   }
   /// Passes the history's identifier to `onPosition`, with the volume's last LSN if the writer has stopped.

@@ -8,28 +8,28 @@ import BorealisVolumeHost
 // Checkpoints, the joining of small log files, and the deletion of expired objects.
 extension LogArchiverHost {
   /// Writes checkpoints, deletes expired objects and joins small log files after each periodic verification.
-  func keepTidy() async throws(BackupError) {
+  func runMaintenance() async throws(BackupError) {
     while !Task.isCancelled {
       guard let found = inventory else {
-        await nap("upkeep", for: .seconds(60))
+        await sleepJob("upkeep", for: .seconds(60))
         continue
       }
       // A failure is retried after the next verification, and does not keep the other step from running.
       var failure: BackupError?
       checkpoints = found.objects.checkpoints
       do throws(BackupError) { try await writeCheckpoint(isForced: false) } catch { failure = error }
-      do throws(BackupError) { try await tidy(found) } catch { failure = error }
+      do throws(BackupError) { try await collectAndJoin(found) } catch { failure = error }
       inventory = nil
       guard !Task.isCancelled else { return }
       note(failure?.description, of: "upkeep")
       guard let failure, failure.isRetryable else { continue }
       if failure.sinkError?.code == .full { isSinkFull = true }
-      await nap("upkeep", for: .seconds(10))
+      await sleepJob("upkeep", for: .seconds(10))
       isUpkeepWanted = true
       wake("verify")
     }
   }
-  private func tidy(_ found: Inventory) async throws(BackupError) {
+  private func collectAndJoin(_ found: Inventory) async throws(BackupError) {
     let (run, isFull) = (found.run, isSinkFull)
     guard let head = run.head, run.number == self.run?.number else { return }
     isSinkFull = false
@@ -50,10 +50,10 @@ extension LogArchiverHost {
   /// Joins `small` into one log file; returns false if space is insufficient or one of the files is damaged.
   private func join(_ small: [LogLayer], in history: BackupHistory) async throws(BackupError) -> Bool {
     let size = small.reduce(0) { $0 + $1.size }
-    guard let first = small.first, let last = small.last, (try? checkRoom(for: size, first.name)) != nil else {
+    guard let first = small.first, let last = small.last, (try? checkCapacity(for: size, first.name)) != nil else {
       return false
     }
-    let parts = try await sideBySide(small) { layer async throws(BackupError) -> WholeLayer? in
+    let parts = try await concurrentMap(small) { layer async throws(BackupError) -> WholeLayer? in
       do throws(BackupError) { return try await history.wholeLayer(layer.name) } catch {
         guard error.code == .damaged else { throw error }
         await self.foundDamaged(layer, error)
@@ -76,7 +76,7 @@ extension LogArchiverHost {
   }
   func collector(of run: Run) -> Collector {
     Collector(
-      history: run.history, runs: run.lineage.runs, underWay: { await self.baseUnderWay },
+      history: run.history, runs: run.lineage.runs, underWay: { await self.baseInProgress },
       willDelete: { await self.willDelete($0) }, didFailToDelete: { await self.didFailToDelete($0) })
   }
   private func willDelete(_ names: Set<String>) {

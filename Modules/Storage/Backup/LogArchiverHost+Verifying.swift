@@ -29,13 +29,13 @@ extension LogArchiverHost {
   var callTimeout: Duration { settings.callTimeout + .milliseconds(1) * objectCount }
 
   /// Verifies the destination periodically, and whenever that is requested.
-  func keepVerifying() async throws(BackupError) {
+  func runVerifications() async throws(BackupError) {
     var due = ContinuousClock.now + min(settings.collectionInterval, .seconds(10))
     while !Task.isCancelled {
       let begin = ContinuousClock.now
       let isPeriodic = begin >= due || isUpkeepWanted
       guard run != nil, isPeriodic || verifications.done < verifications.wanted else {
-        await nap("verify", for: run == nil ? .seconds(1) : due - begin)
+        await sleepJob("verify", for: run == nil ? .seconds(1) : due - begin)
         continue
       }
       isUpkeepWanted = false
@@ -65,7 +65,7 @@ extension LogArchiverHost {
     guard let current = run else { return false }
     let (history, number, begin, time) = (current.history, verifications.wanted, SystemClock.now, SystemClock.wallClock)
     // A listing that overlaps with deletions must not be used for the next collection.
-    let (baseBefore, wasUpkeepIdle) = (baseUnderWay, inventory == nil)
+    let (baseBefore, wasUpkeepIdle) = (baseInProgress, inventory == nil)
     guard try await history.maintainKey() else {
       throw BackupError(
         .damaged, "backup \(history.identifier) has lost its data key; restart the cluster to begin a new backup")
@@ -73,7 +73,7 @@ extension LogArchiverHost {
     verifier.beginListing()
     let listed = try await history.listing()
     var objects = ArchiveMap(listed.sizes)
-    let underWay = [baseBefore, baseUnderWay].compactMap(\.self)
+    let underWay = [baseBefore, baseInProgress].compactMap(\.self)
     let readable = objects.without(listed.archived)
     let announced = Set(try await history.announcedNames(in: readable))
     for (name, list) in try await history.baseLists(verifier.unknownBases(in: readable)) {
@@ -159,7 +159,7 @@ extension LogArchiverHost {
       status.problems = problems.isEmpty ? nil : problems
     }
     // The base backup job may be in a long backoff, which should end as soon as an outage is over.
-    if isFirst || wasRestorable != isRestorable || hasTrouble("verify") { wake("base") }
+    if isFirst || wasRestorable != isRestorable || hasProblem("verify") { wake("base") }
   }
   private func reportDamage(
     of pins: [(name: String, pin: ArchivePin?)], in map: ArchiveMap, upTo head: ArchivePosition?

@@ -81,11 +81,11 @@ package actor LogArchiverHost {
     var head: ArchivePosition? { archived.run == 0 ? former : archived }
   }
   /// The time in nanoseconds for which a problem must persist before it is reported and waiting callers fail.
-  private static let patience: UInt64 = 5_000_000_000
+  private static let stallTimeout: UInt64 = 5_000_000_000
 
   let volume: Volume
   let settings: ArchiverSettings
-  let tell: @Sendable (BackupEvent) -> Void
+  let emit: @Sendable (BackupEvent) -> Void
   let notify: @Sendable (BackupNotice) -> Void
   nonisolated let shown: Guarded<BackupStatus>
   /// The time after which the last verification is too old for its window to be shown.
@@ -129,7 +129,7 @@ package actor LogArchiverHost {
   /// The uncompressed sizes of the compressed log files that this archiver has written.
   var layerSizes: [String: Int] = [:]
   /// The part name prefix of the base backup in progress; `newestBase` is that of the last complete one.
-  var baseUnderWay: String?
+  var baseInProgress: String?
   var newestBase: String?
   var isSinkFull = false
   /// The size in bytes of the log file that is being written to the sink.
@@ -140,19 +140,19 @@ package actor LogArchiverHost {
   var nextSizing = ContinuousClock.now
   /// The highest LSN that a caller is waiting to have archived.
   private var wanted = LSN.zero
-  private var troubles: [String: (text: String, since: Instant)] = [:]
+  private var jobProblems: [String: (text: String, since: Instant)] = [:]
   /// The start of each job's current call to the destination.
   private var calls: [String: Instant] = [:]
-  private var isTroubleTold = false
+  private var isProblemReported = false
   private var (isHandingOver, isStopped) = (false, false)
-  private var naps: [String: Task<Void, Never>] = [:]
+  private var jobSleeps: [String: Task<Void, Never>] = [:]
 
   /// Makes the writer retain its durable records from now on; `start` begins to archive them.
   package init(
     _ volume: Volume, _ settings: ArchiverSettings, onEvent: @escaping @Sendable (BackupEvent) -> Void,
     onNotice: @escaping @Sendable (BackupNotice) -> Void = { _ in }
   ) {
-    (self.volume, self.settings, tell, notify) = (volume, settings, onEvent, onNotice)
+    (self.volume, self.settings, emit, notify) = (volume, settings, onEvent, onNotice)
     shown = Guarded(
       BackupStatus(
         place: settings.isOn ? settings.place.address : nil, windowSeconds: settings.window.nanoseconds / 1_000_000_000)
@@ -193,11 +193,11 @@ package actor LogArchiverHost {
     tasks = [
       Task {
         await former?.handOver()
-        await persist("log") { () async throws(BackupError) in try await archiveLog() }
+        await runJob("log") { () async throws(BackupError) in try await archiveLog() }
       },
-      Task { await persist("base") { () async throws(BackupError) in try await keepBases() } },
-      Task { await persist("upkeep") { () async throws(BackupError) in try await keepTidy() } },
-      Task { await persist("verify") { () async throws(BackupError) in try await keepVerifying() } },
+      Task { await runJob("base") { () async throws(BackupError) in try await runBaseBackups() } },
+      Task { await runJob("upkeep") { () async throws(BackupError) in try await runMaintenance() } },
+      Task { await runJob("verify") { () async throws(BackupError) in try await runVerifications() } },
       Task { await watchCalls() },
     ]
   }
@@ -211,13 +211,13 @@ package actor LogArchiverHost {
   /// Starts the jobs that copy inherited pages to the volume and to its backup, if either needs them.
   package func startCopying() {
     tasks.append(Task { await maintainSource() })
-    tasks.append(Task { await persist("copy") { () async throws(BackupError) in try await copyInheritedPages() } })
+    tasks.append(Task { await runJob("copy") { () async throws(BackupError) in try await copyInheritedPages() } })
   }
   /// Waits a few seconds at most for the commit with which archiving begins, which a closed volume would refuse.
   package func prepareToStop() async {
     let begin = SystemClock.now
-    while run == nil, !tasks.isEmpty, troubles["log"] == nil, !volume.isMirroring {
-      guard SystemClock.now.nanoseconds(since: begin) < Self.patience else { return }
+    while run == nil, !tasks.isEmpty, jobProblems["log"] == nil, !volume.isMirroring {
+      guard SystemClock.now.nanoseconds(since: begin) < Self.stallTimeout else { return }
       guard (try? await Task.sleep(for: .milliseconds(1))) != nil else { return }
     }
   }
@@ -225,16 +225,16 @@ package actor LogArchiverHost {
   package func stop(isOrderly: Bool) async {
     if isOrderly, settings.isOn {
       let end = volume.vdl
-      _ = await withTimeLimit(milliseconds: 30_000) { try? await self.waitForLog(upTo: end, givesUpAtOnce: true) }
+      _ = await withTimeLimit(milliseconds: 30_000) { try? await self.waitForLog(upTo: end, returnsOnProblem: true) }
       // The first base backup of a small volume takes only milliseconds, so it is worth a short wait.
-      for _ in 0..<100 where !isRestorable && baseUnderWay != nil { try? await Task.sleep(for: .milliseconds(5)) }
-      if troubles["log"] == nil {
+      for _ in 0..<100 where !isRestorable && baseInProgress != nil { try? await Task.sleep(for: .milliseconds(5)) }
+      if jobProblems["log"] == nil {
         _ = await withTimeLimit(milliseconds: 5000) { try? await self.writeLastCheckpoint() }
       }
       // Objects that remain in the spool are forwarded after the next start.
       _ = await withTimeLimit(milliseconds: 30_000) { [place = settings.place] in try? await place.forward() }
     }
-    for task in tasks + naps.values { task.cancel() }
+    for task in tasks + jobSleeps.values { task.cancel() }
     volume.access.transport.unregister(peer)
     // `holdLog` stays in effect, so that the nodes keep the records that the next writer has to archive.
     let ending = tasks
@@ -274,21 +274,21 @@ package actor LogArchiverHost {
       "\(gap) are missing from the backup in \(settings.place.address), and cannot be restored until a new base "
         + "backup is complete; \(error)")
   }
-  /// Waits until the log is archived up to `lsn`; with `givesUpAtOnce`, it returns as soon as archiving has a problem.
-  func waitForLog(upTo lsn: LSN, givesUpAtOnce: Bool = false) async throws(BackupError) {
+  /// Waits until the log is archived up to `lsn`; with `returnsOnProblem`, it returns as soon as archiving fails.
+  func waitForLog(upTo lsn: LSN, returnsOnProblem: Bool = false) async throws(BackupError) {
     let begin = SystemClock.now
     // Every run begins by committing its lineage, so it always has a record to archive.
     while run.map({ $0.archived.lsn < lsn || $0.archived.run != $0.number }) ?? true {
       wanted = max(wanted, lsn, volume.vdl)
       wake("log")
-      if givesUpAtOnce, troubles["log"] != nil { return }
+      if returnsOnProblem, jobProblems["log"] != nil { return }
       try await pause(since: begin, for: ["log"])
     }
   }
   /// Sleeps briefly for a caller that has waited since `begin`, and throws if one of `jobs` keeps failing.
   func pause(since begin: Instant, for jobs: [String]) async throws(BackupError) {
-    for trouble in jobs.compactMap({ troubles[$0] })
-    where SystemClock.now.nanoseconds(since: max(begin, trouble.since)) > Self.patience {
+    for trouble in jobs.compactMap({ jobProblems[$0] })
+    where SystemClock.now.nanoseconds(since: max(begin, trouble.since)) > Self.stallTimeout {
       throw BackupError(.sink, "the backup is stalled: \(trouble.text)")
     }
     guard !isStopped, (try? await Task.sleep(for: .milliseconds(1))) != nil else {
@@ -304,7 +304,7 @@ package actor LogArchiverHost {
       var machine = try await beginRun(isAfterGap: isAfterGap)
       try await follow(&machine)
       guard machine.isLost || run?.number == abandoned && !isHandingOver else { return }
-      tell(machine.isLost ? .gap(afterLSN: machine.reached.value) : .startedOver)
+      emit(machine.isLost ? .gap(afterLSN: machine.reached.value) : .startedOver)
       isAfterGap = true
     }
   }
@@ -322,7 +322,7 @@ package actor LogArchiverHost {
     if !isUsable {
       lineage = VolumeLineage(history: .random(in: 1...UInt64.max))
       history = BackupHistory(lineage.history, in: settings.place)
-      tell(.newHistory(history.identifier))
+      emit(.newHistory(history.identifier))
     }
     var wasCardLost = false
     let map = try await retrying("log", isWatched: true) { () async throws(BackupError) in
@@ -339,7 +339,7 @@ package actor LogArchiverHost {
         lineage = VolumeLineage(history: .random(in: 1...UInt64.max))
         history = BackupHistory(lineage.history, in: settings.place)
         (former, verifier, checkpoints) = (nil, ArchiveVerifier(), [])
-        tell(.newHistory(history.identifier))
+        emit(.newHistory(history.identifier))
       } else if !isAfterGap {
         (start, time) = (head, map.steps(backFrom: head).first { _ in true }?.layer.lastTime ?? 0)
       }
@@ -351,7 +351,7 @@ package actor LogArchiverHost {
     // A secondary Region may have to catch up before it can write. The nodes retain the log in the meantime.
     try await retrying("log") { [lineage] () async throws(BackupError) in try await write(lineage) }
     try await retrying("log", isWatched: true) { [history] () async throws(BackupError) in
-      try await history.introduce(card)
+      try await history.writeCardIfAbsent(card)
     }
     run = Run(history: history, lineage: lineage, number: number, archived: start, former: former, isResumed: isResumed)
     shown.withLock { $0.history = history.identifier }
@@ -407,13 +407,13 @@ package actor LogArchiverHost {
       machine.pull(upTo: vdl, from: machine.reached < vdl ? volume.configurations : [], now: now, into: &out)
       // A node in this process may read its disk on the sender's thread.
       if !out.isEmpty { await onThread { [transport = volume.access.transport, out] in transport.send(out) } }
-      let isCalm = out.isEmpty && wanted <= current.archived.lsn
-      if isCalm, current.archived.lsn >= vdl {
+      let isIdle = out.isEmpty && wanted <= current.archived.lsn
+      if isIdle, current.archived.lsn >= vdl {
         machine.releaseMemory()
         volume.whenVDLPasses(vdl, owner: "archiver") { [weak self] in Task { [self] in await self?.wake("log") } }
-        await nap("log", for: SystemClock.untilNextSecond)
+        await sleepJob("log", for: SystemClock.untilNextSecond)
       } else {
-        await nap("log", for: .milliseconds(isCalm ? 50 : 1))
+        await sleepJob("log", for: .milliseconds(isIdle ? 50 : 1))
       }
     }
   }
@@ -427,7 +427,7 @@ package actor LogArchiverHost {
     defer { storingBytes = 0 }
     try await retrying("log", isWatched: true) { () async throws(BackupError) in
       guard current.number != abandoned else { return }
-      try checkRoom(for: bytes.count, cut.layer.name)
+      try checkCapacity(for: bytes.count, cut.layer.name)
       try await current.history.write(cut.layer.name, bytes)
       freeBytes = await settings.place.freeBytes()
     }
@@ -437,7 +437,7 @@ package actor LogArchiverHost {
     logBytes += UInt64(bytes.count)
     shown.withLock { $0.bytes += UInt64(bytes.count) }
     volume.holdLog(after: cut.layer.through.lsn)
-    if isCrowded { wake("base") }
+    if isLowOnSpace { wake("base") }
     return true
   }
   private func noteArchived(upTo time: UInt64) {
@@ -448,7 +448,7 @@ package actor LogArchiverHost {
   // MARK: Retries and problem reports
 
   /// Runs a job until it returns, and restarts it after each failure.
-  private func persist(_ job: String, _ body: () async throws(BackupError) -> Void) async {
+  private func runJob(_ job: String, _ body: () async throws(BackupError) -> Void) async {
     try? await retrying(job, body)
   }
   /// Retries `body` with exponential backoff; throws only if the task is cancelled or the writer has ended.
@@ -468,13 +468,13 @@ package actor LogArchiverHost {
       } catch {
         if Task.isCancelled { throw error }
         let hasEnded = error.code == .cluster && (volume.hasEnded || volume.isFenced)
-        note(error.description, of: job, isTold: !hasEnded)
+        note(error.description, of: job, isReported: !hasEnded)
         if hasEnded { throw error }
-        if error.sinkError?.code == .full { makeRoom() }
+        if error.sinkError?.code == .full { handleFullSink() }
         // Base backups back off longer, because each attempt may read the whole volume. A waiting caller can end the
         // backoff early, so the fixed sleep limits the retry rate.
         try? await Task.sleep(for: .milliseconds(100))
-        await nap(job, for: pause)
+        await sleepJob(job, for: pause)
         pause = min(pause * 2, .seconds(job == "base" ? 1800 : 10))
       }
     }
@@ -482,32 +482,34 @@ package actor LogArchiverHost {
   /// Reports calls to the destination that neither return nor fail, as on an NFS mount whose server is down.
   private func watchCalls() async {
     while !Task.isCancelled {
-      await nap("watch", for: min(SystemClock.untilNextSecond + .seconds(1), settings.callTimeout))
+      await sleepJob("watch", for: min(SystemClock.untilNextSecond + .seconds(1), settings.callTimeout))
       for (job, begin) in calls where SystemClock.now.nanoseconds(since: begin) > callTimeout.nanoseconds {
         let seconds = callTimeout.components.seconds
         note("\(settings.place.address) has not answered a request within \(seconds) s; check the destination", of: job)
       }
     }
   }
-  func hasTrouble(_ job: String) -> Bool { troubles[job] != nil }
-  func note(_ trouble: String?, of job: String, isTold: Bool = true) {
-    troubles[job] = trouble.map { ($0, troubles[job]?.since ?? SystemClock.now) }
-    let oldest = troubles.values.min { $0.since < $1.since }
+  func hasProblem(_ job: String) -> Bool { jobProblems[job] != nil }
+  func note(_ trouble: String?, of job: String, isReported: Bool = true) {
+    jobProblems[job] = trouble.map { ($0, jobProblems[job]?.since ?? SystemClock.now) }
+    let oldest = jobProblems.values.min { $0.since < $1.since }
     shown.withLock { $0.trouble = oldest?.text }
-    if let oldest, isTold, !isTroubleTold, SystemClock.now.nanoseconds(since: oldest.since) > Self.patience {
-      isTroubleTold = true
-      tell(.trouble(oldest.text))
-    } else if oldest == nil, isTroubleTold {
-      isTroubleTold = false
-      tell(.troubleEnded)
+    if let oldest,
+      isReported, !isProblemReported, SystemClock.now.nanoseconds(since: oldest.since) > Self.stallTimeout
+    {
+      isProblemReported = true
+      emit(.trouble(oldest.text))
+    } else if oldest == nil, isProblemReported {
+      isProblemReported = false
+      emit(.troubleEnded)
     }
   }
   /// Sleeps for `time`, or until `wake` is called for the job or the archiver stops.
-  func nap(_ job: String, for time: Duration) async {
+  func sleepJob(_ job: String, for time: Duration) async {
     guard !Task.isCancelled else { return }
-    let nap = Task { _ = try? await Task.sleep(for: time) }
-    naps[job] = nap
-    await nap.value
+    let timer = Task { _ = try? await Task.sleep(for: time) }
+    jobSleeps[job] = timer
+    await timer.value
   }
-  func wake(_ job: String) { naps[job]?.cancel() }
+  func wake(_ job: String) { jobSleeps[job]?.cancel() }
 }

@@ -29,7 +29,7 @@ final class PastPages: Sendable {
   /// The number of chunks to read ahead when an object is read sequentially.
   private static let chunksAhead = 16
   /// The time in milliseconds for which reads from an unavailable sink are retried.
-  private static let patience: UInt64 = 60_000
+  private static let retryTimeout: UInt64 = 60_000
 
   let history: BackupHistory
   let position: ArchivePosition
@@ -55,7 +55,7 @@ final class PastPages: Sendable {
     // Objects that are announced for deletion are kept if the collector sees the hold in time, so planning is retried
     // after the collection.
     var found = try await history.wholePlan(to: position)
-    if found == nil, try await history.isSettled() { found = try await history.wholePlan(to: position) }
+    if found == nil, try await history.waitForCollection() { found = try await history.wholePlan(to: position) }
     guard let (plan, list) = found else {
       throw BackupError(
         .damaged, "\(history.place.address) no longer contains LSN \(position.lsn) of backup \(history.identifier)")
@@ -65,7 +65,7 @@ final class PastPages: Sendable {
       (Source(name: list.name(ofPart: number, of: plan.base), size: part.size), part.last)
     }
     do throws(BackupError) {
-      let indexes = try await sideBySide(plan.steps) { step async throws(BackupError) in
+      let indexes = try await concurrentMap(plan.steps) { step async throws(BackupError) in
         try await history.index(of: step.layer.name, size: step.layer.size)
       }
       layers.log = zip(plan.steps, indexes).map { (Source(name: $0.layer.name, size: $0.layer.size), $1, $0.upTo) }
@@ -79,7 +79,7 @@ final class PastPages: Sendable {
 
   /// Returns a page, or nil if it is absent.
   func page(_ page: PageID) throws(BackupError) -> [UInt8]? {
-    try patiently { layers throws(BackupError) in
+    try withRetries { layers throws(BackupError) in
       var (found, name): ([PageChange], String) = ([], "")
       // Returns true if it finds a full image or a discard, which makes older changes irrelevant.
       func add(_ source: Source, _ index: LayerIndex, upTo: LSN) throws(BackupError) -> Bool {
@@ -106,7 +106,7 @@ final class PastPages: Sendable {
   }
   /// Returns the first span of pages at or after `page`, in any object, that may contain data.
   func span(from page: PageID) throws(BackupError) -> PageSpan? {
-    try patiently { layers throws(BackupError) in
+    try withRetries { layers throws(BackupError) in
       let first = try part(from: page, layers).flatMap { part throws(BackupError) in
         try index(of: part).span(from: page)
       }
@@ -121,7 +121,7 @@ final class PastPages: Sendable {
   func images(from first: PageID, through last: PageID, count: Int) throws(BackupError) -> (
     images: [PageID: [UInt8]], next: PageID?
   ) {
-    try patiently { layers throws(BackupError) in
+    try withRetries { layers throws(BackupError) in
       var (sources, found) = ([(source: Source, index: LayerIndex, upTo: LSN)](), 0)
       var at = firstPlace(layers.base.count) { layers.base[$0].last >= first }
       while at < layers.base.count, found <= count, at == 0 || layers.base[at - 1].last < last {
@@ -214,8 +214,8 @@ final class PastPages: Sendable {
   }
 
   /// Retries `body` while the sink is unavailable, and plans again if a log file has been joined into another.
-  private func patiently<T>(_ body: (Layers) throws(BackupError) -> T) throws(BackupError) -> T {
-    let deadline = SystemClock.now.advanced(byMilliseconds: Self.patience)
+  private func withRetries<T>(_ body: (Layers) throws(BackupError) -> T) throws(BackupError) -> T {
+    let deadline = SystemClock.now.advanced(byMilliseconds: Self.retryTimeout)
     var (plans, needsPlan, pause): (Int, Bool, UInt64) = (0, false, 10)
     while true {
       do throws(BackupError) {
@@ -241,7 +241,7 @@ final class PastPages: Sendable {
 }
 
 /// Maps `items` with up to 16 concurrent calls of `body`, and returns the results in the order of the items.
-func sideBySide<Item: Sendable, T: Sendable>(
+func concurrentMap<Item: Sendable, T: Sendable>(
   _ items: [Item], _ body: @escaping @Sendable (Item) async throws(BackupError) -> T
 ) async throws(BackupError) -> [T] {
   var found: [T] = []

@@ -9,7 +9,7 @@ import BorealisVolumeHost
 /// Its synchronous methods block.
 package final class PastVolume: InheritedPages {
   private let own: PastPages
-  private let heritage: (inheritance: Inheritance, origin: VolumeOrigin, volume: PastVolume)?
+  private let ancestor: (inheritance: Inheritance, origin: VolumeOrigin, volume: PastVolume)?
   /// A cache of the bitmap pages that record which pages the volume owns.
   private let maps = Guarded(ClockCache<PageID, [UInt8]>(capacity: 256))
 
@@ -18,21 +18,21 @@ package final class PastVolume: InheritedPages {
   /// Whether the cluster had reached the format level for compression.
   var isCompressed: Bool { own.isCompressed }
   /// Whether the volume inherited pages at that position.
-  var inherits: Bool { heritage != nil }
+  var inherits: Bool { ancestor != nil }
 
   /// Opens a position and, recursively, the backups from which the volume inherited pages at that position.
   package init(_ history: BackupHistory, at position: ArchivePosition, _ places: KnownPlaces) async throws(BackupError)
   {
     own = try await PastPages(history, at: position)
     guard let (inheritance, origin) = try await own.origin() else {
-      heritage = nil
+      ancestor = nil
       return
     }
     let source =
       if let copy = try await history.copy(of: origin) { copy } else {
         try await places.history(of: origin, own: history.place)
       }
-    heritage = (inheritance, origin, try await PastVolume(source, at: origin.position, places))
+    ancestor = (inheritance, origin, try await PastVolume(source, at: origin.position, places))
   }
 
   /// Lists each backup from which this state reads, and describes the first one that lacks objects or cannot be listed.
@@ -41,15 +41,15 @@ package final class PastVolume: InheritedPages {
     do throws(BackupError) {
       guard try await own.history.wholePlan(to: own.position) != nil else { return "\(backup), which lacks objects" }
     } catch { return "\(backup), which cannot be checked: \(error)" }
-    return await heritage?.volume.findProblem()
+    return await ancestor?.volume.findProblem()
   }
 
   func read(_ page: PageID) throws(BackupError) -> [UInt8]? {
-    guard let heritage else { return try own.page(page) }
+    guard let ancestor else { return try own.page(page) }
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: pageSize, alignment: 16)
     defer { scratch.deallocate() }
     var failure: BackupError?
-    let isOwn = try? heritage.inheritance.isOwn(page, scratch: scratch) { map, buffer throws(VolumeError) in
+    let isOwn = try? ancestor.inheritance.isOwn(page, scratch: scratch) { map, buffer throws(VolumeError) in
       do throws(BackupError) { buffer.copyBytes(from: try self.map(map)) } catch {
         failure = error
         throw VolumeError(error)
@@ -57,7 +57,7 @@ package final class PastVolume: InheritedPages {
       return .zero
     }
     if let failure { throw failure }
-    return isOwn == true ? try own.page(page) : try heritage.volume.read(page)
+    return isOwn == true ? try own.page(page) : try ancestor.volume.read(page)
   }
   private func map(_ page: PageID) throws(BackupError) -> [UInt8] {
     if let known = maps.withLock({ $0.find(page) }) { return known }
@@ -67,7 +67,7 @@ package final class PastVolume: InheritedPages {
   }
   /// Returns the first span of pages at or after `page` that may contain data, excluding the reserved objects.
   func span(from page: PageID) throws(BackupError) -> PageSpan? {
-    let spans = [try own.span(from: page), try heritage?.volume.span(from: page)]
+    let spans = [try own.span(from: page), try ancestor?.volume.span(from: page)]
     return spans.compactMap(\.self).filter { $0.first.object < Inheritance.firstReserved }.min { $0.first < $1.first }
   }
 
