@@ -132,7 +132,7 @@ struct LogMirror {
     var isOffered = commit.records.isEmpty
     if limits.plantedBug == .openGapAtWill { isOffered = needsGap(volume) }
     if volume.lastRecord == position, !extents.isEmpty || isOffered && end > position.advanced(by: limits.gap) {
-      guard hasRoom(before: end, volume) else { return false }
+      guard hasFreeLSNs(before: end, volume) else { return false }
       let mark = MirrorMark(ownRecords: UInt32(limits.gapRecords), lsn: position.advanced(by: 1), commit: position)
       guard try volume.mirror(mark.transaction) else { return false }
       isInGap = true
@@ -164,7 +164,7 @@ struct LogMirror {
     throws(VolumeError) -> Bool
   {
     func commit(mapsOnly: Bool = false, _ fill: (inout MiniTransaction) -> Void) throws(VolumeError) -> Bool {
-      guard hasRoom(before: end, volume) else { return false }
+      guard hasFreeLSNs(before: end, volume) else { return false }
       var transaction = MiniTransaction(pageSize: volume.pageSize)
       fill(&transaction)
       try volume.commitInGap(transaction, recordsMax: limits.gapRecords, mapsOnly: mapsOnly)
@@ -183,9 +183,9 @@ struct LogMirror {
       guard try commit({ $0.write(write.page, at: 0, write.bytes) }) else { return false }
       volume.noteWritten(write)
     }
-    return hasRoom(before: end, volume)
+    return hasFreeLSNs(before: end, volume)
   }
-  private func hasRoom(before end: LSN, _ volume: some RegionVolume) -> Bool {
+  private func hasFreeLSNs(before end: LSN, _ volume: some RegionVolume) -> Bool {
     volume.nextLSN.advanced(by: UInt64(limits.gapRecords)) < end
   }
   /// The extents that one mini-transaction can allocate; the writer budgets two records for each, plus one.

@@ -5,7 +5,7 @@ import BorealisCore
 /// Invariant: all acknowledged commits that no secondary Region has were acknowledged within one interval of the RPO.
 package struct RecoveryGate: Sendable {
   /// Entries of `marks` that are less than this many nanoseconds apart are merged.
-  private static let grain: UInt64 = 1_000_000
+  private static let mergeInterval: UInt64 = 1_000_000
 
   /// The RPO in nanoseconds, or nil to admit every commit.
   package var bound: UInt64?
@@ -35,7 +35,7 @@ package struct RecoveryGate: Sendable {
     admitted = lsn
     // Merging is safe, because a group keeps its earliest time. The time of a later group matters only after the
     // earlier groups have been replicated.
-    if let at = marks.last?.at, now.nanoseconds(since: at) < Self.grain || marks.count >= 4096 {
+    if let at = marks.last?.at, now.nanoseconds(since: at) < Self.mergeInterval || marks.count >= 4096 {
       marks[marks.count - 1].lsn = lsn
     } else {
       marks.append((lsn, now))

@@ -49,10 +49,10 @@ package struct RegionMachine<Volume: RegionVolume> {
     throws(VolumeError)
   {
     (self.name, self.volume, self.limits, generator) = (name, volume, limits, DeterministicGenerator(seed: seed))
-    mirror = try MirrorMark.load(volume.ownPage).map { LogMirror(at: $0, limits) }
+    mirror = try MirrorMark.load(volume.localPage).map { LogMirror(at: $0, limits) }
     // An earlier state machine on the same open volume may have left records in flight.
     if mirror != nil { try volume.flush() }
-    state = try RegionState.load(at: volume.vdl, volume.ownPage)
+    state = try RegionState.load(at: volume.vdl, volume.localPage)
     guard let known = state?.name, known != name else { return }
     throw VolumeError(
       .invalidArgument, operation: "open", detail: "the volume belongs to Region '\(known)', not '\(name)'",
@@ -117,7 +117,7 @@ package struct RegionMachine<Volume: RegionVolume> {
     return state.position.map { LSN($0.lsn) }
   }
   /// Makes a secondary begin a new session immediately, because the primary lost its sessions when it reopened.
-  package mutating func beginSessionAnew() { follower?.giveUp() }
+  package mutating func beginSessionAnew() { follower?.endSession() }
   /// Whether `step` should be called before further messages are given to it.
   package var isFull: Bool { follower?.isFull == true }
 
@@ -152,8 +152,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     guard mirror != nil, let record = state?.record else { return }
     volume.stopReaders()
     try volume.openAnew()
-    follower?.giveUp()
-    (mirror, state) = (nil, try RegionState.load(volume.ownPage))
+    follower?.endSession()
+    (mirror, state) = (nil, try RegionState.load(volume.localPage))
     guard var new = state, new.record != record else { return }
     new.record = record
     try save(new)
@@ -164,7 +164,7 @@ package struct RegionMachine<Volume: RegionVolume> {
       guard var source = secondaries[i].source.take() else { continue }
       let before = source.bytesSent
       let step = try source.step(volume, now: now)
-      if let state, let gap = source.takeWish(volume) {
+      if let state, let gap = source.takeGapRequest(volume) {
         try save(state, afterGap: gap)
         isBusy = true
       } else if source.awaitsEndOfComparison, let state {

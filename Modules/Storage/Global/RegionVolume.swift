@@ -67,7 +67,7 @@ extension RegionVolume {
   var stride: UInt64 { allocationLimit / 2 }
 
   /// Reads a page that is local to this Region.
-  func ownPage(_ page: PageID) throws(VolumeError) -> [UInt8] {
+  func localPage(_ page: PageID) throws(VolumeError) -> [UInt8] {
     var bytes: [UInt8] = []
     try read(PageSpan(first: page, count: 1), notBefore: vdl) { bytes = Array($1) }
     return bytes

@@ -23,11 +23,11 @@ struct ReplicationSource {
   private let log: any RegionLog
   private var comparison: Comparison?
   /// The lowest LSN that may be announced as a commit.
-  private var wholeFrom: LSN
+  private var consistentFrom: LSN
   /// The last record that was sent; `commitTime` is its time, or nil unless it ends a mini-transaction.
   private(set) var sent: LSN
   private var commitTime: UInt64? = 0
-  private var named: LSN?
+  private var lastAnnounced: LSN?
   private var lastDiscard: PageID?
   /// The LSN that the secondary will assume for the next change.
   private var expected: LSN?
@@ -35,10 +35,10 @@ struct ReplicationSource {
   private var wantsGap = false
   private var ownLSN: LSN?
   /// The sizes of the unacknowledged batches, oldest first.
-  private var underWay: [Int] = []
-  private var nextParcel: UInt64 = 0
+  private var inFlight: [Int] = []
+  private var nextBatch: UInt64 = 0
   private var sentAt: Instant?
-  private var heardAt: Instant
+  private var lastReceivedAt: Instant
   /// The total size of the changes that were sent.
   private(set) var bytesSent: UInt64 = 0
   /// The message that ends the session, or nil while the session can continue.
@@ -49,23 +49,27 @@ struct ReplicationSource {
     session: UInt64, identity: UInt64, after lsn: LSN?, _ volume: some RegionVolume, _ limits: ReplicationLimits,
     now: Instant
   ) {
-    (self.session, self.identity, self.limits, heardAt) = (session, identity, limits, now)
+    (self.session, self.identity, self.limits, lastReceivedAt) = (session, identity, limits, now)
     if let lsn, let found = volume.log(after: lsn) {
-      (log, sent, wholeFrom) = (found, lsn, lsn)
+      (log, sent, consistentFrom) = (found, lsn, lsn)
       return
     }
     volume.leaveGapsAnew()
     let start = volume.vdl
     guard let found = volume.log(after: start) else { return nil }
-    (log, sent, wholeFrom, comparison) = (found, start, .max, Comparison())
+    (log, sent, consistentFrom, comparison) = (found, start, .max, Comparison())
   }
-  var isComparing: Bool { named == nil && comparison != nil }
-  var isWindowFull: Bool { underWay.reduce(0, +) >= limits.windowBytes }
+  var isComparing: Bool { lastAnnounced == nil && comparison != nil }
+  var isWindowFull: Bool { inFlight.reduce(0, +) >= limits.windowBytes }
   /// Whether all pages have been compared, so that `endComparison` must supply an LSN after all page reads.
-  var awaitsEndOfComparison: Bool { wholeFrom == .max && comparison.map { $0.cursor >= DigestList.endOfPages } == true }
-  mutating func endComparison(at lsn: LSN) { wholeFrom = limits.plantedBug == .commitBeforeLogCatchesUp ? sent : lsn }
+  var awaitsEndOfComparison: Bool {
+    consistentFrom == .max && comparison.map { $0.cursor >= DigestList.endOfPages } == true
+  }
+  mutating func endComparison(at lsn: LSN) {
+    consistentFrom = limits.plantedBug == .commitBeforeLogCatchesUp ? sent : lsn
+  }
   /// Returns the number of LSNs that the primary must skip now so that the secondary can mirror the log, or nil.
-  mutating func takeWish(_ volume: some RegionVolume) -> UInt64? {
+  mutating func takeGapRequest(_ volume: some RegionVolume) -> UInt64? {
     if let ownLSN, !isComparing || awaitsEndOfComparison, volume.vdl < ownLSN.advanced(by: volume.stride / 2) {
       return volume.stride
     }
@@ -74,7 +78,7 @@ struct ReplicationSource {
   }
 
   mutating func receive(_ body: RegionMessage.Body, now: Instant) {
-    heardAt = now
+    lastReceivedAt = now
     switch body {
     case .digests(let number, let list):
       guard let received = comparison?.received, number >= received else { return }
@@ -82,9 +86,9 @@ struct ReplicationSource {
       comparison?.lists.append(list)
       comparison?.received += 1
     case .progress(let parcels, let lists, _):
-      let taken = nextParcel - UInt64(underWay.count)
-      guard parcels <= nextParcel, lists <= comparison?.received ?? 0 else { return reset() }
-      if parcels > taken { underWay.removeFirst(Int(parcels - taken)) }
+      let taken = nextBatch - UInt64(inFlight.count)
+      guard parcels <= nextBatch, lists <= comparison?.received ?? 0 else { return reset() }
+      if parcels > taken { inFlight.removeFirst(Int(parcels - taken)) }
     case .wish(let lsn): if lsn == nil { wantsGap = true } else { ownLSN = lsn }
     case .hello, .parcel, .reset: break
     }
@@ -97,7 +101,7 @@ struct ReplicationSource {
   mutating func step(_ volume: some RegionVolume, now: Instant) throws(VolumeError) -> (
     parcel: RegionMessage?, isBusy: Bool
   ) {
-    if now.nanoseconds(since: heardAt) > 2 * limits.silence { reset() }
+    if now.nanoseconds(since: lastReceivedAt) > 2 * limits.silence { reset() }
     if log.isLost { reset(needsComparison: true) }
     guard end == nil else { return (nil, false) }
     var (changes, isBusy) = ([UInt8](), false)
@@ -113,12 +117,12 @@ struct ReplicationSource {
     }
     let isDue = sentAt.map { now.nanoseconds(since: $0) >= limits.heartbeat } ?? true
     guard !changes.isEmpty || isDue || comparison?.done != before else { return (nil, isBusy) }
-    defer { (nextParcel, sentAt) = (nextParcel + 1, now) }
-    underWay.append(changes.count)
+    defer { (nextBatch, sentAt) = (nextBatch + 1, now) }
+    inFlight.append(changes.count)
     bytesSent += UInt64(changes.count)
     return (
       RegionMessage(
-        session, .parcel(source: identity, number: nextParcel, compared: comparison?.done, changes: changes)), isBusy
+        session, .parcel(source: identity, number: nextBatch, compared: comparison?.done, changes: changes)), isBusy
     )
   }
 
@@ -153,9 +157,9 @@ struct ReplicationSource {
     }
   }
   private mutating func appendCommit(to changes: inout [UInt8]) {
-    guard let commitTime, sent >= wholeFrom, named != sent, end == nil else { return }
+    guard let commitTime, sent >= consistentFrom, lastAnnounced != sent, end == nil else { return }
     PageChanges.append(.commit(sent, time: commitTime), to: &changes)
-    (named, expected) = (sent, nil)
+    (lastAnnounced, expected) = (sent, nil)
   }
 
   // MARK: Pages that differ

@@ -22,11 +22,11 @@ struct VolumeFollower {
   private let limits: ReplicationLimits
   private let wantsComparison: Bool
   private var helloAt: Instant?
-  private var heardAt: Instant
+  private var lastReceivedAt: Instant
   /// The source identity of the first batch, which all later batches must match.
   private var source: UInt64?
   /// The numbers of batches that have been received and that have been acknowledged.
-  private var (parcels, told): (UInt64, UInt64) = (0, 0)
+  private var (parcels, ackedBatches): (UInt64, UInt64) = (0, 0)
   /// The numbers of digest lists sent and compared, and the first page of the next list; nil without a comparison.
   private var comparison: (sent: UInt32, done: UInt32, cursor: PageID)?
   /// The changes that have not been applied; `weight` estimates the bytes of log that they will produce.
@@ -35,7 +35,7 @@ struct VolumeFollower {
   private var commits: [Commit] = []
   private var isMirroring = false
   /// The time of the last request for an LSN gap.
-  private var wishedAt: Instant?
+  private var gapRequestedAt: Instant?
   /// Whether the volume must stop mirroring before replication can continue.
   private(set) var needsOwnLSNs = false
   /// The bytes in the spool, a multiple of the page size; nil unless the changes up to the next commit are spooled.
@@ -48,19 +48,19 @@ struct VolumeFollower {
   private(set) var end: Bool?
 
   init(session: UInt64, term: Term, wantsComparison: Bool, _ limits: ReplicationLimits, now: Instant) {
-    (self.session, self.term, self.wantsComparison, self.limits, heardAt) = (
+    (self.session, self.term, self.wantsComparison, self.limits, lastReceivedAt) = (
       session, term, wantsComparison, limits, now
     )
   }
   var isComparing: Bool { comparison != nil && !hasCommit }
 
   mutating func receive(_ body: RegionMessage.Body, pageSize: Int, now: Instant) {
-    if case .reset(let needsComparison) = body { if needsComparison { end = true } else { giveUp() } }
+    if case .reset(let needsComparison) = body { if needsComparison { end = true } else { endSession() } }
     guard end == nil, case .parcel(let source, let number, let compared, let changes) = body else { return }
-    guard source == self.source ?? source || limits.plantedBug == .mixSources else { return giveUp() }
+    guard source == self.source ?? source || limits.plantedBug == .mixSources else { return endSession() }
     guard number >= parcels else { return }
-    guard number == parcels || limits.plantedBug == .skipLostParcel else { return giveUp() }
-    (self.source, parcels, heardAt) = (source, number + 1, now)
+    guard number == parcels || limits.plantedBug == .skipLostParcel else { return endSession() }
+    (self.source, parcels, lastReceivedAt) = (source, number + 1, now)
     bytesReceived += UInt64(changes.count)
     if let compared { comparison = (comparison?.sent ?? 0, compared, comparison?.cursor ?? DigestList.firstPage) }
     let offset = pending.count
@@ -68,13 +68,13 @@ struct VolumeFollower {
       weight += PageChanges.weight(of: entry, pageSize: pageSize)
       if case .commit(let lsn, let time) = entry { commits.append((lsn, time, offset + end, weight)) }
     }
-    guard end == changes.count else { return giveUp() }
+    guard end == changes.count else { return endSession() }
     pending += changes
     if limits.plantedBug == .applyWithoutCommit, let last = commits.popLast() {
       commits.append((last.lsn, last.time, pending.count, weight))
     }
   }
-  mutating func giveUp() { end = end ?? (wantsComparison && !hasCommit) }
+  mutating func endSession() { end = end ?? (wantsComparison && !hasCommit) }
   /// Whether the pending changes should be applied before more are received.
   var isFull: Bool { end == nil && weight >= limits.transactionBytes / 2 && !(isMirroring && commits.isEmpty) }
 
@@ -83,7 +83,7 @@ struct VolumeFollower {
     _ state: inout RegionState, _ mirror: inout LogMirror?, _ volume: some RegionVolume, now: Instant,
     into out: inout [RegionMessage]
   ) throws(VolumeError) -> Bool {
-    if now.nanoseconds(since: heardAt) > limits.silence { giveUp() }
+    if now.nanoseconds(since: lastReceivedAt) > limits.silence { endSession() }
     guard end == nil else { return false }
     guard parcels > 0 else {
       guard helloAt.map({ now.nanoseconds(since: $0) >= 2 * limits.heartbeat }) ?? true else { return false }
@@ -99,15 +99,17 @@ struct VolumeFollower {
     }
     needsOwnLSNs = needsOwnLSNs || isMirroring && (isComparing || pending.count > volume.transactionBytesMax)
     guard !needsOwnLSNs else { return true }
-    if mirror?.needsGap(volume) == true, wishedAt.map({ now.nanoseconds(since: $0) >= limits.heartbeat }) ?? true {
-      wishedAt = now
+    if mirror?.needsGap(volume) == true,
+      gapRequestedAt.map({ now.nanoseconds(since: $0) >= limits.heartbeat }) ?? true
+    {
+      gapRequestedAt = now
       out.append(RegionMessage(session, .wish(above: nil)))
     }
     // The primary must learn this volume's next LSN before it receives the last digest list.
-    if !isMirroring, told < parcels { out.append(RegionMessage(session, .wish(above: volume.nextLSN))) }
+    if !isMirroring, ackedBatches < parcels { out.append(RegionMessage(session, .wish(above: volume.nextLSN))) }
     let isBusy = try sendDigests(volume, into: &out)
-    if told < parcels {
-      told = parcels
+    if ackedBatches < parcels {
+      ackedBatches = parcels
       out.append(RegionMessage(session, .progress(parcels: parcels, lists: comparison?.sent ?? 0, state.position)))
     }
     return isBusy
@@ -129,7 +131,7 @@ struct VolumeFollower {
     while let last = commits.last {
       let ahead = commits.first { $0.lsn > volume.nextLSN.advanced(by: volume.stride / 4) }
       // The commit at which mirroring begins must appear in the backup only with the primary's LSN.
-      try apply(through: ahead ?? last, isNamed: ahead == nil, &state, volume)
+      try apply(through: ahead ?? last, isRestorable: ahead == nil, &state, volume)
       guard let ahead, let position = state.position else { continue }
       if let mirror = try LogMirror.begin(at: position, timestamp: ahead.time, volume, limits) { return mirror }
     }
@@ -147,7 +149,7 @@ struct VolumeFollower {
     return nil
   }
   private mutating func apply(
-    through commit: Commit, isNamed: Bool, _ state: inout RegionState, _ volume: some RegionVolume
+    through commit: Commit, isRestorable: Bool, _ state: inout RegionState, _ volume: some RegionVolume
   )
     throws(VolumeError)
   {
@@ -163,18 +165,18 @@ struct VolumeFollower {
       try spool(changes, with: next, volume)
     } else if next != state || commit.weight > PageChanges.weight(of: .commit(.zero, time: 0), pageSize: 0) {
       if isLarge { try Self.applyInParts(&changes, volume, limits) }
-      try Self.apply(changes, with: next, isNamed: isNamed, volume)
+      try Self.apply(changes, with: next, isRestorable: isRestorable, volume)
     }
     (state, spooled) = (next, nil)
     drop(through: commit)
-    try Self.applySpool(&state, isNamed: isNamed, volume, limits)
+    try Self.applySpool(&state, isRestorable: isRestorable, volume, limits)
   }
   /// Applies complete entries and `state`, if given, as one mini-transaction.
   ///
   /// It then frees the extents that the primary has freed.
-  private static func apply(_ changes: [UInt8], with state: RegionState?, isNamed: Bool, _ volume: some RegionVolume)
-    throws(VolumeError)
-  {
+  private static func apply(
+    _ changes: [UInt8], with state: RegionState?, isRestorable: Bool, _ volume: some RegionVolume
+  ) throws(VolumeError) {
     var transaction = MiniTransaction(pageSize: volume.pageSize)
     var releases: [(object: ObjectID, pages: Range<UInt64>)] = []
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: volume.pageSize, alignment: 16)
@@ -192,7 +194,7 @@ struct VolumeFollower {
       }
     } catch { throw damaged(error) }
     state?.write(into: &transaction)
-    if !transaction.isEmpty { try volume.commit(transaction, afterGap: 0, isWhole: isNamed) }
+    if !transaction.isEmpty { try volume.commit(transaction, afterGap: 0, isWhole: isRestorable) }
     for (object, pages) in releases { try volume.release(object, within: pages) }
   }
   private static func damaged(_ error: DecodeError) -> VolumeError {
@@ -217,7 +219,7 @@ struct VolumeFollower {
   }
   /// Applies the spool from its beginning if `state` has unapplied changes, and then frees the spool.
   static func applySpool(
-    _ state: inout RegionState, isNamed: Bool = true, _ volume: some RegionVolume, _ limits: ReplicationLimits
+    _ state: inout RegionState, isRestorable: Bool = true, _ volume: some RegionVolume, _ limits: ReplicationLimits
   )
     throws(VolumeError)
   {
@@ -238,7 +240,7 @@ struct VolumeFollower {
     }
     var next = state
     next.unapplied = 0
-    try apply([], with: next, isNamed: isNamed, volume)
+    try apply([], with: next, isRestorable: isRestorable, volume)
     state = next
     try volume.release(RegionState.spool, within: 0..<UInt64.max)
   }
@@ -258,7 +260,7 @@ struct VolumeFollower {
       ends.append(last)
     } catch { throw damaged(error) }
     for (start, end) in zip(ends, ends.dropFirst()) {
-      try apply(Array(bytes[start..<end]), with: nil, isNamed: false, volume)
+      try apply(Array(bytes[start..<end]), with: nil, isRestorable: false, volume)
     }
     bytes.removeFirst(ends[ends.count - 1])
   }
