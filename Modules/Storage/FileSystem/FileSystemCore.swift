@@ -8,9 +8,9 @@ import Synchronization
 /// commits one mini-transaction. If it throws earlier, the caller must call `rollback`.
 struct FileSystemCore: Sendable {
   /// The maximum number of closed inodes that are kept in memory only because of unwritten timestamps.
-  static let quietMax = 128
+  static let closedMax = 128
   /// The maximum number of other inodes whose timestamps are included when those of one inode must be written.
-  private static let togetherMax = 64
+  private static let timestampBatchMax = 64
 
   var tree: TreeStore
   let target: (any WritablePageSpace)?
@@ -19,11 +19,11 @@ struct FileSystemCore: Sendable {
   /// The inodes in `live` that have unwritten timestamps.
   let waiting = WaitingTimes()
   /// Inodes in `live` that are not open, oldest first.
-  var quiet: [InodeNumber] = []
+  var closedInodes: [InodeNumber] = []
   /// The number of closed inodes above which their timestamps are written.
-  private var quietBound = FileSystemCore.quietMax
+  private var closedLimit = FileSystemCore.closedMax
   /// The LSN of the latest change of any inode that is not in memory.
-  var lastForgotten = LSN.zero
+  var lastEvicted = LSN.zero
   var lastCommit = LSN.zero
   private var nextInode: UInt64
   private var nextObject: UInt64
@@ -32,13 +32,13 @@ struct FileSystemCore: Sendable {
   /// The files whose data this operation changes; its timestamps replace theirs even if those are later.
   var retimed: [InodeNumber] = []
   /// Whether the deletion queue may contain objects to free.
-  var hasDoomed = true
+  var hasQueuedDeletions = true
   /// The objects in the deletion queue that must not be freed yet.
   ///
   /// This is not persistent, so all of them are freed after a crash.
   var held: [UInt64: ObjectHold] = [:]
   /// The objects that this operation queues for deletion although readers need them, and those that it dequeues.
-  private var (replaced, spared): ([UInt64], [UInt64]) = ([], [])
+  private var (replaced, dequeued): ([UInt64], [UInt64]) = ([], [])
 
   init(_ tree: TreeStore, target: (any WritablePageSpace)?, options: FileSystemOptions) {
     self.tree = tree
@@ -96,27 +96,27 @@ struct FileSystemCore: Sendable {
     staged.append(attributes)
   }
   /// Adds an object to the persistent deletion queue, from which the `Reclaimer` frees it.
-  mutating func doom(_ object: UInt64) throws(FileSystemError) {
+  mutating func queueDeletion(_ object: UInt64) throws(FileSystemError) {
     guard object != 0 else { return }
     try tree.insert(TreeKey.doomed(object), [])
-    hasDoomed = true
+    hasQueuedDeletions = true
   }
   /// Queues an object for deletion, but keeps it for readers whose read point precedes this operation.
-  mutating func doomAfterReaders(_ object: UInt64) throws(FileSystemError) {
-    try doom(object)
+  mutating func queueDeletionAfterReaders(_ object: UInt64) throws(FileSystemError) {
+    try queueDeletion(object)
     if object != 0, options.plantedBug != .reclaimedUnderReader { replaced.append(object) }
   }
   /// Removes a held object from the deletion queue.
-  mutating func spare(_ object: UInt64) throws(FileSystemError) {
+  mutating func cancelDeletion(_ object: UInt64) throws(FileSystemError) {
     ensure(held[object] != nil, "a large commit would show pages that may have been freed")
     if options.plantedBug != .garbageKept { try tree.remove(TreeKey.doomed(object)) }
-    spared.append(object)
+    dequeued.append(object)
   }
   /// Removes an inode that has no name and is not open.
   mutating func erase(_ attributes: FileAttributes) throws(FileSystemError) {
     try tree.remove(TreeKey.attributes(attributes.inode))
-    try doom(attributes.object)
-    try doom(attributes.shadow?.object ?? 0)
+    try queueDeletion(attributes.object)
+    try queueDeletion(attributes.shadow?.object ?? 0)
     erased.append(attributes.inode)
   }
   /// Decrements an inode's link count; at zero, the inode is deleted, or becomes an orphan until its last close.
@@ -184,7 +184,7 @@ struct FileSystemCore: Sendable {
     staged.removeAll(keepingCapacity: true)
     erased.removeAll(keepingCapacity: true)
     retimed.removeAll(keepingCapacity: true)
-    (replaced, spared) = ([], [])
+    (replaced, dequeued) = ([], [])
   }
   /// Commits the operation, updates the in-memory inodes, and sets the in-memory timestamps of `directories`.
   @discardableResult
@@ -205,16 +205,16 @@ struct FileSystemCore: Sendable {
         if retimed.contains(attributes.inode) { live.setTimes(attributes.modified) }
         live.applied(attributes, at: lsn)
       } else {
-        lastForgotten = max(lastForgotten, lsn)
+        lastEvicted = max(lastEvicted, lsn)
       }
     }
     staged.removeAll(keepingCapacity: true)
-    for inode in erased { forget(inode) }
+    for inode in erased { evict(inode) }
     erased.removeAll(keepingCapacity: true)
     retimed.removeAll(keepingCapacity: true)
-    for object in spared { held[object] = nil }
+    for object in dequeued { held[object] = nil }
     for object in replaced { held[object] = .beingRead(ReaderGrace(after: lsn, at: time)) }
-    (replaced, spared) = ([], [])
+    (replaced, dequeued) = ([], [])
     let now = directories.isEmpty ? 0 : time
     for directory in directories { ensureLive(directory).touched(now, at: lsn) }
     return lsn
@@ -233,22 +233,22 @@ struct FileSystemCore: Sendable {
   mutating func ensureLive(_ attributes: FileAttributes) -> LiveInode {
     if let found = live[attributes.inode] { return found }
     // Writes through an earlier handle may not be durable yet, and a sync of this inode must wait for them.
-    let new = LiveInode(attributes, pageSize: tree.pageSize, last: lastForgotten, waiting: waiting)
+    let new = LiveInode(attributes, pageSize: tree.pageSize, last: lastEvicted, waiting: waiting)
     live[attributes.inode] = new
-    quiet.append(attributes.inode)
+    closedInodes.append(attributes.inode)
     return new
   }
   /// Evicts an inode from memory.
-  mutating func forget(_ inode: InodeNumber) {
+  mutating func evict(_ inode: InodeNumber) {
     guard let gone = live.removeValue(forKey: inode) else { return }
     let (last, isListed) = gone.state.withLock { ($0.last, $0.isListed) }
-    lastForgotten = max(lastForgotten, last)
+    lastEvicted = max(lastEvicted, last)
     if isListed { waiting.remove(inode) }
-    if let at = quiet.firstIndex(of: inode) { quiet.remove(at: at) }
+    if let at = closedInodes.firstIndex(of: inode) { closedInodes.remove(at: at) }
   }
   /// Stages an inode's timestamps if they are newer in memory than on the volume, and returns whether they were.
   mutating func stageTimes(_ live: LiveInode) throws(FileSystemError) -> Bool {
-    guard let attributes = live.state.withLock({ $0.arePending ? $0.attributes : nil }) else { return false }
+    guard let attributes = live.state.withLock({ $0.hasDirtyTimes ? $0.attributes : nil }) else { return false }
     try stage(attributes)
     return true
   }
@@ -257,7 +257,7 @@ struct FileSystemCore: Sendable {
   /// A checkpoint syncs thousands of files in sequence, and each would otherwise wait for its own flush.
   mutating func stageTimesTogether(_ live: LiveInode) throws(FileSystemError) -> Bool {
     guard try stageTimes(live) else { return false }
-    for inode in waiting.take(most: FileSystemCore.togetherMax) {
+    for inode in waiting.take(most: FileSystemCore.timestampBatchMax) {
       guard let other = self.live[inode] else { continue }
       other.state.withLock { $0.isListed = false }
       if other !== live { _ = try stageTimes(other) }
@@ -267,20 +267,20 @@ struct FileSystemCore: Sendable {
   /// Writes the timestamps of the closed inodes and evicts them, if too many are in memory.
   ///
   /// If the commit would block, they stay in memory, so that a caller that only reads does not wait for the volume.
-  mutating func trimQuiet() throws(FileSystemError) {
-    guard quiet.count > quietBound else { return }
+  mutating func evictClosedInodes() throws(FileSystemError) {
+    guard closedInodes.count > closedLimit else { return }
     do throws(FileSystemError) {
-      let all = quiet
-      for first in stride(from: 0, to: all.count, by: FileSystemCore.quietMax) {
-        let some = Array(all[first..<min(first + FileSystemCore.quietMax, all.count)])
+      let all = closedInodes
+      for first in stride(from: 0, to: all.count, by: FileSystemCore.closedMax) {
+        let some = Array(all[first..<min(first + FileSystemCore.closedMax, all.count)])
         try writeTimes(of: some)
-        for inode in some { forget(inode) }
+        for inode in some { evict(inode) }
       }
-      quietBound = FileSystemCore.quietMax
+      closedLimit = FileSystemCore.closedMax
     } catch {
-      guard error.isForWantOfRoom else { throw error }
+      guard error.isBackpressure else { throw error }
       tree.refused = nil
-      quietBound = quiet.count + FileSystemCore.quietMax
+      closedLimit = closedInodes.count + FileSystemCore.closedMax
     }
   }
   /// Commits the unwritten timestamps of `inodes` in one mini-transaction.

@@ -74,7 +74,7 @@ public struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertibl
   }
 
   /// Whether the volume rejected the change because of backpressure, so that nothing changed and it can be retried.
-  var isForWantOfRoom: Bool { volumeError?.code == .wouldBlock }
+  var isBackpressure: Bool { volumeError?.code == .wouldBlock }
 
   /// The corresponding POSIX error number.
   ///

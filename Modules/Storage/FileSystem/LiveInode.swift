@@ -12,7 +12,7 @@ final class LiveInode: Sendable {
     var attributes: FileAttributes
     var opens = 0
     /// Whether the timestamps are newer than those on the volume.
-    var arePending = false
+    var hasDirtyTimes = false
     /// Whether the inode is queued in `WaitingTimes`.
     var isListed = false
     /// The LSN of the last change of the data or attributes.
@@ -54,7 +54,7 @@ final class LiveInode: Sendable {
       let now = state.attributes
       state.attributes = written
       state.last = max(state.last, lsn)
-      state.arePending = now.modified > written.modified || now.changed > written.changed
+      state.hasDirtyTimes = now.modified > written.modified || now.changed > written.changed
       state.attributes.modified = max(now.modified, written.modified)
       state.attributes.changed = max(now.changed, written.changed)
     }
@@ -64,13 +64,13 @@ final class LiveInode: Sendable {
     state.withLock { state in
       state.attributes.modified = time
       state.attributes.changed = time
-      state.arePending = true
+      state.hasDirtyTimes = true
       state.last = max(state.last, lsn)
       list(&state)
     }
   }
   /// Queues the inode again after its timestamps could not be written.
-  func listAgain() { state.withLock { if $0.arePending { list(&$0) } } }
+  func listAgain() { state.withLock { if $0.hasDirtyTimes { list(&$0) } } }
   private func list(_ state: inout State) {
     guard !state.isListed else { return }
     state.isListed = true

@@ -33,7 +33,7 @@ extension OverlaySpace {
     if let next, try TreeStore.read(next, there).0 == image { return false }
     let bytes = try store(image)
     guard bytes != nil || next != nil || evenZeros else { return false }
-    return try turn.withLock { _ throws(VolumeError) in
+    return try serialLock.withLock { _ throws(VolumeError) in
       try state.withLock { state throws(VolumeError) in
         guard state.toCopy(page) == there else { return false }
         var after = state.statistics
@@ -52,15 +52,15 @@ extension OverlaySpace {
   }
   /// Copies an object's visible pages below index `end` from the base, and throws once it has copied `most` pages.
   ///
-  /// It stops early if `goesOn`, which is called before each page, returns false.
-  func keep(_ object: ObjectID, upTo end: UInt64, most: Int = .max, while goesOn: () -> Bool = { true })
+  /// It stops early if `shouldContinue`, which is called before each page, returns false.
+  func keep(_ object: ObjectID, upTo end: UInt64, most: Int = .max, while shouldContinue: () -> Bool = { true })
     throws(FileSystemError)
   {
     var (at, left) = (UInt64(0), most)
     do throws(VolumeError) {
       while at < end, let range = try pagesInUse(of: object, from: at), range.lowerBound < end {
         for index in range.lowerBound..<min(end, range.upperBound) {
-          guard goesOn() else { return }
+          guard shouldContinue() else { return }
           guard try keep(PageID(object: object, index: index)) else { continue }
           left -= 1
           if left == 0 {
@@ -75,7 +75,7 @@ extension OverlaySpace {
   ///
   /// Any other page that is still needed must have been copied with `keep`.
   func follow(_ objects: [ObjectID: UInt64]) {
-    turn.withLock { _ in
+    serialLock.withLock { _ in
       state.withLock { state in
         var followed: [ObjectID: Followed] = [:]
         for (object, end) in objects where !state.hidden.contains(object) {
@@ -90,7 +90,7 @@ extension OverlaySpace {
   ///
   /// A page of the counterpart becomes visible only when the overlay's version is dropped.
   func follow(_ object: ObjectID, as there: ObjectID) {
-    turn.withLock { _ in
+    serialLock.withLock { _ in
       state.withLock { state in
         if state.followed?[object] == nil { state.followed?[object] = Followed(object: there, end: 0) }
       }
@@ -98,11 +98,11 @@ extension OverlaySpace {
   }
   /// Hides an object of the base.
   func unfollow(_ object: ObjectID) {
-    turn.withLock { _ in state.withLock { $0.followed?[object] = nil } }
+    serialLock.withLock { _ in state.withLock { $0.followed?[object] = nil } }
   }
   /// Replaces the base; reads that are in progress may still use the old one.
   func rebase(on base: any PageSpace) {
-    turn.withLock { _ in state.withLock { $0.base = base } }
+    serialLock.withLock { _ in state.withLock { $0.base = base } }
   }
   /// Returns up to `most` pages of followed objects that have data in the overlay, in ascending order from `first`.
   func changedPages(from first: PageID = PageID(object: ObjectID(0), index: 0), most: Int) -> [(page: PageID, lsn: LSN)]
@@ -136,7 +136,7 @@ extension OverlaySpace {
   }
   /// Removes the overlay's version of a page if it still has `lsn` or `lsn` is nil, and returns whether it did.
   func drop(_ page: PageID, ifStillAt lsn: LSN?) -> Bool {
-    turn.withLock { _ in
+    serialLock.withLock { _ in
       state.withLock { state in
         guard let found = state.objects[page.object]?.pages[page.index], lsn == nil || found.lsn == lsn else {
           return false

@@ -64,7 +64,7 @@ public final class OverlaySpace: WritablePageSpace {
     var statistics = Statistics()
   }
   /// The approximate bookkeeping overhead in bytes of one page or discard.
-  private static let noteBytes: UInt64 = 64
+  private static let entryOverhead: UInt64 = 64
 
   /// The maximum size of the overlay.
   public let limit: ByteCount
@@ -74,7 +74,7 @@ public final class OverlaySpace: WritablePageSpace {
   public let isStill: Bool
   let state: Mutex<State>
   /// Serializes changes of the overlay, and is acquired before `state`.
-  let turn = Mutex<Void>(())
+  let serialLock = Mutex<Void>(())
   package let spill: SpillFile?
   /// The total size of the pages that are kept in memory before the spill file is used.
   private let memoryBytes: UInt64
@@ -143,7 +143,7 @@ public final class OverlaySpace: WritablePageSpace {
       throw VolumeError(
         .invalidArgument, operation: "commit", detail: "the mini-transaction is empty or has a different page size")
     }
-    return try turn.withLock { _ throws(VolumeError) in
+    return try serialLock.withLock { _ throws(VolumeError) in
       var changed: [PageID: [UInt8]?] = [:]
       try transaction.forEach { (page, offset, bytes) throws(VolumeError) in
         guard let bytes else {
@@ -191,7 +191,7 @@ public final class OverlaySpace: WritablePageSpace {
     }
   }
   func count(_ bytes: Contents?, _ statistics: inout Statistics) {
-    statistics.bytes += OverlaySpace.noteBytes
+    statistics.bytes += OverlaySpace.entryOverhead
     if bytes == nil {
       statistics.discardedPages += 1
     } else {
@@ -200,7 +200,7 @@ public final class OverlaySpace: WritablePageSpace {
     }
   }
   private func uncount(_ old: Page, _ statistics: inout Statistics) {
-    statistics.bytes -= OverlaySpace.noteBytes
+    statistics.bytes -= OverlaySpace.entryOverhead
     if old.bytes == nil {
       statistics.discardedPages -= 1
     } else {
@@ -211,7 +211,7 @@ public final class OverlaySpace: WritablePageSpace {
 
   /// Hides an object of the base, and removes its pages from the overlay.
   public func discard(_ object: ObjectID) throws(VolumeError) -> LSN? {
-    turn.withLock { _ in
+    serialLock.withLock { _ in
       state.withLock { state in
         if let gone = state.objects.removeValue(forKey: object) {
           for page in gone.pages.values { uncount(page, &state.statistics) }
@@ -221,7 +221,7 @@ public final class OverlaySpace: WritablePageSpace {
           state.followed?[object] = nil
         } else if state.hidden.insert(object).inserted {
           state.statistics.discardedObjects += 1
-          state.statistics.bytes += OverlaySpace.noteBytes
+          state.statistics.bytes += OverlaySpace.entryOverhead
         }
         state.cuts[object] = nil
         state.next += 1
@@ -242,7 +242,7 @@ public final class OverlaySpace: WritablePageSpace {
   public func drop(_ page: PageID) -> Bool { drop(page, ifStillAt: nil) }
   /// Removes all changes from the overlay.
   public func dropAll() {
-    turn.withLock { _ in
+    serialLock.withLock { _ in
       state.withLock { state in
         state.statistics.dropped += state.objects.values.reduce(0) { $0 + UInt64($1.pages.count) }
         state.objects = [:]

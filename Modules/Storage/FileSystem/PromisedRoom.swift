@@ -11,7 +11,7 @@ package final class PromisedRoom: Sendable {
   /// The length of a period in seconds; the zeros of a new page are counted for one to two periods.
   ///
   /// The nodes do not report when they have coalesced a record, but readers delay that by at most 30 seconds.
-  private static let foldingSeconds: UInt64 = 60
+  private static let coalescingSeconds: UInt64 = 60
   /// The minimum length in bytes of a run of zeros that is counted, because records save little on shorter runs.
   private static let run = 16
   /// The number of zero bytes from which a removed file is still counted.
@@ -55,7 +55,7 @@ package final class PromisedRoom: Sendable {
     let reserved = reserved()
     return state.withLock { state in
       if now >= state.periodEnd {
-        state.periodEnd = now.advanced(byMilliseconds: Self.foldingSeconds * 1000)
+        state.periodEnd = now.advanced(byMilliseconds: Self.coalescingSeconds * 1000)
         state.zeros = Zeros(recent: 0, older: state.zeros.recent)
         state.files = state.files.compactMapValues { file in
           let aged = File(unwritten: file.unwritten, zeros: Zeros(recent: 0, older: file.zeros.recent))

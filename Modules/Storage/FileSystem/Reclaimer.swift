@@ -21,7 +21,7 @@ final class Reclaimer: Sendable {
   let signal = ThreadSignal()
   let isStopped = Atomic<Bool>(false)
   /// Serializes calls of `reclaim`.
-  let turn = Mutex<Void>(())
+  let serialLock = Mutex<Void>(())
   private let thread = Mutex<WorkerThread?>(nil)
 
   func start(_ files: VolumeFileSystem) {
@@ -42,7 +42,7 @@ final class Reclaimer: Sendable {
       if waitsForReaders { signal.wait(milliseconds: 100) } else { signal.wait() }
       guard let files = files(), !files.reclaimer.isStopped.load(ordering: .acquiring) else { return }
       // After an error, the objects stay queued and are retried at the next deletion or mount.
-      waitsForReaders = files.endGraces()
+      waitsForReaders = files.endGracePeriods()
       try? files.reclaim()
     }
   }
@@ -55,8 +55,8 @@ extension VolumeFileSystem {
   /// its own mini-transactions, and the next mount continues after a crash.
   public func reclaim() throws(FileSystemError) {
     guard let target else { throw FileSystemError(.readOnly, operation: "reclaim") }
-    _ = endGraces()
-    try reclaimer.turn.withLock { _ throws(FileSystemError) in
+    _ = endGracePeriods()
+    try reclaimer.serialLock.withLock { _ throws(FileSystemError) in
       while !reclaimer.isStopped.load(ordering: .acquiring) {
         let doomed = try core.withLock { core throws(FileSystemError) -> [UInt64] in
           core.tree.operation = "reclaim"
@@ -74,7 +74,7 @@ extension VolumeFileSystem {
     }
   }
   /// Releases the holds on objects whose grace period is over, and returns whether others still wait for readers.
-  fileprivate func endGraces() -> Bool {
+  fileprivate func endGracePeriods() -> Bool {
     core.withLock { core in
       var isWaiting = false
       for case (let object, .beingRead(let grace)) in core.held {
@@ -83,7 +83,7 @@ extension VolumeFileSystem {
           continue
         }
         core.held[object] = nil
-        core.hasDoomed = true
+        core.hasQueuedDeletions = true
       }
       return isWaiting
     }
@@ -111,10 +111,10 @@ extension VolumeFileSystem {
 }
 
 extension FileSystemCore {
-  /// Returns queued objects that can be freed now, and clears `hasDoomed` if there are none.
+  /// Returns queued objects that can be freed now, and clears `hasQueuedDeletions` if there are none.
   mutating func doomed(most: Int) throws(FileSystemError) -> [UInt64] {
-    let found = hasDoomed ? try numbers(of: .doomed, most: most + held.count).filter { held[$0] == nil } : []
-    if found.isEmpty { hasDoomed = false }
+    let found = hasQueuedDeletions ? try numbers(of: .doomed, most: most + held.count).filter { held[$0] == nil } : []
+    if found.isEmpty { hasQueuedDeletions = false }
     return found
   }
   /// Returns up to `most` numbers from the orphan list or the deletion queue, which are stored under inode 0.

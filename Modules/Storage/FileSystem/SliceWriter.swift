@@ -14,7 +14,7 @@ struct SliceWriter {
   /// The upper limit of the disk space that must stay free, so that the nodes can coalesce and accept discards.
   private static let reserveMax: UInt64 = 256 << 20
   /// The number of bytes that are written between two checks of the free disk space.
-  private static let lookBytes: UInt64 = 2 << 20
+  private static let checkIntervalBytes: UInt64 = 2 << 20
 
   private let files: VolumeFileSystem
   private let target: any WritablePageSpace
@@ -22,8 +22,8 @@ struct SliceWriter {
   private let progress: (_ done: UInt64, _ total: UInt64) -> Void
   /// The slice that is being filled.
   private(set) var unsent: MiniTransaction
-  private var underWay: [LSN] = []
-  private var (done, lookedAt) = (UInt64(0), UInt64(0))
+  private var inFlight: [LSN] = []
+  private var (done, checkedAt) = (UInt64(0), UInt64(0))
   private var othersLast: UInt64
   private var sharedLeft = 0
 
@@ -39,7 +39,7 @@ struct SliceWriter {
     othersLast = files.lastEngineCommit.load(ordering: .relaxed)
     // The first slices are small, because it is not yet known whether there are concurrent commits.
     sharedLeft = 16
-    try checkRoom(for: total)
+    try checkFreeSpace(for: total)
   }
 
   mutating func write(_ page: PageID, _ bytes: UnsafeRawBufferPointer) throws(VolumeError) {
@@ -58,23 +58,23 @@ struct SliceWriter {
   /// Sends the current slice, and waits until the number of slices in flight is below the limit.
   mutating func send() throws(VolumeError) {
     guard !unsent.isEmpty else { return }
-    underWay.append(try target.commit(unsent))
+    inFlight.append(try target.commit(unsent))
     done += UInt64(unsent.byteCount)
     unsent.removeAll()
     let last = files.lastEngineCommit.load(ordering: .relaxed)
     sharedLeft = last != othersLast ? Self.slicesShared : max(0, sharedLeft - 1)
     othersLast = last
-    while underWay.count >= (sharedLeft > 0 ? 1 : Self.slicesAlone) {
-      try target.waitUntilDurable(underWay.removeFirst())
+    while inFlight.count >= (sharedLeft > 0 ? 1 : Self.slicesAlone) {
+      try target.waitUntilDurable(inFlight.removeFirst())
     }
-    guard done - lookedAt >= Self.lookBytes else { return }
-    lookedAt = done
+    guard done - checkedAt >= Self.checkIntervalBytes else { return }
+    checkedAt = done
     progress(min(done, total), total)
-    try checkRoom(for: 0)
+    try checkFreeSpace(for: 0)
   }
 
   /// Throws before the disks are full, because full disks would block all commits, including those that free pages.
-  private func checkRoom(for bytes: UInt64) throws(VolumeError) {
+  private func checkFreeSpace(for bytes: UInt64) throws(VolumeError) {
     guard let free = (target as? any SharedPageSpace)?.freeBytes,
       free < bytes + min(Self.reserveMax, 4 * total)
     else { return }

@@ -18,7 +18,7 @@ struct TreeStore: Sendable {
     var lsn: LSN
   }
   /// The maximum bytes that `transaction` retains between operations, so that a large one does not pin its memory.
-  private static let transactionRoomMax = 4 << 20
+  private static let retainedBytesMax = 4 << 20
   let space: any PageSpace
   let isStill: Bool
   let pageSize: Int
@@ -147,7 +147,7 @@ struct TreeStore: Sendable {
   /// Discards the changes of the current operation.
   mutating func rollback() {
     edits.removeAll(keepingCapacity: true)
-    transaction.removeAll(keepingAtMost: TreeStore.transactionRoomMax)
+    transaction.removeAll(keepingAtMost: TreeStore.retainedBytesMax)
     edited = superblock
   }
   /// Whether the current operation has changed anything.
@@ -184,7 +184,7 @@ struct TreeStore: Sendable {
     for edit in edits { cache.insert(edit.index, edit.page, lsn: lsn) }
     superblock = edited
     edits.removeAll(keepingCapacity: true)
-    transaction.removeAll(keepingAtMost: TreeStore.transactionRoomMax)
+    transaction.removeAll(keepingAtMost: TreeStore.retainedBytesMax)
     return lsn
   }
 
@@ -200,7 +200,7 @@ struct TreeStore: Sendable {
     edited = superblock
   }
   /// Whether all pages read since `beginSnapshot` are unchanged, which proves that they belong to one state.
-  mutating func isSnapshotWhole() throws(FileSystemError) -> Bool {
+  mutating func isSnapshotConsistent() throws(FileSystemError) -> Bool {
     guard !isStill else { return true }
     for page in observed where try readBytes(page.index).1 != page.lsn { return false }
     return true

@@ -110,10 +110,10 @@ public final class ViewFollower {
     overlay.rebase(on: base)
     return true
   }
-  /// Copies the files that `base` lacks and the view still has; returns false if `goesOn` has ended that early.
+  /// Copies the files that `base` lacks and the view still has; returns false if `shouldContinue` has ended that early.
   @discardableResult
-  private func keepRemovedFiles(in base: any PageSpace, most: Int, while goesOn: () -> Bool) throws(FileSystemError)
-    -> Bool
+  private func keepRemovedFiles(in base: any PageSpace, most: Int, while shouldContinue: () -> Bool)
+    throws(FileSystemError) -> Bool
   {
     guard isFollowing else {
       throw FileSystemError(
@@ -125,7 +125,7 @@ public final class ViewFollower {
       if try files.object(of: source.own) == object {
         var isComplete = true
         try overlay.keep(object, upTo: pages(VolumeFileSystem.fileSizeMax), most: most) {
-          isComplete = goesOn()
+          isComplete = shouldContinue()
           return isComplete
         }
         guard isComplete else { return false }

@@ -60,14 +60,14 @@ extension VolumeFileSystem {
   /// Returns the write with the changes of shadowed pages redirected to the shadow object.
   private func redirected(_ write: EngineWrite) throws(FileSystemError) -> EngineWrite {
     let layout = write.file.live.attributes.layout
-    guard write.prepared == nil, layout.shadow != nil, let home = layout.object,
+    guard write.prepared == nil, layout.shadow != nil, let mainObject = layout.object,
       options.plantedBug != .movedHomeOverLaterChange
     else { return write }
-    var (atHome, placed) = (MiniTransaction(pageSize: pageSize), MiniTransaction(pageSize: pageSize))
-    write.pages(home, &atHome)
+    var (unredirected, placed) = (MiniTransaction(pageSize: pageSize), MiniTransaction(pageSize: pageSize))
+    write.pages(mainObject, &unredirected)
     var locator = PageLocator(pageSize: pageSize)
     try inVolume(write.file.live) { () throws(VolumeError) in
-      try placed.append(atHome) { page throws(VolumeError) in
+      try placed.append(unredirected) { page throws(VolumeError) in
         try locator.locate(page.index, in: layout, readPage) ?? page
       }
     }
@@ -136,11 +136,11 @@ extension FileSystemCore {
     try stageCut(attributes.object, from: write.size, to: old, options.discardPagesMax, written: [])
   }
   private mutating func stage(_ prepared: PreparedPages, _ attributes: inout FileAttributes) throws(FileSystemError) {
-    if let object = prepared.object { try spare(object) }
+    if let object = prepared.object { try cancelDeletion(object) }
     switch prepared.kind {
     case .replacement(let object):
-      try doomAfterReaders(attributes.object)
-      try doomAfterReaders(attributes.shadow?.object ?? 0)
+      try queueDeletionAfterReaders(attributes.object)
+      try queueDeletionAfterReaders(attributes.shadow?.object ?? 0)
       (attributes.object, attributes.shadow) = (object, nil)
     case .addition(let shadow): attributes.shadow = shadow
     }

@@ -107,7 +107,7 @@ extension VolumeFileSystem {
     guard let object = prepared.object else { return }
     core.withLock { core in
       core.held[object] = nil
-      core.hasDoomed = true
+      core.hasQueuedDeletions = true
     }
     reclaimer.wake()
   }
@@ -134,7 +134,7 @@ extension VolumeFileSystem {
     return try change("commit") { core throws(FileSystemError) in
       try live.order.withLock { _ throws(FileSystemError) in
         let object = needsObject ? core.newObject() : 0
-        if options.plantedBug != .garbageKept { try core.doom(object) }
+        if options.plantedBug != .garbageKept { try core.queueDeletion(object) }
         var attributes = live.attributes
         if options.plantedBug != .staleTailKept { attributes.staleEnd = max(attributes.staleEnd, staleEnd) }
         try core.stageLayout(attributes, of: live)
@@ -152,26 +152,26 @@ extension VolumeFileSystem {
     defer { buffer.deallocate() }
     let end = pages(in: change.size)
     let common = min(pages(in: old.size), end)
-    var home = ObjectID(old.object)
+    var mainObject = ObjectID(old.object)
     switch prepared.kind {
     case .replacement(let object):
-      home = ObjectID(object)
+      mainObject = ObjectID(object)
       for page in 0..<common {
         try change.read(page, buffer)
         // Unchanged pages of zeros are skipped to preserve holes.
         guard change.changed.contains(page) || buffer.contains(where: { $0 != 0 }) else { continue }
-        try slices.write(PageID(object: home, index: page), UnsafeRawBufferPointer(buffer))
+        try slices.write(PageID(object: mainObject, index: page), UnsafeRawBufferPointer(buffer))
       }
     case .addition(let shadow):
       if let shadow { try send(shadow, change, buffer, &slices) }
       // Stale pages that an earlier commit left beyond the old end must not become visible.
       for page in common..<max(common, min(end, old.staleEnd)) where !change.changed.contains(page) {
-        try slices.discard(PageID(object: home, index: page))
+        try slices.discard(PageID(object: mainObject, index: page))
       }
     }
     for page in change.changed.runs(in: common..<end, ofAtMost: ShadowPages.Run.countMax).joined() {
       try change.read(page, buffer)
-      try slices.write(PageID(object: home, index: page), UnsafeRawBufferPointer(buffer))
+      try slices.write(PageID(object: mainObject, index: page), UnsafeRawBufferPointer(buffer))
     }
     guard options.plantedBug == .mapReadTooEarly else { return try slices.send() }
     lateSlices.withLock { $0 = slices.unsent }

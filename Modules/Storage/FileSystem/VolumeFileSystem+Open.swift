@@ -29,7 +29,7 @@ extension VolumeFileSystem {
   func release(_ live: LiveInode) throws(FileSystemError) {
     guard target != nil else {
       return core.withLock { core in
-        if core.live[live.inode] === live, live.state.withLock({ $0.closed() }) == 0 { core.forget(live.inode) }
+        if core.live[live.inode] === live, live.state.withLock({ $0.closed() }) == 0 { core.evict(live.inode) }
       }
     }
     // The count is decremented outside `change`, whose body may run more than once.
@@ -68,18 +68,18 @@ extension LiveInode.State {
 extension FileSystemCore {
   mutating func retain(_ inode: InodeNumber) throws(FileSystemError) -> LiveInode {
     let live = ensureLive(try attributes(inode))
-    if let at = quiet.firstIndex(of: inode) { quiet.remove(at: at) }
+    if let at = closedInodes.firstIndex(of: inode) { closedInodes.remove(at: at) }
     live.state.withLock { $0.opens += 1 }
     return live
   }
   /// Evicts an inode after its last close, unless it has since been reopened or evicted.
   mutating func retire(_ live: LiveInode) throws(FileSystemError) {
-    let (opens, arePending) = live.state.withLock { ($0.opens, $0.arePending) }
-    guard opens == 0, self.live[live.inode] === live, !quiet.contains(live.inode) else { return }
+    let (opens, hasDirtyTimes) = live.state.withLock { ($0.opens, $0.hasDirtyTimes) }
+    guard opens == 0, self.live[live.inode] === live, !closedInodes.contains(live.inode) else { return }
     let attributes = live.attributes
     let isDirectory = attributes.type == .directory
-    if isDirectory, arePending {
-      quiet.append(live.inode)
+    if isDirectory, hasDirtyTimes {
+      closedInodes.append(live.inode)
       return
     }
     do throws(FileSystemError) {
@@ -91,17 +91,17 @@ extension FileSystemCore {
         try finish()
       }
     } catch {
-      if error.isForWantOfRoom {
+      if error.isBackpressure {
         // Deleting an orphan waits for the volume. Timestamps stay in memory instead, like those of directories.
         guard attributes.links > 0 else { throw error }
         tree.refused = nil
-        quiet.append(live.inode)
+        closedInodes.append(live.inode)
         return
       }
       // The inode has no handle left, so it is evicted despite the error.
-      forget(live.inode)
+      evict(live.inode)
       throw error
     }
-    forget(live.inode)
+    evict(live.inode)
   }
 }

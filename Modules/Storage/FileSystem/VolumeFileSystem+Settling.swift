@@ -18,7 +18,7 @@ package struct EngineLease: Sendable {
 // beyond the file's end are freed. Each step is one mini-transaction that leaves the file's contents unchanged.
 extension VolumeFileSystem {
   /// The maximum number of bytes that one step merges.
-  private static let moveBytes = 256 << 10
+  private static let mergeBytes = 256 << 10
   /// The maximum number of pages that one step frees.
   private static let discardPages = 1024
 
@@ -45,7 +45,7 @@ extension VolumeFileSystem {
       var pages = MiniTransaction(pageSize: pageSize)
       do throws(FileSystemError) {
         try inVolume(live) { () throws(VolumeError) in
-          if before.shadow != nil { try moveHome(&after, into: &pages) } else { try dropStale(&after, into: &pages) }
+          if before.shadow != nil { try mergeShadow(&after, into: &pages) } else { try dropStale(&after, into: &pages) }
         }
       } catch {
         // Another thread may have completed the merge in the meantime, so that the shadow has been freed.
@@ -59,7 +59,7 @@ extension VolumeFileSystem {
     }
   }
 
-  private func moveHome(_ attributes: inout FileAttributes, into pages: inout MiniTransaction) throws(VolumeError) {
+  private func mergeShadow(_ attributes: inout FileAttributes, into pages: inout MiniTransaction) throws(VolumeError) {
     guard let shadow = attributes.shadow else { return }
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: pageSize, alignment: 16)
     defer { buffer.deallocate() }
@@ -68,7 +68,7 @@ extension VolumeFileSystem {
     while let run = try locator.run(from: next, in: shadow, readPage) {
       next = max(next, run.pages.lowerBound)
       guard next < shadow.live.upperBound else { break }
-      guard pages.byteCount < min(Self.moveBytes, Int(options.writeBytesMax.value)) else {
+      guard pages.byteCount < min(Self.mergeBytes, Int(options.writeBytesMax.value)) else {
         attributes.shadow?.live = next..<shadow.live.upperBound
         return
       }
@@ -118,7 +118,7 @@ extension FileSystemCore {
       guard attributes.layout == before.layout, attributes.staleEnd == before.staleEnd else { return nil }
       (attributes.shadow, attributes.staleEnd) = (after.shadow, after.staleEnd)
       tree.transaction.append(pages) { $0 }
-      if after.shadow == nil, let shadow = before.shadow { try doomAfterReaders(shadow.object) }
+      if after.shadow == nil, let shadow = before.shadow { try queueDeletionAfterReaders(shadow.object) }
       try stageLayout(attributes, of: live)
       return try live.cut { () throws(FileSystemError) in try finish() }
     }

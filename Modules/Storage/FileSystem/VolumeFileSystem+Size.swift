@@ -182,7 +182,7 @@ extension FileSystemCore {
       let found = try ranges(object, from: (size + page - 1) / page, to: (old + page - 1) / page)
       let pages = found.reduce(0) { $0 + $1.count }
       if size == 0, pages > options.discardPagesSmall {
-        try doom(object)
+        try queueDeletion(object)
         attributes.object = 0
       } else {
         // Pages are freed from the end, up to the limit of one mini-transaction.

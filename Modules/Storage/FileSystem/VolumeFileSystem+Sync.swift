@@ -32,7 +32,7 @@ extension VolumeFileSystem {
   private func beginSync(_ file: OpenFile, _ kind: SyncKind) throws(FileSystemError) -> LiveInode? {
     let live = try file.check("sync", self)
     guard target != nil else { return nil }
-    if kind == .all, live.state.withLock({ $0.arePending }) {
+    if kind == .all, live.state.withLock({ $0.hasDirtyTimes }) {
       try change("sync") { core throws(FileSystemError) in
         try live.order.withLock { _ throws(FileSystemError) in
           if core.live[live.inode] === live, try core.stageTimesTogether(live) { try core.finish() }
@@ -58,7 +58,7 @@ extension VolumeFileSystem {
     try change("sync") { core throws(FileSystemError) -> LSN in
       _ = try core.attributes(inode)
       if let live = core.live[inode], try core.stageTimesTogether(live) { try core.finish() }
-      return core.live[inode].map { live in live.state.withLock { $0.last } } ?? core.lastForgotten
+      return core.live[inode].map { live in live.state.withLock { $0.last } } ?? core.lastEvicted
     }
   }
   /// Blocks until all completed operations are durable, including their timestamps.
@@ -76,8 +76,8 @@ extension VolumeFileSystem {
     let last = try change("syncAll") { core throws(FileSystemError) -> LSN in
       // The inodes are written in key order, and in batches because the size of a mini-transaction is limited.
       let inodes = core.live.keys.sorted()
-      for first in stride(from: 0, to: inodes.count, by: FileSystemCore.quietMax) {
-        try core.writeTimes(of: Array(inodes[first..<min(first + FileSystemCore.quietMax, inodes.count)]))
+      for first in stride(from: 0, to: inodes.count, by: FileSystemCore.closedMax) {
+        try core.writeTimes(of: Array(inodes[first..<min(first + FileSystemCore.closedMax, inodes.count)]))
       }
       return core.lastCommit
     }

@@ -180,9 +180,9 @@ public final class VolumeFileSystem: Sendable {
         let (result, doomed) = try core.withLock { core throws(FileSystemError) -> (T, Bool) in
           core.tree.operation = operation
           do throws(FileSystemError) {
-            try core.trimQuiet()
+            try core.evictClosedInodes()
             let result = try body(&core)
-            return (result, core.hasDoomed)
+            return (result, core.hasQueuedDeletions)
           } catch {
             core.rollback()
             refused = core.tree.refused.take()
@@ -192,7 +192,7 @@ public final class VolumeFileSystem: Sendable {
         if doomed, !isReclaiming { reclaimer.wake() }
         return result
       } catch {
-        guard error.isForWantOfRoom, let refused else { throw error }
+        guard error.isBackpressure, let refused else { throw error }
         try waitForRoom(for: refused, on: target, operation)
       }
     }
@@ -216,11 +216,11 @@ public final class VolumeFileSystem: Sendable {
         do throws(FileSystemError) {
           try core.tree.beginSnapshot()
           let result = try body(&core)
-          if try core.tree.isSnapshotWhole() { return result }
+          if try core.tree.isSnapshotConsistent() { return result }
         } catch {
           // The error may result from reading pages of two different states.
           guard error.code != .volume else { throw error }
-          if try core.tree.isSnapshotWhole() { throw error }
+          if try core.tree.isSnapshotConsistent() { throw error }
         }
       }
       throw FileSystemError(
