@@ -32,12 +32,12 @@ package struct FetchedBytes: Sendable {
   private var lacking: [DiskRange] = []
   /// The remaining memory budget, in bytes.
   private var room: Int
-  var indexes: IndexAnswers
+  var indexes: IndexResults
 
   /// Creates an empty buffer with a budget of `room` bytes; with a budget of 0, the stores read synchronously.
   package init(room: Int) {
     self.room = room
-    indexes = IndexAnswers(from: room > 0 ? .jobs : .disk)
+    indexes = IndexResults(from: room > 0 ? .jobs : .disk)
   }
 
   /// Whether a disk range or an index result was missing in the current run of the operation.
@@ -67,7 +67,7 @@ package struct FetchedBytes: Sendable {
   /// Returns the index queries for the next job.
   ///
   /// If there are any, the missing disk ranges are discarded, because the results may show that others are needed.
-  mutating func takeQuestions() -> [IndexAnswers.Key] {
+  mutating func takeQueries() -> [IndexResults.Key] {
     guard !indexes.lacking.isEmpty else { return [] }
     for place in lacking { room += place.length }
     lacking.removeAll()
@@ -104,5 +104,5 @@ package struct FetchedBytes: Sendable {
   }
 
   /// Discards the disk ranges that have been freed, whether or not their job has completed.
-  mutating func forget(where isGivenUp: (DiskRange) -> Bool) { pieces.removeAll { isGivenUp($0.place) } }
+  mutating func forget(where isFreed: (DiskRange) -> Bool) { pieces.removeAll { isFreed($0.place) } }
 }

@@ -40,7 +40,7 @@ struct IncomingBaseline: Sendable {
         (isOutdated, isDone) = (true, true)
         return
       }
-      drops = absentees(in: store.pages, listed: listed)
+      drops = unlistedPages(in: store.pages, listed: listed)
       hasDrops = true
     }
     while position < pages.count {
@@ -80,7 +80,7 @@ struct IncomingBaseline: Sendable {
   }
 
   /// Returns the local pages in the covered range that the source did not list, because they have been discarded.
-  private func absentees(in store: borrowing PageStore, listed limit: Int) -> [PageID] {
+  private func unlistedPages(in store: borrowing PageStore, listed limit: Int) -> [PageID] {
     guard store.pageCount(of: group) > 0 else { return [] }
     var result: [PageID] = []
     var listed: [PageID] = []

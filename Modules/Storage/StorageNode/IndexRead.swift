@@ -5,7 +5,7 @@ import BorealisWire
 /// A query to the index of one sealed log chunk.
 ///
 /// A sealed chunk never changes, so the result stays valid.
-enum IndexQuestion: Hashable, Sendable {
+enum IndexQuery: Hashable, Sendable {
   /// All records of a page, including void ones.
   case page(ProtectionGroupID, PageID)
   /// The first records of a group above an LSN.
@@ -21,7 +21,7 @@ enum IndexQuestion: Hashable, Sendable {
 /// The value is self-contained, so a read job can perform it without holding the node's lock.
 struct IndexRead: Sendable {
   /// The reason why the queries have no results.
-  enum Trouble: Sendable {
+  enum ReadFailure: Sendable {
     /// The index and some records are corrupt, so it is unknown which records are missing.
     case lostRecords
     /// The disk has failed.
@@ -30,8 +30,8 @@ struct IndexRead: Sendable {
 
   let sequence: UInt64
   /// Whether the node has already handled a loss of records in this chunk, so that a partial index is acceptable.
-  let isLossHeeded: Bool
-  let questions: [IndexQuestion]
+  let isLossHandled: Bool
+  let questions: [IndexQuery]
   private let identity: StoreIdentity
   /// The byte range of the chunk's flush blocks in the log file.
   private let blocks: Range<UInt64>
@@ -46,13 +46,13 @@ struct IndexRead: Sendable {
   private(set) var hasReadIndex = false
   /// Whether the index was corrupt and has been rebuilt from the records.
   private(set) var isRebuilt = false
-  private(set) var trouble: Trouble?
+  private(set) var fault: ReadFailure?
   private var answers: [[RecordEntry]] = []
 
   /// Creates a read for the chunk at offset `base` of the log file, whose index is at offset `position`.
-  init(_ chunk: LogStore.Chunk, base: UInt64, position: UInt64, identity: StoreIdentity, questions: [IndexQuestion]) {
+  init(_ chunk: LogStore.Chunk, base: UInt64, position: UInt64, identity: StoreIdentity, questions: [IndexQuery]) {
     sequence = chunk.sequence
-    isLossHeeded = chunk.isLossHeeded
+    isLossHandled = chunk.isLossHandled
     blocks = base..<(base + UInt64(chunk.used))
     flushes = chunk.flushes
     records = chunk.recordCount
@@ -64,7 +64,7 @@ struct IndexRead: Sendable {
 
   /// Returns the result of `questions[k]`.
   func answer(_ k: Int) -> Result<[RecordEntry], StorageBackendError> {
-    switch trouble {
+    switch fault {
     case nil: .success(hasReadIndex ? answers[k] : [])
     case .failed(let error): .failure(error)
     case .lostRecords:
@@ -78,7 +78,7 @@ struct IndexRead: Sendable {
     if !questions.contains(.all) { index = nil }
   }
 
-  mutating func fail(with error: StorageBackendError) { trouble = .failed(error) }
+  mutating func fail(with error: StorageBackendError) { fault = .failed(error) }
 
   /// Reads the index and evaluates the queries, unless the Bloom filter excludes all requested pages.
   mutating func perform(on backend: any StorageBackend) {
@@ -87,11 +87,11 @@ struct IndexRead: Sendable {
       hasReadIndex = true
       var entries = try readEntries(backend)
       if entries == nil { entries = try rebuildEntries(backend) }
-      guard let entries else { return trouble = .lostRecords }
+      guard let entries else { return fault = .lostRecords }
       let whole = SealedIndex(entries)
       answers = questions.map(whole.answer)
       index = whole
-    } catch { trouble = .failed(error) }
+    } catch { fault = .failed(error) }
   }
 
   private mutating func needsIndex(_ backend: any StorageBackend) throws(StorageBackendError) -> Bool {
@@ -136,7 +136,7 @@ struct IndexRead: Sendable {
       backend, base: blocks.lowerBound, size: blocks.count, sequence: sequence, identity: identity, bug: nil
     ) { rebuilt.insert(RecordEntry($0, position: $1)) }
     let isWhole = scan.damaged.isEmpty && !scan.isTorn && scan.flushes >= flushes
-    guard isWhole || isLossHeeded else { return nil }
+    guard isWhole || isLossHandled else { return nil }
     let entries = rebuilt.sorted()
     filter = PageFilter(entries)
     isRebuilt = true
@@ -146,7 +146,7 @@ struct IndexRead: Sendable {
 
 extension SealedIndex {
   /// Returns the records that match a query, in LSN order.
-  fileprivate func answer(_ question: IndexQuestion) -> [RecordEntry] {
+  fileprivate func answer(_ question: IndexQuery) -> [RecordEntry] {
     var found: [RecordEntry] = []
     switch question {
     case .page(let group, let page):

@@ -224,7 +224,7 @@ extension LogStore {
     spareIndex = nil
     swap(&open, &index)
     let groups = open.summary()
-    highest = noteHighest(groups)
+    highest = mergedHighestLSNs(groups)
     let saved = open.savedBytes(pageSize: configuration.pageSize)
     chunks.append(
       Chunk(

@@ -29,9 +29,9 @@ extension LogStore {
   ///
   /// If the chunk has lost an unknown set of records, the query throws until `heedLoss` has reported that loss.
   mutating func ask(
-    _ question: IndexQuestion, of i: Int, _ answers: inout IndexAnswers
+    _ question: IndexQuery, of i: Int, _ answers: inout IndexResults
   ) throws(StorageBackendError) -> [RecordEntry]? {
-    let key = IndexAnswers.Key(sequence: chunks[i].sequence, question: question)
+    let key = IndexResults.Key(sequence: chunks[i].sequence, question: question)
     if let known = answers.known[key] { return try known.get() }
     if chunks[i].isUnreadable || answers.source == .nowhere {
       throw StorageBackendError(
@@ -48,7 +48,7 @@ extension LogStore {
   }
 
   /// Returns the reads that evaluate these queries, one for each chunk, oldest first.
-  func indexReads(for keys: [IndexAnswers.Key]) -> [IndexRead] {
+  func indexReads(for keys: [IndexResults.Key]) -> [IndexRead] {
     var reads: [IndexRead] = []
     for i in chunks.indices {
       let sequence = chunks[i].sequence
@@ -57,7 +57,7 @@ extension LogStore {
     }
     return reads
   }
-  private func indexRead(_ i: Int, _ questions: [IndexQuestion]) -> IndexRead {
+  private func indexRead(_ i: Int, _ questions: [IndexQuery]) -> IndexRead {
     let base = UInt64(chunks[i].slot) * UInt64(chunkSize)
     return IndexRead(
       chunks[i], base: base, position: base + UInt64(indexOffset(chunks[i])), identity: identity, questions: questions)
@@ -68,12 +68,12 @@ extension LogStore {
   /// Returns false if the read is outdated, because the chunk was retired or a loss in it was handled meanwhile.
   @discardableResult mutating func take(_ read: IndexRead) -> Bool {
     guard let i = chunks.firstIndex(where: { $0.sequence == read.sequence }),
-      chunks[i].isLossHeeded == read.isLossHeeded
+      chunks[i].isLossHandled == read.isLossHandled
     else { return false }
     if read.hasReadIndex { indexesRead += 1 }
     if read.isRebuilt { rebuiltIndexes += 1 }
     if let filter = read.filter { chunks[i].filter = filter }
-    switch read.trouble {
+    switch read.fault {
     case .lostRecords: if !losses.contains(read.sequence) { losses.append(read.sequence) }
     case .failed(let error): chunks[i].isUnreadable = error.code == .inputOutput && !losses.contains(read.sequence)
     case nil:
@@ -91,7 +91,7 @@ extension LogStore {
   package mutating func heedLoss() -> [ProtectionGroupID]? {
     while let sequence = losses.popLast() {
       guard let i = chunks.firstIndex(where: { $0.sequence == sequence }) else { continue }
-      chunks[i].isLossHeeded = true
+      chunks[i].isLossHandled = true
       // Another job may have cached the index while it was intact, and that copy still lists the lost records.
       chunks[i].loaded = nil
       return chunks[i].groups.map(\.group)

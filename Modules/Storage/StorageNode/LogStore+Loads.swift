@@ -19,7 +19,7 @@ struct LoadSlots: Sendable {
 
   var isLoading = false
   /// The number of consecutive checks, about one per second, that found few or no appends.
-  var quietLooks = 0
+  var idleChecks = 0
   /// The amount flushed since the last check.
   var recent = (bytes: 0, flushes: 0)
   var keptCount = 0
@@ -36,38 +36,38 @@ extension LogStore {
 
   private func areLarge(flushes: Int, bytes: Int) -> Bool { flushes > 0 && bytes / flushes >= chunkSize / 512 }
   /// Returns whether a chunk has the large flushes and large records of a bulk load.
-  func isOfLoad(used: Int, flushes: UInt32, records: Int) -> Bool {
+  func isBulkLoad(used: Int, flushes: UInt32, records: Int) -> Bool {
     areLarge(flushes: Int(flushes), bytes: used) && used >= chunkSize / 2
       && used / max(1, records) >= configuration.pageSize / 3
   }
   /// Decides from the chunk that has just filled up whether the next one belongs to a bulk load.
   mutating func noteFull(_ chunk: Active) {
     loads.isLoading =
-      diskRoom == .enough && isOfLoad(used: chunk.used, flushes: chunk.flushes, records: chunk.written)
+      freeSpace == .enough && isBulkLoad(used: chunk.used, flushes: chunk.flushes, records: chunk.written)
       && index.entries.reduce(0) { $0 + ($1.kind == .image ? Int($1.length) : 0) } >= chunk.used / 2
   }
   /// The bytes by which the compressed images in the log are smaller than their pages.
   var savedBytes: Int { chunks.reduce(index.savedBytes(pageSize: configuration.pageSize)) { $0 + $1.savedBytes } }
   /// Checks whether a bulk load has ended and whether the log is idle; it is called about once a second.
-  mutating func lookAtLoad() {
-    if diskRoom != .enough || !areLarge(flushes: loads.recent.flushes, bytes: loads.recent.bytes) {
+  mutating func checkBulkLoad() {
+    if freeSpace != .enough || !areLarge(flushes: loads.recent.flushes, bytes: loads.recent.bytes) {
       loads.isLoading = false
     }
-    loads.quietLooks = loads.recent.bytes < chunkSize / 64 ? loads.quietLooks + 1 : 0
+    loads.idleChecks = loads.recent.bytes < chunkSize / 64 ? loads.idleChecks + 1 : 0
     loads.recent = (0, 0)
     // An idle log keeps one free slot, so that the next commits do not wait for preallocation.
-    while isQuiet, diskRoom == .enough, freeSlots.count > 1 {
+    while isQuiet, freeSpace == .enough, freeSlots.count > 1 {
       let slot = freeSlots.removeFirst()
       emptied.removeAll { $0 == slot }
       loads.vacated.append(slot)
     }
   }
   /// Whether the node has been nearly idle for five checks.
-  var isQuiet: Bool { loads.quietLooks >= 5 }
+  var isQuiet: Bool { loads.idleChecks >= 5 }
   /// Whether to close a cold chunk early after a bulk load, because each small commit to it would allocate disk space.
   var leavesColdSlot: Bool {
     guard let active, active.isCold, active.flushes > 0 else { return false }
-    return !loads.isLoading && !freeSlots.isEmpty && fullness < StorageNodeLimits.foldingLogFullness
+    return !loads.isLoading && !freeSlots.isEmpty && fullness < StorageNodeLimits.urgentLogFullness
   }
 
   /// Returns a slot for the next chunk of a bulk load, or nil if the chunk should take an ordinary slot.
@@ -109,7 +109,7 @@ extension LogStore {
     if isKept(slot) { loads.keptCount -= 1 }
     slotSequence[Int(slot)] = 0
     // On a nearly full disk, a short log takes the slot with its space, because it may be unable to allocate another.
-    guard diskRoom == .enough || ownSlots > 4 else { return giveSlot(slot) }
+    guard freeSpace == .enough || ownSlots > 4 else { return freeSlot(slot) }
     loads.vacated.append(slot)
   }
 

@@ -45,7 +45,7 @@ extension LogStore {
         touch(i)
         loaded.collect(group, after: after, through: through, limit: limit, void: void, into: &entries)
       } else {
-        let question = IndexQuestion.span(group, after: after < low ? .zero : after, limit: limit, void: void)
+        let question = IndexQuery.span(group, after: after < low ? .zero : after, limit: limit, void: void)
         // This chunk's result determines whether the following chunks are needed.
         guard let found = try ask(question, of: i, &fetched.indexes) else { return }
         entries += found.prefix { $0.lsn <= through }
@@ -75,7 +75,7 @@ extension LogStore {
 
   private mutating func collect(
     _ group: ProtectionGroupID, _ page: PageID, after: LSN, through: LSN, excluding: UInt64?,
-    into entries: inout [RecordEntry], _ answers: inout IndexAnswers
+    into entries: inout [RecordEntry], _ answers: inout IndexResults
   ) throws(StorageBackendError) {
     let start = entries.count
     let hash = pageHash(group, page)
@@ -135,7 +135,7 @@ extension LogStore {
   }
 
   private mutating func last(
-    inChunk i: Int, of group: ProtectionGroupID, atOrBelow lsn: LSN, _ answers: inout IndexAnswers
+    inChunk i: Int, of group: ProtectionGroupID, atOrBelow lsn: LSN, _ answers: inout IndexResults
   ) throws(StorageBackendError) -> RecordEntry? {
     if let open = chunks[i].open { return void.lastKept(atOrBelow: lsn) { open.last(of: group, atOrBelow: $0) } }
     guard let loaded = chunks[i].loaded else {

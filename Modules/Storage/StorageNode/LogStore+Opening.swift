@@ -18,12 +18,13 @@ extension LogStore {
     slotSequence = [UInt64](repeating: 0, count: slotCount)
     for sealed in state.chunks {
       slotSequence[Int(sealed.slot)] = sealed.sequence
-      highest = noteHighest(sealed.groups)
+      highest = mergedHighestLSNs(sealed.groups)
       chunks.append(
         Chunk(
           sequence: sealed.sequence, slot: sealed.slot, used: Int(sealed.usedBytes), flushes: sealed.flushCount,
           groups: sealed.groups, recordCount: Int(sealed.recordCount),
-          isCold: isOfLoad(used: Int(sealed.usedBytes), flushes: sealed.flushCount, records: Int(sealed.recordCount))))
+          isCold: isBulkLoad(
+            used: Int(sealed.usedBytes), flushes: sealed.flushCount, records: Int(sealed.recordCount))))
     }
     for slot in 0..<UInt32(kept.slotCount) where kept.bytes(in: slot) > 0 && slotSequence[Int(slot)] == 0 {
       if configuration.plantedBug != .forgetKeptChunks { keep(slot) }

@@ -85,7 +85,7 @@ extension LogStore {
     } else if chunk.isCold {
       vacate(chunk.slot)
     } else {
-      giveSlot(chunk.slot)
+      freeSlot(chunk.slot)
     }
     isBlocked = false
   }

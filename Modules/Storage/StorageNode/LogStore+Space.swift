@@ -3,7 +3,7 @@ import BorealisStorageBackend
 import BorealisWire
 
 /// The level of free space on a node's disk.
-enum DiskRoom: Sendable {
+enum FreeSpaceLevel: Sendable {
   case enough
   /// The free space is less than half of `logLimit`.
   case little
@@ -18,7 +18,7 @@ extension LogStore {
   /// for the next chunk.
   mutating func endChunkForDiscards() {
     guard flight == nil, let active, active.flushes > 0, !freeSlots.isEmpty,
-      fullness < StorageNodeLimits.foldingLogFullness
+      fullness < StorageNodeLimits.urgentLogFullness
     else { return }
     // Only the records added since the last call are counted.
     if discards.chunk != active.sequence { discards = (active.sequence, 0, 0) }
@@ -31,9 +31,9 @@ extension LogStore {
   }
 
   /// The number of free slots that keep their disk space while the disk is nearly full.
-  private var slotsKept: Int { diskRoom == .little ? 1 : 0 }
+  private var slotsKept: Int { freeSpace == .little ? 1 : 0 }
   /// Whether free slots should release their disk space.
-  var wantsEmptying: Bool { diskRoom != .enough && emptying.isEmpty && !slotsToEmpty.isEmpty }
+  var wantsEmptying: Bool { freeSpace != .enough && emptying.isEmpty && !slotsToEmpty.isEmpty }
   private var slotsToEmpty: [UInt32] {
     // The lowest slots keep their space, because they are used first.
     Array(freeSlots.filter { !emptied.contains($0) }.dropLast(slotsKept))
@@ -47,7 +47,7 @@ extension LogStore {
   }
   mutating func endEmptying(succeeded: Bool) {
     guard !emptying.isEmpty else { return }
-    for slot in emptying { giveSlot(slot) }
+    for slot in emptying { freeSlot(slot) }
     // A failed release is not retried, because the space is used again when the slot is reused.
     emptied += emptying
     emptying = []
@@ -57,11 +57,11 @@ extension LogStore {
   /// Whether the remaining disk space is reserved for coalescing.
   ///
   /// It is not reserved while nothing can be coalesced, because a large mini-transaction must fit in the log entirely.
-  var leavesRoom: Bool { diskRoom != .enough && isBeingFolded }
+  var reservesSpace: Bool { freeSpace != .enough && isBeingCoalesced }
   /// The number of slots that appends may use now.
   ///
   /// While space is reserved for coalescing, this is one less than the slots that have disk space, but at least four.
   var slotsForAppendsNow: Int {
-    leavesRoom ? min(slotsForAppends, max(4, ownSlots - emptied.count - emptying.count - 1)) : slotsForAppends
+    reservesSpace ? min(slotsForAppends, max(4, ownSlots - emptied.count - emptying.count - 1)) : slotsForAppends
   }
 }

@@ -60,7 +60,7 @@ package struct LogStore: ~Copyable, Sendable {
     /// The value of `useCounter` at the last use, for LRU eviction.
     var lastUse: UInt64 = 0
     /// Whether the chunk has lost records and the node has lowered the affected SCLs.
-    var isLossHeeded = false
+    var isLossHandled = false
     /// Whether I/O errors prevent reading both the index and the records.
     ///
     /// Lookups then fail immediately, because each retry would read the whole chunk.
@@ -114,9 +114,9 @@ package struct LogStore: ~Copyable, Sendable {
   var reservedSlots = 0
   /// The value of `reservedSlots` after the current preallocation.
   var reservedSlotsToBe = 0
-  var diskRoom = DiskRoom.enough
+  var freeSpace = FreeSpaceLevel.enough
   /// Whether coalescing is in progress or can start, and will therefore free log space.
-  var isBeingFolded = false
+  var isBeingCoalesced = false
   /// The free slots whose disk space has been released, and those whose space is being released.
   var (emptied, emptying): ([UInt32], [UInt32]) = ([], [])
   var loads = LoadSlots()
@@ -287,7 +287,7 @@ package struct LogStore: ~Copyable, Sendable {
     return reach
   }
 
-  func noteHighest(_ groups: [ChunkGroup]) -> [(group: ProtectionGroupID, lsn: LSN)] {
+  func mergedHighestLSNs(_ groups: [ChunkGroup]) -> [(group: ProtectionGroupID, lsn: LSN)] {
     var result = highest
     for group in groups {
       if let i = result.firstIndex(where: { $0.group == group.group }) {
@@ -327,7 +327,7 @@ package struct LogStore: ~Copyable, Sendable {
     return UInt32(slotCount - 1)
   }
   /// Adds a slot to the free list.
-  mutating func giveSlot(_ slot: UInt32) {
+  mutating func freeSlot(_ slot: UInt32) {
     slotSequence[Int(slot)] = 0
     ensure(!freeSlots.contains(slot), "a slot of the log was freed twice")
     let at = freeSlots.firstIndex { $0 < slot } ?? freeSlots.count
@@ -338,7 +338,8 @@ package struct LogStore: ~Copyable, Sendable {
   /// Without preallocation, every flush to the chunk would extend the file.
   var wantsReserve: Bool { reserving == nil && (wantsSlot || reservedSlots < slotCount) }
   private var wantsSlot: Bool {
-    freeSlots.isEmpty && emptying.isEmpty && !loads.isLoading && ownSlots < (leavesRoom ? min(slotsMax, 5) : slotsMax)
+    freeSlots.isEmpty && emptying.isEmpty && !loads.isLoading
+      && ownSlots < (reservesSpace ? min(slotsMax, 5) : slotsMax)
   }
   /// Returns the operations that preallocate all slots, and one more slot if none is free.
   mutating func beginReserve() -> [StorageOperation] {
@@ -361,7 +362,7 @@ package struct LogStore: ~Copyable, Sendable {
   }
   /// Ends the preallocation; the slots are usable even if it failed, but writes to them may then run out of space.
   mutating func endReserve() {
-    if let slot = reserving { giveSlot(slot) }
+    if let slot = reserving { freeSlot(slot) }
     reserving = nil
     reservedSlots = max(reservedSlots, reservedSlotsToBe)
     isBlocked = false

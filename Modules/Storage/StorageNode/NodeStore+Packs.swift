@@ -41,7 +41,7 @@ struct PagePack: Sendable {
 
 extension NodeStore {
   /// Whether new versions go to packs.
-  var usesPacks: Bool { configuration.packsPages && log.diskRoom == .enough }
+  var usesPacks: Bool { configuration.packsPages && log.freeSpace == .enough }
   /// Returns whether the staged versions are too few to be worth a write and a frame of the journal.
   ///
   /// It returns false if none was added since the last call, because the next one may not fit.
@@ -99,7 +99,7 @@ extension NodeStore {
     guard let slot = pack.slot, pack.bytes.isEmpty else { return }
     pack.bytes = []
     let dead = pack.offset - pages.kept.bytes(in: slot)
-    if dead >= max(pack.offset / 3, log.chunkSize / 16) || log.diskRoom != .enough { closePack() }
+    if dead >= max(pack.offset / 3, log.chunkSize / 16) || log.freeSpace != .enough { closePack() }
   }
   private mutating func closePack() {
     guard let slot = pack.slot, pack.bytes.isEmpty, pages.flight == nil else { return }

@@ -199,7 +199,7 @@ extension PageStore {
   ///
   /// On a nearly full disk, every free slot is released, because pages that were removed together need not be adjacent.
   mutating func beginRelease() -> [StorageOperation] {
-    let least = hasLittleRoom ? 1 : ((64 << 10) + slotSize - 1) / slotSize
+    let least = isDiskNearlyFull ? 1 : ((64 << 10) + slotSize - 1) / slotSize
     var operations: [StorageOperation] = []
     if table.trim(least: least) {
       operations.append(.truncate(.pages, to: UInt64(table.slotCount) * UInt64(slotSize)))

@@ -59,8 +59,8 @@ package struct PageStore: ~Copyable, Sendable {
   /// The versions that the job in progress installs, and the slots that it frees.
   var flight: (installs: [InstalledPage], frees: [UInt32])?
   /// Whether the disk is nearly full.
-  var hasLittleRoom = false {
-    didSet { if hasLittleRoom, !oldValue { table.lookAtFreeSlotsAgain() } }
+  var isDiskNearlyFull = false {
+    didSet { if isDiskNearlyFull, !oldValue { table.rescanFreeSlots() } }
   }
 
   /// The maximum bytes of images in one job.

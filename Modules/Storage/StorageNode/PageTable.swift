@@ -291,7 +291,7 @@ struct PageTable: Sendable {
     return true
   }
   /// Counts all free slots as newly freed, because a nearly full disk makes even short runs worth releasing.
-  mutating func lookAtFreeSlotsAgain() { freedSlots = freeSlots.count }
+  mutating func rescanFreeSlots() { freedSlots = freeSlots.count }
   /// Returns runs of at least `least` free slots of which some still take disk space, and marks them as released.
   ///
   /// A run can include the slots of versions that are stored in the log file. The search stops after `limit` runs or

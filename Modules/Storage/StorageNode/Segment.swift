@@ -139,7 +139,7 @@ struct Segment: Sendable {
   }
 
   /// Returns whether the node is only in the pending quorum rule of a transition that waits for its new members.
-  func isComing(_ node: NodeID) -> Bool {
+  func isJoining(_ node: NodeID) -> Bool {
     guard let pending = configuration.pending, configuration.hydrationTarget < .max,
       let index = configuration.index(of: node)
     else { return false }
@@ -157,7 +157,7 @@ struct Segment: Sendable {
   }
 
   /// Records the status that a peer has reported.
-  mutating func heard(from node: NodeID, _ status: SegmentStatus) {
+  mutating func recordStatus(from node: NodeID, _ status: SegmentStatus) {
     for i in peers.indices where peers[i].node == node {
       peers[i].scl = status.scl
       peers[i].gcPoint = status.gcPoint

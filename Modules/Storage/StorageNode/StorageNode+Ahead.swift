@@ -75,12 +75,12 @@ extension StorageNode {
 
   /// Starts counting the changes in sealed chunks, unless coalescing is retiring them or commits have priority.
   mutating func startRecountIfNeeded() {
-    guard !store.log.recount.chunks.isEmpty, !store.log.isBeingFolded, !letsCommitsGoFirst else { return }
+    guard !store.log.recount.chunks.isEmpty, !store.log.isBeingCoalesced, !defersCoalescing else { return }
     store.log.recount.isRunning = true
   }
 
   /// Requeues the pages that had unsettled records, or more records than one version covers.
-  mutating func lookAgainAtPages() {
+  mutating func requeueUnsettledPages() {
     for key in unsettledPages { store.log.noteBusy(key) }
     unsettledPages.removeAll(keepingCapacity: true)
   }
@@ -172,7 +172,7 @@ extension StorageNode {
 
   /// Returns the LSN of the newest version from which a read at `bound` can start, but at least the GC point.
   private func newestVersion(_ i: Int, _ id: PageID, atOrBelow bound: LSN) -> LSN {
-    let folded = max(segments[i].gcPoint, store.pages.version(segments[i].group, id) ?? .zero)
-    return aheadVersion(i, id, after: folded, atOrBelow: bound) ?? folded
+    let coalesced = max(segments[i].gcPoint, store.pages.version(segments[i].group, id) ?? .zero)
+    return aheadVersion(i, id, after: coalesced, atOrBelow: bound) ?? coalesced
   }
 }

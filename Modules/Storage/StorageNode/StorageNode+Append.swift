@@ -28,9 +28,9 @@ extension StorageNode {
   mutating func receiveAppend(
     _ header: MessageHeader, vdl: LSN, minReadPoint: LSN, _ batch: RecordBatch, into out: inout [Outgoing]
   ) {
-    guard let i = hear(header, vdl: vdl, minReadPoint: minReadPoint, into: &out) else { return }
-    if let trouble = diskTrouble {
-      reject(header, trouble.isFull ? .diskFull : .diskFailed, into: &out)
+    guard let i = acceptWriterState(header, vdl: vdl, minReadPoint: minReadPoint, into: &out) else { return }
+    if let fault = logFailure {
+      reject(header, fault.isFull ? .diskFull : .diskFailed, into: &out)
       return
     }
     guard hasRoom(for: batch.range.count) else {
@@ -49,12 +49,12 @@ extension StorageNode {
   mutating func receiveAdvance(
     _ header: MessageHeader, vdl: LSN, minReadPoint: LSN, into out: inout [Outgoing]
   ) {
-    guard let i = hear(header, vdl: vdl, minReadPoint: minReadPoint, into: &out) else { return }
+    guard let i = acceptWriterState(header, vdl: vdl, minReadPoint: minReadPoint, into: &out) else { return }
     ack(i, into: &out)
   }
 
   /// Checks the membership epoch of a writer's message, records its VDL and PGMRPL, and returns the segment's index.
-  private mutating func hear(
+  private mutating func acceptWriterState(
     _ header: MessageHeader, vdl: LSN, minReadPoint: LSN, into out: inout [Outgoing]
   ) -> Int? {
     guard let i = segment(for: header, into: &out) else { return nil }
@@ -147,7 +147,7 @@ extension StorageNode {
     staged.append(PendingBatch(ticket: ticket, group: group, epoch: epoch, bytes: range.count))
     stagedBytes += range.count
     appendedBytes += range.count
-    foldCredit = min(foldCredit + count * logExcess, StorageNodeLimits.foldCreditMax)
+    coalescingCredit = min(coalescingCredit + count * logExcess, StorageNodeLimits.coalescingCreditMax)
     if epoch == nil { counters.recordsPulled += UInt64(count) } else { counters.recordsAppended += UInt64(count) }
     return true
   }

@@ -16,16 +16,16 @@ extension StorageNode {
   /// Begins a copy, unless one is in progress or the node has reached its limit of concurrent copies.
   mutating func hydrate(_ i: Int, from source: NodeID, now: Instant, into out: inout [Outgoing]) {
     guard segments[i].hydration == nil else { return noteAlternative(i, source) }
-    guard diskTrouble == nil, let suited = canServe(source, i) ? source : nextSource(i, after: source) else { return }
+    guard logFailure == nil, let suited = canServe(source, i) ? source : nextSource(i, after: source) else { return }
     copyMeter.add(now: now)
-    guard segments[i].kind == .tail || hasRoomForCopy else { return }
+    guard segments[i].kind == .tail || canStartCopy else { return }
     let start = mayCoalesceForCopy(i, now: now) ? segments[i].gcPoint : nil
     segments[i].hydration = Segment.Hydration(source: suited, coalescedThrough: start)
     guard start != nil else { return requestBaseline(i, now: now, into: &out) }
     if !coalescingForCopy.contains(segments[i].group) { coalescingForCopy.append(segments[i].group) }
   }
 
-  private var hasRoomForCopy: Bool {
+  private var canStartCopy: Bool {
     segments.count { $0.hydration?.lacksSource == false } < StorageNodeLimits.copiesMax
   }
 
@@ -67,7 +67,7 @@ extension StorageNode {
     endHydration(i)
     // This also applies before the first reply, because a recovery may name an unreachable source again. If the copy is
     // no longer needed, the first reply ends it.
-    guard diskTrouble == nil, let source = copy.alternative ?? nextSource(i, after: copy.source) else { return }
+    guard logFailure == nil, let source = copy.alternative ?? nextSource(i, after: copy.source) else { return }
     segments[i].hydration = Segment.Hydration(source: source, lacksSource: !copy.isSourceBusy)
     requestBaseline(i, now: now, into: &out)
   }

@@ -25,17 +25,17 @@ extension StorageNode {
   private var isCleaningUrgent: Bool {
     let live = cleansToPacks ? store.pages.kept.bytes : store.pages.kept.pages * store.pages.pageSize
     let dead = store.log.loads.keptCount * store.log.chunkSize - live
-    return store.log.diskRoom == .enough && dead > max(live, Int(clamping: configuration.logLimit / 2))
+    return store.log.freeSpace == .enough && dead > max(live, Int(clamping: configuration.logLimit / 2))
   }
 
   /// Selects the kept chunk with the fewest live bytes, if cleaning is due.
   ///
   /// - Parameter isFoldDue: Whether a log chunk is waiting to be coalesced.
-  mutating func beginCleaning(isFoldDue: Bool) {
+  mutating func beginCleaning(isCoalescingDue: Bool) {
     guard cleaning == nil, mayClean, store.log.loads.keptCount > 0, configuration.isCoalescing else { return }
     // On a nearly full disk, coalescing goes first, because discards may free whole chunks while copying needs space.
-    let isWelcome = store.log.diskRoom != .enough || store.log.isQuiet
-    guard isCleaningUrgent || !isFoldDue && isWelcome else { return }
+    let isWelcome = store.log.freeSpace != .enough || store.log.isQuiet
+    guard isCleaningUrgent || !isCoalescingDue && isWelcome else { return }
     var sparsest: (slot: UInt32?, bytes: Int) = (nil, store.log.chunkSize * 2 / 3)
     for slot in 0..<UInt32(store.pages.kept.slotCount) where store.log.isKept(slot) && slot != store.pack.slot {
       let bytes =

@@ -6,7 +6,7 @@ import BorealisWire
 // their space (protocol §11).
 
 /// The progress of one coalescing pass, which processes one log chunk over several jobs.
-struct Fold: Sendable {
+struct CoalescingPass: Sendable {
   /// The `sequence` of a pass that only raises a GC point for a peer, regardless of which chunks hold the records.
   static let noChunk: UInt64 = 0
 
@@ -31,7 +31,7 @@ struct Fold: Sendable {
   /// Whether all pages are staged, in a pass that retires no chunk.
   var isStaged = false
   /// Whether the chunk belongs to a bulk load, so that any of its pages may have a later full-page image.
-  var isOfLoad = false
+  var isBulkLoad = false
 }
 
 extension StorageNode {
@@ -43,7 +43,7 @@ extension StorageNode {
     if !ignoresReaders { point = min(point, segments[i].minReadPoint) }
     point = min(point, retention.floor)
     if segments[i].kind == .tail, bug != .tailDropsUnheldRecords {
-      let hasRoom = store.log.fullness < StorageNodeLimits.tailRoom
+      let hasRoom = store.log.fullness < StorageNodeLimits.tailLogFullness
       point = min(point, segments[i].tailDropPoint(node: id, truncationEpoch: truncation.epoch, hasRoom: hasRoom))
     }
     return min(point, segments[i].heldBaseline(now: now))
@@ -54,12 +54,12 @@ extension StorageNode {
   /// This is normally the oldest sealed chunk. If local tail segments still need its records, it is the first chunk
   /// with uncoalesced records of a full segment. Otherwise, nodes that hold a full segment of one group and a tail
   /// segment of another could deadlock.
-  mutating func chunkToFold(now: Instant) -> (chunk: ChunkSummary, retires: Bool)? {
-    guard configuration.isCoalescing, diskTrouble == nil, let oldest = store.log.oldestSealed else { return nil }
-    guard mayFold(oldest, now: now) else { return nil }
+  mutating func chunkToCoalesce(now: Instant) -> (chunk: ChunkSummary, retires: Bool)? {
+    guard configuration.isCoalescing, logFailure == nil, let oldest = store.log.oldestSealed else { return nil }
+    guard mayCoalesce(oldest, now: now) else { return nil }
     if mayDropTails(oldest, now: now) { return (oldest, true) }
-    for chunk in store.log.sealedChunks where hasPagesToFold(chunk) {
-      return mayFold(chunk, now: now) ? (chunk, false) : nil
+    for chunk in store.log.sealedChunks where hasPagesToCoalesce(chunk) {
+      return mayCoalesce(chunk, now: now) ? (chunk, false) : nil
     }
     return nil
   }
@@ -68,8 +68,8 @@ extension StorageNode {
   ///
   /// The records may be in the active chunk, which an idle volume never fills. The copy does not wait for
   /// `keepsLogForBackup`, which lasts for as long as a reader holds a read point from before the last recovery.
-  func segmentToFoldForPeer(now: Instant) -> Int? {
-    guard configuration.isCoalescing, diskTrouble == nil else { return nil }
+  func segmentToCoalesceForPeer(now: Instant) -> Int? {
+    guard configuration.isCoalescing, logFailure == nil else { return nil }
     return segments.indices.first { i in
       guard segments[i].wantedGCPoint > segments[i].gcPoint else { return false }
       let segment = segments[i]
@@ -79,7 +79,7 @@ extension StorageNode {
   }
 
   /// Returns whether all records of full segments in the chunk may be coalesced.
-  private func mayFold(_ chunk: ChunkSummary, now: Instant) -> Bool {
+  private func mayCoalesce(_ chunk: ChunkSummary, now: Instant) -> Bool {
     for span in chunk.groups {
       guard let i = index(of: span.group) else { continue }
       if segments[i].isHydrating || segments[i].needsRebuild { return false }
@@ -119,7 +119,7 @@ extension StorageNode {
   /// writes, that LSN stays above the SCL forever, so it is capped at the segment's highest record.
   private func end(of span: ChunkGroup, _ i: Int) -> LSN { min(span.maxLSN, segments[i].chain.highest) }
   /// Returns whether the chunk has uncoalesced records of a full segment, or true if the index is unavailable.
-  private mutating func hasPagesToFold(_ chunk: ChunkSummary) -> Bool {
+  private mutating func hasPagesToCoalesce(_ chunk: ChunkSummary) -> Bool {
     for span in chunk.groups {
       guard let i = index(of: span.group), segments[i].kind == .full, end(of: span, i) > segments[i].gcPoint else {
         continue
@@ -134,54 +134,54 @@ extension StorageNode {
   }
 
   /// Stages as many pages of the current coalescing pass as one job may write.
-  mutating func foldStep(now: Instant) {
-    canFold = false
-    guard !letsCommitsGoFirst else { return }
-    if fold == nil, !reads.isReading(for: .folding) { beginCleaning(isFoldDue: true) }
+  mutating func coalesceStep(now: Instant) {
+    canCoalesce = false
+    guard !defersCoalescing else { return }
+    if coalescingPass == nil, !reads.isReading(for: .folding) { beginCleaning(isCoalescingDue: true) }
     guard cleaning == nil else { return cleanStep() }
-    if fold == nil {
-      attempt(.folding) { $0.beginFold(now: now) }
-      canFold = fold == nil && reads.isReading(for: .folding)
+    if coalescingPass == nil {
+      attempt(.folding) { $0.beginPass(now: now) }
+      canCoalesce = coalescingPass == nil && reads.isReading(for: .folding)
     }
-    guard let current = fold, !current.isRetiring else { return }
+    guard let current = coalescingPass, !current.isRetiring else { return }
     // A page copy has begun meanwhile. The pages coalesced so far remain valid, but no more may be written.
     if current.points.contains(where: { point in index(of: point.group).map { segments[$0].isHydrating } ?? false }) {
-      fold = nil
+      coalescingPass = nil
       return
     }
     if current.isStaged {
       // All pages are installed once none is staged or being written, because a failed job would have ended the pass.
       // On a full disk, they can stay staged for some time.
       guard !store.pages.hasStaged, store.pages.flight == nil else { return }
-      fold = nil
+      coalescingPass = nil
       raiseGCPoints(current)
-      canFold = chunkToFold(now: now) != nil
+      canCoalesce = chunkToCoalesce(now: now) != nil
       return
     }
     var highest = LSN.zero
     for point in current.points {
       if let i = index(of: point.group) { highest = max(highest, coalescePoint(i, now: now)) }
     }
-    attempt(.folding, horizon: highest) { $0.stageFold(now: now) }
+    attempt(.folding, horizon: highest) { $0.stagePass(now: now) }
   }
 
   /// Stages the next pages of the pass, and finishes it if none is left.
-  private mutating func stageFold(now: Instant) {
-    guard var current = fold else { return }
-    var budget = StorageNodeLimits.coalescePages * (mayFoldLater ? 1 : StorageNodeLimits.coalesceHaste)
+  private mutating func stagePass(now: Instant) {
+    guard var current = coalescingPass else { return }
+    var budget = StorageNodeLimits.coalescePages * (mayFoldLater ? 1 : StorageNodeLimits.urgentCoalesceFactor)
     let start = current.cursor
-    var progress = current.sequence == Fold.noChunk ? .finished : foldChunk(&current, &budget, now: now)
-    foldCredit = max(foldCredit - (current.cursor - start), -StorageNodeLimits.foldCreditMax)
-    if progress == .finished { progress = foldStrays(&current, &budget) }
+    var progress = current.sequence == CoalescingPass.noChunk ? .finished : coalesceChunk(&current, &budget, now: now)
+    coalescingCredit = max(coalescingCredit - (current.cursor - start), -StorageNodeLimits.coalescingCreditMax)
+    if progress == .finished { progress = coalesceStrays(&current, &budget) }
     switch progress {
-    case .finished: endFold(current, now: now)
-    case .paused: fold = current
-    case .failed: fold = nil  // The pass is retried after the corruption has been repaired.
+    case .finished: endPass(current, now: now)
+    case .paused: coalescingPass = current
+    case .failed: coalescingPass = nil  // The pass is retried after the corruption has been repaired.
     }
   }
 
   /// The result of one phase of a coalescing step.
-  private enum FoldProgress {
+  private enum CoalescingProgress {
     /// All pages of the phase are staged.
     case finished
     /// The job is full or data has yet to be fetched, and the next step continues at the cursors of the pass.
@@ -191,30 +191,32 @@ extension StorageNode {
   }
 
   /// Coalesces the pages that have records in the chunk of the pass.
-  private mutating func foldChunk(_ current: inout Fold, _ budget: inout Int, now: Instant) -> FoldProgress {
-    var passes = StorageNodeLimits.foldedPages
+  private mutating func coalesceChunk(
+    _ current: inout CoalescingPass, _ budget: inout Int, now: Instant
+  ) -> CoalescingProgress {
+    var passes = StorageNodeLimits.skippedPagesMax
     // After the first page with unfetched data, only this local cursor advances, to collect the reads of later pages.
     var cursor = current.cursor
     while true {
       if !fetched.isLacking { current.cursor = cursor }
       do throws(StorageBackendError) {
-        guard try store.log.nextPage(ofChunk: current.sequence, cursor: &cursor, into: &foldEntries, from: &fetched)
+        guard try store.log.nextPage(ofChunk: current.sequence, cursor: &cursor, into: &passEntries, from: &fetched)
         else { break }
       } catch { return .failed }
       guard budget > 0, passes > 0 else { return .paused }
-      guard let first = foldEntries.first, let i = index(of: first.group), segments[i].kind == .full,
+      guard let first = passEntries.first, let i = index(of: first.group), segments[i].kind == .full,
         let point = current.points.first(where: { $0.group == first.group })
       else { continue }
-      if isFolded(foldEntries) {
+      if isCoalesced(passEntries) {
         passes -= 1
         continue
       }
       // An image that can stay in place costs no write now. If its page is removed in a later chunk, it never does.
-      let stays = store.log.diskRoom == .enough && foldEntries.last.flatMap { store.log.placeToKeep($0) } != nil
+      let stays = store.log.freeSpace == .enough && passEntries.last.flatMap { store.log.placeToKeep($0) } != nil
       let newest = stays ? point.through : max(point.through, min(point.reach, coalescePoint(i, now: now), horizon))
-      let isWhole = foldEntries.last?.kind != .delta || current.isOfLoad
-      switch foldPage(i, first.page, through: newest, chunk: current.sequence, mayBeWhole: isWhole) {
-      case .noted: passes -= StorageNodeLimits.foldedPages / StorageNodeLimits.notedPages
+      let isWhole = passEntries.last?.kind != .delta || current.isBulkLoad
+      switch coalescePage(i, first.page, through: newest, chunk: current.sequence, mayBeWhole: isWhole) {
+      case .noted: passes -= StorageNodeLimits.skippedPagesMax / StorageNodeLimits.notedPages
       case .done: budget -= 1 + entries.count / StorageNodeLimits.recordsPerPage
       case .noRoom: return .paused
       case .failed: return .failed
@@ -226,28 +228,28 @@ extension StorageNode {
   }
 
   /// Stages the retirement of the chunk, if that is allowed, after all pages of the pass have been staged.
-  private mutating func endFold(_ finished: Fold, now: Instant) {
+  private mutating func endPass(_ finished: CoalescingPass, now: Instant) {
     var current = finished
-    guard current.sequence != Fold.noChunk else {
+    guard current.sequence != CoalescingPass.noChunk else {
       current.isStaged = true
-      return fold = current
+      return coalescingPass = current
     }
     // A peer may have begun a page copy meanwhile. The coalesced pages then remain valid, but the chunk must stay.
-    let next = chunkToFold(now: now)
-    guard !fetched.isLacking else { return fold = current }
+    let next = chunkToCoalesce(now: now)
+    guard !fetched.isLacking else { return coalescingPass = current }
     guard let (chunk, retires) = next, chunk.sequence == current.sequence else {
-      fold = nil
+      coalescingPass = nil
       return
     }
     guard current.retires, retires else {
       current.retires = false
       current.isStaged = true
-      fold = current
+      coalescingPass = current
       return
     }
     store.stageRetire(current.sequence)
     current.isRetiring = true
-    fold = current
+    coalescingPass = current
   }
 
   /// Returns the segment state that must become durable atomically with the coalesced pages.
@@ -257,13 +259,13 @@ extension StorageNode {
   ///
   /// The new GC point is recorded with the retirement of the chunk, so that after a crash neither the SCL nor the GC
   /// point implies the presence of records that are gone.
-  func factsOfFold() -> [JournalFact] {
+  func factsOfCoalescing() -> [JournalFact] {
     var result: [JournalFact] = []
     for group in discarding {
       if let i = index(of: group) { result.append(.segment(facts(of: segments[i]))) }
     }
-    guard let fold, fold.isRetiring else { return result }
-    for point in fold.points {
+    guard let coalescingPass, coalescingPass.isRetiring else { return result }
+    for point in coalescingPass.points {
       guard let i = index(of: point.group) else { continue }
       var facts = facts(of: segments[i])
       facts.gcPoint = max(facts.gcPoint, point.through)
@@ -273,11 +275,12 @@ extension StorageNode {
   }
 
   /// Starts a pass over the next chunk, or one that a peer's page copy needs.
-  private mutating func beginFold(now: Instant) {
-    guard let (chunk, retires) = chunkToFold(now: now) else {
-      guard !fetched.isLacking, let i = segmentToFoldForPeer(now: now) else { return }
+  private mutating func beginPass(now: Instant) {
+    guard let (chunk, retires) = chunkToCoalesce(now: now) else {
+      guard !fetched.isLacking, let i = segmentToCoalesceForPeer(now: now) else { return }
       let wanted = segments[i].wantedGCPoint
-      return fold = Fold(sequence: Fold.noChunk, points: [(segments[i].group, wanted, wanted)], retires: false)
+      return coalescingPass = CoalescingPass(
+        sequence: CoalescingPass.noChunk, points: [(segments[i].group, wanted, wanted)], retires: false)
     }
     var points: [(group: ProtectionGroupID, through: LSN, reach: LSN)] = []
     for span in chunk.groups {
@@ -291,39 +294,41 @@ extension StorageNode {
       points.append((span.group, through, store.log.reach(of: span.group, from: chunk.sequence)))
     }
     guard !fetched.isLacking else { return }
-    let isOfLoad = store.log.chunks.contains { $0.sequence == chunk.sequence && $0.isCold }
-    fold = Fold(sequence: chunk.sequence, points: points, retires: retires, isOfLoad: isOfLoad)
+    let isBulkLoad = store.log.chunks.contains { $0.sequence == chunk.sequence && $0.isCold }
+    coalescingPass = CoalescingPass(sequence: chunk.sequence, points: points, retires: retires, isBulkLoad: isBulkLoad)
   }
 
   /// Coalesces the pages that have records at or below the target LSNs in other chunks.
-  private mutating func foldStrays(_ current: inout Fold, _ budget: inout Int) -> FoldProgress {
+  private mutating func coalesceStrays(_ current: inout CoalescingPass, _ budget: inout Int) -> CoalescingProgress {
     while current.stray.point < current.points.count {
       let (group, through, _) = current.points[current.stray.point]
-      foldEntries.removeAll(keepingCapacity: true)
+      passEntries.removeAll(keepingCapacity: true)
       if let i = index(of: group), segments[i].kind == .full,
         store.log.hasRecords(of: group, atOrBelow: through, outside: current.sequence)
       {
         do throws(StorageBackendError) {
           try store.log.records(
             of: group, after: max(segments[i].gcPoint, current.stray.after), through: through,
-            limit: StorageNodeLimits.strayRecords, into: &foldEntries, from: &fetched)
+            limit: StorageNodeLimits.strayRecords, into: &passEntries, from: &fetched)
         } catch { return .failed }
-        for k in foldEntries.indices {
-          let entry = foldEntries[k]
-          if !store.log.isIn(entry, chunk: current.sequence), !isFolded(entry) {
+        for k in passEntries.indices {
+          let entry = passEntries[k]
+          if !store.log.isIn(entry, chunk: current.sequence), !isCoalesced(entry) {
             guard budget > 0 else { return .paused }
-            switch foldPage(i, entry.page, through: through, chunk: current.sequence, mayBeWhole: false) {
+            switch coalescePage(i, entry.page, through: through, chunk: current.sequence, mayBeWhole: false) {
             case .done, .noted: budget -= 1
             case .noRoom: return .paused
             case .failed: return .failed
             }
-            if !fetched.isLacking { foldCredit = max(foldCredit - 1, -StorageNodeLimits.foldCreditMax) }
+            if !fetched.isLacking {
+              coalescingCredit = max(coalescingCredit - 1, -StorageNodeLimits.coalescingCreditMax)
+            }
           }
           if !fetched.isLacking { current.stray.after = entry.lsn }
         }
       }
       guard !fetched.isLacking else { return .paused }
-      if foldEntries.count < StorageNodeLimits.strayRecords {
+      if passEntries.count < StorageNodeLimits.strayRecords {
         current.stray = (current.stray.point + 1, .zero)
       }
     }
@@ -333,22 +338,22 @@ extension StorageNode {
   /// Returns whether the stored page already includes the record, as a result of coalescing another chunk.
   ///
   /// The result is always false for a discard record, because the page's tombstone may now be removable.
-  private func isFolded(_ entry: RecordEntry) -> Bool {
+  private func isCoalesced(_ entry: RecordEntry) -> Bool {
     guard entry.kind != .discard, let version = store.pages.version(entry.group, entry.page) else { return false }
     return version >= entry.lsn
   }
 
   /// Returns whether the stored page already includes all of its records in a chunk.
-  private func isFolded(_ records: [RecordEntry]) -> Bool {
-    guard let last = records.last, isFolded(last) else { return false }
+  private func isCoalesced(_ records: [RecordEntry]) -> Bool {
+    guard let last = records.last, isCoalesced(last) else { return false }
     return !records.contains { $0.kind == .discard }
   }
 
   /// Raises the GC points to the targets of the pass, except those of tail segments if the chunk is not retired.
-  private mutating func raiseGCPoints(_ fold: Fold) {
-    for point in fold.points {
+  private mutating func raiseGCPoints(_ coalescingPass: CoalescingPass) {
+    for point in coalescingPass.points {
       guard let i = index(of: point.group), point.through > segments[i].gcPoint else { continue }
-      guard fold.retires || segments[i].kind == .full else { continue }
+      guard coalescingPass.retires || segments[i].kind == .full else { continue }
       segments[i].gcPoint = point.through
       recordFacts(i)
     }
@@ -362,15 +367,15 @@ extension StorageNode {
     counters.baselinePagesInstalled += UInt64(installed)
     damages.jobEnded(succeeded: outcome.succeeded)
     if !outcome.succeeded {
-      (fold, cleaning, mayClean) = (nil, nil, false)
-    } else if let current = fold, current.isRetiring, outcome.retired.contains(current.sequence) {
-      fold = nil
+      (coalescingPass, cleaning, mayClean) = (nil, nil, false)
+    } else if let current = coalescingPass, current.isRetiring, outcome.retired.contains(current.sequence) {
+      coalescingPass = nil
       counters.chunksRetired += 1
       for point in current.points {
         guard let i = index(of: point.group), point.through > segments[i].gcPoint else { continue }
         segments[i].gcPoint = point.through
       }
-      canFold = chunkToFold(now: now) != nil
+      canCoalesce = chunkToCoalesce(now: now) != nil
     }
     continueHydration(now: now, into: &out)
   }

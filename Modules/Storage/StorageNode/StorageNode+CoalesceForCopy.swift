@@ -48,9 +48,9 @@ extension StorageNode {
     var staged: Set<PageID> = []
     for record in records {
       if store.pages.version(group, record.page) ?? .zero < record.lsn, !staged.contains(record.page) {
-        guard staged.count < StorageNodeLimits.coalescePages * StorageNodeLimits.coalesceHaste else { break }
+        guard staged.count < StorageNodeLimits.coalescePages * StorageNodeLimits.urgentCoalesceFactor else { break }
         // No chunk is retired, so a discarded page keeps a version that hides its records.
-        switch foldPage(i, record.page, through: through, chunk: Fold.noChunk, mayBeWhole: false) {
+        switch coalescePage(i, record.page, through: through, chunk: CoalescingPass.noChunk, mayBeWhole: false) {
         case .done, .noted: staged.insert(record.page)
         case .noRoom: return false
         case .failed: return !fetched.isLacking

@@ -20,7 +20,7 @@ extension StorageNode {
 
   /// Requests intact copies of corrupt records and pages from peers.
   mutating func repairDamage(now: Instant, into out: inout [Outgoing]) {
-    guard !damages.isEmpty, diskTrouble == nil else { return }
+    guard !damages.isEmpty, logFailure == nil else { return }
     for k in damages.all.indices.reversed() where isSuperseded(damages.all[k]) {
       damages.all.remove(at: k)
       damages.counts.repaired += 1
@@ -94,9 +94,9 @@ extension StorageNode {
   /// above PGMRPL and would replace one that a read point still needs (I10), so the next peer is asked for the record.
   mutating func refusedRepair(_ group: ProtectionGroupID) {
     guard let i = index(of: group) else { return }
-    let foldable = min(knownVDL, segments[i].minReadPoint)
+    let coalescible = min(knownVDL, segments[i].minReadPoint)
     for k in damages.all.indices
-    where damages.all[k].group == group && damages.all[k].kind == .record && damages.all[k].lsn <= foldable {
+    where damages.all[k].group == group && damages.all[k].kind == .record && damages.all[k].lsn <= coalescible {
       damages.all[k].kind = .page
       damages.all[k].deadline = .zero
     }
@@ -115,9 +115,9 @@ extension StorageNode {
   ///
   /// The SCL of each affected segment is recomputed from its GC point, so that it stops before the first missing
   /// record. Gossip then fetches the missing records from peers.
-  mutating func heedLosses() {
+  mutating func handleLosses() {
     while let groups = store.log.heedLoss() {
-      for k in reads.waiting.indices { reads.waiting[k].fetched.indexes = IndexAnswers(from: .jobs) }
+      for k in reads.waiting.indices { reads.waiting[k].fetched.indexes = IndexResults(from: .jobs) }
       for group in groups {
         guard let i = index(of: group) else { continue }
         damages.counts.found += 1

@@ -38,7 +38,7 @@ extension StorageNode {
       guard admit(header, into: &out) else { return }
       receiveAdvance(header, vdl: vdl, minReadPoint: minReadPoint, into: &out)
     case .readPage, .readPages, .pull, .pullBaseline, .fetchPage:
-      receiveQuestion(bytes, header, message, pageList, now: now, into: &out)
+      receiveReadRequest(bytes, header, message, pageList, now: now, into: &out)
     case .prepare:
       guard admit(header, into: &out) else { return }
       receivePrepare(header, into: &out)
@@ -82,7 +82,7 @@ extension StorageNode {
   ///
   /// A higher epoch is adopted. A lower one is rejected, as is the promised epoch from a different recovery attempt.
   mutating func admit(_ header: MessageHeader, request: UInt64 = 0, into out: inout [Outgoing]) -> Bool {
-    if isOutrun(header) {
+    if isFenced(header) {
       if configuration.plantedBug == .acceptStaleEpoch { return true }
       counters.staleEpochs += 1
       reject(header, request: request, .staleVolumeEpoch, into: &out)
@@ -92,7 +92,7 @@ extension StorageNode {
     return true
   }
   /// Returns whether the sender has been fenced by the node's promise.
-  private func isOutrun(_ header: MessageHeader) -> Bool {
+  private func isFenced(_ header: MessageHeader) -> Bool {
     header.volumeEpoch < volumeEpoch || header.volumeEpoch == volumeEpoch && header.opening != opening
   }
 
@@ -149,7 +149,7 @@ extension StorageNode {
   /// Replies as soon as all state that the reply may report is durable.
   mutating func answer(_ header: MessageHeader, _ kind: Reply.Kind, into out: inout [Outgoing]) {
     if replies.isEmpty && isJournalDurable {
-      give(Reply(kind: kind, request: header), into: &out)
+      sendReply(Reply(kind: kind, request: header), into: &out)
       return
     }
     // A retransmitted request shares the reply that is already queued.
@@ -169,12 +169,12 @@ extension StorageNode {
     guard !replies.isEmpty, isJournalDurable else { return }
     let ready = replies
     replies.removeAll()
-    for reply in ready { give(reply, into: &out) }
+    for reply in ready { sendReply(reply, into: &out) }
   }
 
-  private mutating func give(_ reply: Reply, into out: inout [Outgoing]) {
+  private mutating func sendReply(_ reply: Reply, into out: inout [Outgoing]) {
     let header = reply.request
-    if isOutrun(header), reply.kind != .inventory, reply.kind != .status {
+    if isFenced(header), reply.kind != .inventory, reply.kind != .status {
       // The sender was fenced while the reply was queued.
       counters.staleEpochs += 1
       return reject(header, .staleVolumeEpoch, into: &out)

@@ -48,7 +48,7 @@ extension StorageNode {
     adopt(peerRetention)
     guard let i = index(of: header.group) else { return }
     let (known, readPoint) = (segments[i].peers, segments[i].minReadPoint)
-    segments[i].heard(from: source, peer)
+    segments[i].recordStatus(from: source, peer)
     if peer.truncationEpoch == truncation.epoch {
       learn(vdl: peer.knownVDL)
       if header.volumeEpoch == volumeEpoch, isCurrent(volumeEpoch, segments[i]) {
@@ -63,7 +63,7 @@ extension StorageNode {
       !isPeerBehind && peer.scl == segments[i].scl && peer.truncationEpoch == truncation.epoch
       && header.opening == opening && !configuration.supersedes(segments[i].configuration)
     if let k = segments[i].configuration.index(of: source) { segments[i].peers[k].agrees = agrees }
-    if !agrees || segments[i].peers != known || segments[i].minReadPoint != readPoint { activity.hasNews = true }
+    if !agrees || segments[i].peers != known || segments[i].minReadPoint != readPoint { activity.needsTick = true }
     // The peer replies to every older configuration, so a segment that has kept one must not reply in turn.
     if isPeerBehind && !configuration.supersedes(segments[i].configuration) || header.membershipEpoch == .zero {
       send(gossipMessage(segments[i]), to: header.sender, group: header.group, into: &out)
@@ -81,7 +81,7 @@ extension StorageNode {
 
   /// Requests the records above the SCL from a peer, unless a request is outstanding.
   mutating func pull(_ i: Int, from source: NodeID, through: LSN, now: Instant, into out: inout [Outgoing]) {
-    guard !segments[i].isHydrating, through > segments[i].scl, diskTrouble == nil else { return }
+    guard !segments[i].isHydrating, through > segments[i].scl, logFailure == nil else { return }
     expirePull(i, now: now)
     guard segments[i].pull == nil else { return }
     let deadline = segments[i].pace.send(now: now)
@@ -159,7 +159,7 @@ extension StorageNode {
   mutating func receiveRecords(
     _ header: MessageHeader, vdl: LSN, _ batch: RecordBatch, now: Instant, into out: inout [Outgoing]
   ) {
-    guard let i = index(of: header.group), diskTrouble == nil else { return }
+    guard let i = index(of: header.group), logFailure == nil else { return }
     // Without the latest list, the peer's VDL could be that of a recovery that is being superseded.
     if header.volumeEpoch == volumeEpoch, truncation.epoch >= volumeEpoch { learn(vdl: vdl) }
     if let pull = segments[i].pull, !pull.isAnswered, batch.firstLSN > pull.after {

@@ -61,7 +61,7 @@ extension StorageNode {
       let due = gossipIfDue(i, holdsLog: oldest.contains(i), now: now, into: &out)
       next = due.flatMap { due in next.map { min($0, due) } }
     }
-    (activity.hasNews, activity.nextSegmentWork) = (false, next)
+    (activity.needsTick, activity.nextSegmentWork) = (false, next)
   }
 
   /// Sends a segment's due gossip, and returns the time of its next message, or nil if that is in the next round.

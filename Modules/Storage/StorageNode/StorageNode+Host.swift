@@ -12,22 +12,22 @@ extension StorageNode {
   package var readsLogBack: Bool { storesPages && !store.log.loads.isLoading }
   /// Whether the log and the disk have enough free space for coalescing to be deferred.
   package var mayFoldLater: Bool {
-    store.log.fullness < StorageNodeLimits.foldingLogFullness && store.log.diskRoom == .enough
+    store.log.fullness < StorageNodeLimits.urgentLogFullness && store.log.freeSpace == .enough
   }
 
   /// Sets whether the node rejects new records as if its disk had failed; it still serves reads and its peers.
   package mutating func refuseRecords(_ refuses: Bool) {
-    diskTrouble = refuses ? DiskTrouble(isFull: false, retryAt: Instant(nanoseconds: .max)) : nil
+    logFailure = refuses ? DiskFailure(isFull: false, retryAt: Instant(nanoseconds: .max)) : nil
   }
 
   /// Reports a failed background write once to each sender whose reply is waiting for the journal.
   ///
   /// The replies stay queued until the disk is writable again. Meanwhile, a recovery can report why it is delayed.
-  mutating func explainDelay(_ trouble: DiskTrouble, into out: inout [Outgoing]) {
+  mutating func explainDelay(_ fault: DiskFailure, into out: inout [Outgoing]) {
     var told: [PeerID] = []
     for reply in replies where !told.contains(reply.request.sender) {
       told.append(reply.request.sender)
-      reject(reply.request, trouble.isFull ? .diskFull : .diskFailed, into: &out)
+      reject(reply.request, fault.isFull ? .diskFull : .diskFailed, into: &out)
     }
   }
 }

@@ -11,13 +11,13 @@ struct NodeActivity: Sendable {
   private static let appendsMax = 8
 
   /// Whether something has happened since the last round of gossip that a tick must follow up.
-  var hasNews = true
+  var needsTick = true
   /// The appends since the last tick.
   var appends = 0
   /// The time of the next gossip message, or nil while a segment has work that depends on regular ticks.
   var nextSegmentWork: Instant?
 
-  var isCalm: Bool { !hasNews && appends < Self.appendsMax }
+  var isIdle: Bool { !needsTick && appends < Self.appendsMax }
 }
 
 extension StorageNode {
@@ -25,17 +25,17 @@ extension StorageNode {
   ///
   /// Every step of the node can change the value.
   package var restsUntil: Instant? {
-    guard activity.isCalm, var deadline = activity.nextSegmentWork, !hasTimedWork else { return nil }
+    guard activity.isIdle, var deadline = activity.nextSegmentWork, !hasTimedWork else { return nil }
     deadline = min(max(deadline, nextGossip), space.next)
     if configuration.scrubInterval > 0 { deadline = min(deadline, nextScrub) }
     if let end = openingPauseEnd { deadline = min(deadline, end) }
-    if let retry = diskTrouble?.retryAt { deadline = min(deadline, retry) }
+    if let retry = logFailure?.retryAt { deadline = min(deadline, retry) }
     return deadline
   }
   private var hasTimedWork: Bool {
-    appendPressure > 0 || appendedBytes > configuration.busyBytes || canFold || fold != nil || cleaning != nil
-      || !store.pack.bytes.isEmpty
-      || !incoming.isEmpty || backgroundTrouble != nil || hasPendingVersions || !damages.isEmpty || !replies.isEmpty
+    appendPressure > 0 || appendedBytes > configuration.busyBytes || canCoalesce || coalescingPass != nil
+      || cleaning != nil || !store.pack.bytes.isEmpty
+      || !incoming.isEmpty || backgroundFailure != nil || hasPendingVersions || !damages.isEmpty || !replies.isEmpty
       || !store.log.losses.isEmpty
   }
 
@@ -47,11 +47,11 @@ extension StorageNode {
     switch message {
     case .append:
       activity.appends += 1
-      if barrier != before.barrier { activity.hasNews = true }
-    case .advance where activity.appends > 0: activity.hasNews = true
+      if barrier != before.barrier { activity.needsTick = true }
+    case .advance where activity.appends > 0: activity.needsTick = true
     case .advance, .gossip, .statusRequest, .inventoryRequest, .readPage, .readPages:
-      if progressMark != before { activity.hasNews = true }
-    default: activity.hasNews = true
+      if progressMark != before { activity.needsTick = true }
+    default: activity.needsTick = true
     }
   }
 }

@@ -109,7 +109,7 @@ extension StorageNode {
   /// Records VDL when commits pause, because only the flush after a commit shows that it was acknowledged.
   mutating func recordVDLIfDue(now: Instant) {
     guard keepsLostCommits, knownVDL > recordedVDL, appendPressure == 0, now >= nextVDLRecord, !segments.isEmpty,
-      !segments[0].needsRebuild, backgroundTrouble == nil
+      !segments[0].needsRebuild, backgroundFailure == nil
     else { return }
     (recordedVDL, nextVDLRecord) = (knownVDL, now.advanced(byNanoseconds: Self.vdlRecordInterval))
     recordFacts(0)

@@ -22,13 +22,13 @@ extension StorageNode {
         return
       }
       // The chunk that is being retired was coalesced without regard to this segment. The writer will retry.
-      guard fold?.isRetiring != true else {
+      guard coalescingPass?.isRetiring != true else {
         reject(header, .busy, into: &out)
         return
       }
       create(new)
     } else {
-      adopt(new, isWritersWord: true)
+      adopt(new, isFromWriter: true)
     }
     answer(header, .configured, into: &out)
   }
@@ -39,7 +39,7 @@ extension StorageNode {
     let segment = Segment(
       configuration: new, node: id, base: .zero, gcPoint: .zero, requestTimeout: configuration.requestTimeout)
     segments.insert(segment, at: at)
-    fold = nil  // The coalescing pass was planned without this segment.
+    coalescingPass = nil  // The coalescing pass was planned without this segment.
     // Any records and pages that remain from an earlier segment of this group are still valid.
     dropping.removeAll { $0 == new.group }
     droppedThrough = nil
@@ -86,23 +86,23 @@ extension StorageNode {
   /// A member that is joining the group ignores a removal that was proposed before the promised volume epoch, unless
   /// the current writer sends it. An earlier writer's undecided proposal can arrive at any time, and the current writer
   /// may rely on what this segment has reported.
-  mutating func adopt(_ new: GroupConfiguration, isWritersWord: Bool = false) {
+  mutating func adopt(_ new: GroupConfiguration, isFromWriter: Bool = false) {
     guard let i = index(of: new.group), new.supersedes(segments[i].configuration) else { return }
     if new.index(of: id) == nil, new.pending == nil {
-      if new.proposedBy < volumeEpoch, !isWritersWord, segments[i].isComing(id) { return }
+      if new.proposedBy < volumeEpoch, !isFromWriter, segments[i].isJoining(id) { return }
       if waitsForItsZone(i, leftOutBy: new) { return }
       journal(.segmentRemoved(new.group, by: new))
       drop(i, for: new)
       return
     }
     let wasTail = segments[i].kind == .tail
-    if let index = new.index(of: id), new.members[index].kind != segments[i].kind, let current = fold,
+    if let index = new.index(of: id), new.members[index].kind != segments[i].kind, let current = coalescingPass,
       current.points.contains(where: { $0.group == new.group })
     {
       // The coalescing pass was planned for the other kind of segment, and skips the pages of tail segments. If its
       // chunk is already being retired, the configuration is ignored for now, and the sender will repeat it.
       if current.isRetiring { return }
-      fold = nil
+      coalescingPass = nil
     }
     segments[i].adopt(new, node: id)
     journal(.configuration(new))

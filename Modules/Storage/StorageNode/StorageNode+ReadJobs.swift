@@ -11,7 +11,7 @@ import BorealisWire
 //
 // The contents of a disk range do not change while it holds a record or a page version. A range is overwritten or
 // released only after the background job that freed it has ended, and at that moment all waiting operations discard
-// their copy of it (`forgetGivenUpPlaces`).
+// their copy of it (`forgetFreedRanges`).
 //
 // Uncached indexes of sealed chunks are read in the same way, before any range: the operation collects its queries, and
 // a job evaluates them. Outside an operation, a lookup that needs such an index fails.
@@ -94,7 +94,7 @@ extension StorageNode {
   }
 
   /// Handles a request for records or pages.
-  mutating func receiveQuestion(
+  mutating func receiveReadRequest(
     _ bytes: [UInt8], _ header: MessageHeader, _ message: Message, _ list: PageList?, now: Instant,
     into out: inout [Outgoing]
   ) {
@@ -154,7 +154,7 @@ extension StorageNode {
       swap(&fetched, &read.fetched)
       guard read.fetched.isLacking else { return }
       out.removeLast(out.count - sent)
-      let questions = read.fetched.takeQuestions()
+      let questions = read.fetched.takeQueries()
       if !questions.isEmpty, case .answer = purpose, let other = reads.indexJob {
         read.job = other
         return reads.waiting.append(read)
@@ -172,7 +172,7 @@ extension StorageNode {
   }
 
   /// Returns a job that evaluates the index queries or, if there are none, reads the missing disk ranges.
-  private mutating func makeJob(for read: inout WaitingRead, _ questions: [IndexAnswers.Key]) -> ReadJob {
+  private mutating func makeJob(for read: inout WaitingRead, _ questions: [IndexResults.Key]) -> ReadJob {
     reads.lastJob += 1
     if questions.isEmpty { return ReadJob(id: reads.lastJob, purpose: read.purpose, places: read.fetched.beginJob()) }
     return ReadJob(
@@ -184,7 +184,7 @@ extension StorageNode {
   ///
   /// These ranges can be reused. The stale data would then fail verification, and intact data would be reported as
   /// corrupt.
-  mutating func forgetGivenUpPlaces() {
+  mutating func forgetFreedRanges() {
     guard configuration.plantedBug != .useStaleBytes else { return }
     for k in reads.waiting.indices {
       reads.waiting[k].fetched.forget { place in

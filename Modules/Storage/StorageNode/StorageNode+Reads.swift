@@ -96,11 +96,11 @@ extension StorageNode {
       from = readPoint
     }
     var state = PageState.absent
-    let folded = newest.map { min($0, readPoint) } ?? .zero
-    if let ahead = readAhead(i, id, after: max(from, folded), atOrBelow: readPoint) {
+    let coalesced = newest.map { min($0, readPoint) } ?? .zero
+    if let ahead = readAhead(i, id, after: max(from, coalesced), atOrBelow: readPoint) {
       from = ahead.lsn
       if !ahead.isAbsent { state = .present(lsn: ahead.lsn) }
-      return bring(i, id, state, from: from, to: readPoint)
+      return applyRecords(i, id, state, from: from, to: readPoint)
     }
     do throws(StoreReadError) {
       let bound = configuration.plantedBug == .coalesceAboveMinReadPoint ? LSN.max : readPoint
@@ -114,7 +114,7 @@ extension StorageNode {
       }
       return .damaged
     }
-    return bring(i, id, state, from: from, to: readPoint)
+    return applyRecords(i, id, state, from: from, to: readPoint)
   }
 
   /// Reads the newest stored version at or below `bound` into `page`; without one, it zeroes `page` and returns nil.
@@ -129,7 +129,7 @@ extension StorageNode {
   }
 
   /// Applies the page's records in `(from, readPoint]` to `page`.
-  private mutating func bring(
+  private mutating func applyRecords(
     _ i: Int, _ id: PageID, _ before: PageState, from: LSN, to readPoint: LSN
   ) -> PageState {
     if case .present(let lsn) = before, configuration.plantedBug == nil {
@@ -155,7 +155,7 @@ extension StorageNode {
 
   /// Applies the visible records in `entries` to `page` and updates `state`; returns false if one cannot be read.
   mutating func applyEntries(_ state: inout PageState) -> Bool {
-    if entries.contains(where: { !shows($0) }) { entries = entries.filter { shows($0) } }
+    if entries.contains(where: { !isVisibleToReads($0) }) { entries = entries.filter { isVisibleToReads($0) } }
     guard let last = entries.last else { return true }
     var next = firstNeeded
     ensure(
@@ -215,7 +215,7 @@ extension StorageNode {
   }
 
   /// Returns whether a record is visible to reads, which means neither void nor hidden by the retention settings.
-  func shows(_ entry: RecordEntry) -> Bool {
+  func isVisibleToReads(_ entry: RecordEntry) -> Bool {
     retention.isVisible(entry.lsn)
       && (!truncation.isVoid(entry.lsn) || configuration.plantedBug == .gossipResurrectsVoid)
   }

@@ -17,7 +17,7 @@ extension StorageNode {
     scrubPace = ScrubPace(slotCount: slotCount, logBytes: store.log.usedBytes, isLate: isLate, configuration)
     nextScrub = now.next(multipleOf: scrubPace.interval)
     verifyNextPlaces()
-    if now >= nextScrubSave, backgroundTrouble == nil, diskTrouble == nil, store.log.diskRoom != .none {
+    if now >= nextScrubSave, backgroundFailure == nil, logFailure == nil, store.log.freeSpace != .none {
       nextScrubSave = now.advanced(byNanoseconds: configuration.scrubPeriod / Self.firstScrubSaveDivisor * 10)
       _ = store.record(.segment(scrubState.facts))
     }

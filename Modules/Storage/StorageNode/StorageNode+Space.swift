@@ -43,11 +43,11 @@ extension StorageNode {
     let free = freeBytes?.value ?? .max
     let chunk = UInt64(store.log.chunkSize)
     // Once the disk is full, it counts as full until two chunks are free, so that the pending writes have space.
-    let isNone = free < chunk || (store.log.diskRoom == .none && free < 2 * chunk)
-    store.log.diskRoom = isNone ? .none : free < configuration.logLimit / 2 ? .little : .enough
-    store.pages.hasLittleRoom = store.log.diskRoom != .enough
-    store.log.lookAtLoad()
-    if store.log.isQuiet || store.log.diskRoom != .enough { store.closeSparsePack() }
+    let isNone = free < chunk || (store.log.freeSpace == .none && free < 2 * chunk)
+    store.log.freeSpace = isNone ? .none : free < configuration.logLimit / 2 ? .little : .enough
+    store.pages.isDiskNearlyFull = store.log.freeSpace != .enough
+    store.log.checkBulkLoad()
+    if store.log.isQuiet || store.log.freeSpace != .enough { store.closeSparsePack() }
     mayClean = true
     // Under load, the chunk fills up soon anyway.
     if appendPressure + appendedBytes <= configuration.busyBytes { store.log.endChunkForDiscards() }

@@ -88,11 +88,11 @@ public struct StorageNode: ~Copyable, Sendable {
   ///
   /// Under load, it is deferred while the log is short, and then keeps pace with the appends. Load does not defer it on
   /// a node without pages, because retiring chunks is cheap.
-  var letsCommitsGoFirst: Bool {
+  var defersCoalescing: Bool {
     guard mayFoldLater, !store.pack.isCollecting else { return false }
     if wasOpened || openingPauseEnd != nil { return true }
     guard storesPages, appendPressure + appendedBytes > StorageNodeLimits.idleBytes else { return false }
-    return logExcess == 0 || foldCredit <= 0
+    return logExcess == 0 || coalescingCredit <= 0
   }
   /// Whether the node had a full segment at the last tick.
   var storesPages = true
@@ -102,7 +102,7 @@ public struct StorageNode: ~Copyable, Sendable {
   ///
   /// Coalescing a whole chunk at once would occupy the disk for seconds, and the resulting drop in commits could be
   /// mistaken for an idle node.
-  var foldCredit = 0
+  var coalescingCredit = 0
   /// The indexes of the segments that had records in the last flush; the array is reused to avoid allocations.
   var touched: [Int] = []
 
@@ -114,8 +114,8 @@ public struct StorageNode: ~Copyable, Sendable {
   var backgroundJob: UInt64?
   /// Whether the segments' facts were recorded for the chunk that waits to be sealed.
   var hasFactsForSealing = false
-  var fold: Fold?
-  var canFold = false
+  var coalescingPass: CoalescingPass?
+  var canCoalesce = false
   var cleaning: Cleaning?
   /// Whether a kept chunk may be worth cleaning; after a search finds none, it is false until the next space check.
   var mayClean = true
@@ -137,7 +137,7 @@ public struct StorageNode: ~Copyable, Sendable {
   /// The number of times that a read has found a version ahead of read points to be corrupt.
   package internal(set) var damagedVersionsRead = 0
   /// Whether coalescing has priority over `dropping` in the next background job.
-  var foldsFirst = false
+  var coalescesFirst = false
   /// The last page of `dropping.first` whose removal has been staged.
   var droppedThrough: PageID?
 
@@ -154,9 +154,9 @@ public struct StorageNode: ~Copyable, Sendable {
   // MARK: Disk
 
   /// The current failure of log writes, during which appends are rejected.
-  var diskTrouble: DiskTrouble?
+  var logFailure: DiskFailure?
   /// The current failure of journal or page writes, which delays background work and the replies that depend on it.
-  var backgroundTrouble: DiskTrouble?
+  var backgroundFailure: DiskFailure?
 
   var space = SpaceWatch()
 
@@ -183,7 +183,7 @@ public struct StorageNode: ~Copyable, Sendable {
   // MARK: Reusable buffers
 
   var entries: [RecordEntry] = []
-  var foldEntries: [RecordEntry] = []
+  var passEntries: [RecordEntry] = []
   var page: [UInt8]
   var record: [UInt8] = []
 
@@ -269,10 +269,11 @@ public struct StorageNode: ~Copyable, Sendable {
     if store.pack.isCollecting { return !reads.isReading(for: .folding) }
     guard store.pack.bytes.isEmpty else { return false }
     // After a write failure, no new work is reported until the retry is due.
-    guard backgroundTrouble == nil, lostCommits == nil else { return false }
-    let folds = (canFold || fold?.isRetiring == false || cleaning != nil) && !reads.isReading(for: .folding)
-    return (folds && !letsCommitsGoFirst) || incoming.first?.isDone == false || damages.hasFetched || !dropping.isEmpty
-      || hasLogToCoalesceForCopy
+    guard backgroundFailure == nil, lostCommits == nil else { return false }
+    let coalesces =
+      (canCoalesce || coalescingPass?.isRetiring == false || cleaning != nil) && !reads.isReading(for: .folding)
+    return (coalesces && !defersCoalescing) || incoming.first?.isDone == false || damages.hasFetched
+      || !dropping.isEmpty || hasLogToCoalesceForCopy
       || (hasBusyPages && !reads.isReading(for: .versionsAhead))
   }
 
@@ -292,7 +293,7 @@ public struct StorageNode: ~Copyable, Sendable {
         hasFactsForSealing = true
       }
       stageBackgroundWork(now: now)
-      operations = store.nextBackgroundJob(withPages: factsOfFold())
+      operations = store.nextBackgroundJob(withPages: factsOfCoalescing())
     }
     guard let operations else { return nil }
     jobNumber += 1
@@ -310,15 +311,15 @@ public struct StorageNode: ~Copyable, Sendable {
     guard lostCommits == nil else { return store.pack.isCollecting = false }
     if store.pack.isCollecting {
       guard !reads.isReading(for: .folding) else { return }
-      foldStep(now: now)
+      coalesceStep(now: now)
     } else {
       guard store.pack.bytes.isEmpty else { return }
       stageFirstPages(now: now)
     }
-    let isFolding = cleaning != nil || fold.map { !$0.isRetiring && !$0.isStaged } ?? false
-    store.pack.isCollecting = isFolding && incoming.isEmpty && !damages.hasFetched && store.packWantsMore()
+    let hasMoreToStage = cleaning != nil || coalescingPass.map { !$0.isRetiring && !$0.isStaged } ?? false
+    store.pack.isCollecting = hasMoreToStage && incoming.isEmpty && !damages.hasFetched && store.packWantsMore()
     guard store.pack.isCollecting else { return }
-    if !reads.isReading(for: .folding) { foldStep(now: now) }
+    if !reads.isReading(for: .folding) { coalesceStep(now: now) }
     store.pack.isCollecting = reads.isReading(for: .folding)
   }
   private mutating func stageFirstPages(now: Instant) {
@@ -328,10 +329,10 @@ public struct StorageNode: ~Copyable, Sendable {
     if hasNoJob { stageBusyPages() }
     // Coalescing and dropping alternate, because dropping a segment takes thousands of jobs, during which the records
     // of the other segments must not fill the log.
-    if foldsFirst, hasNoJob { foldStep(now: now) }
+    if coalescesFirst, hasNoJob { coalesceStep(now: now) }
     if hasNoJob { stageDropping() }
-    if !foldsFirst, hasNoJob { foldStep(now: now) }
-    foldsFirst.toggle()
+    if !coalescesFirst, hasNoJob { coalesceStep(now: now) }
+    coalescesFirst.toggle()
   }
   private var hasNoJob: Bool { !store.hasBackgroundWork && store.pack.bytes.isEmpty }
 
@@ -349,18 +350,18 @@ public struct StorageNode: ~Copyable, Sendable {
         if let outcome = store.endPackWrite(succeeded: error == nil) { ended(outcome, now: now, into: &out) }
         return
       }
-      if let error { diskTrouble = trouble(error, now: now) }
+      if let error { logFailure = fault(error, now: now) }
       if error == nil { counters.flushNanoseconds &+= now.nanoseconds(since: logJobStart) }
       endFlush(succeeded: error == nil, now: now, into: &out)
       if error != nil || touched.contains(where: { segments[$0].chain.highest > segments[$0].scl }) {
-        activity.hasNews = true
+        activity.needsTick = true
       }
     case .background:
       guard backgroundJob == job.id else { return }
       backgroundJob = nil
       noteBackgroundJob(error, now: now, into: &out)
       let outcome = store.endBackgroundJob(succeeded: error == nil)
-      forgetGivenUpPlaces()
+      forgetFreedRanges()
       if outcome.sealed != nil { hasFactsForSealing = false }
       store.log.truncation = truncation  // This list may be newer than the one that has just become durable.
       ended(outcome, now: now, into: &out)
@@ -369,11 +370,11 @@ public struct StorageNode: ~Copyable, Sendable {
     }
   }
   private mutating func noteBackgroundJob(_ error: StorageBackendError?, now: Instant, into out: inout [Outgoing]) {
-    activity.hasNews = true
+    activity.needsTick = true
     guard let error else { return }
-    let found = trouble(error, now: now)
-    backgroundTrouble = found
-    if found.isFull { store.log.diskRoom = .none }
+    let found = fault(error, now: now)
+    backgroundFailure = found
+    if found.isFull { store.log.freeSpace = .none }
     explainDelay(found, into: &out)
   }
 
@@ -384,32 +385,33 @@ public struct StorageNode: ~Copyable, Sendable {
     guard unsavedLostCommits == nil else { return }
     appendPressure = (appendPressure + appendedBytes) / 2
     appendedBytes = 0
-    if activity.appends > 0 { (activity.appends, activity.hasNews) = (0, true) }
+    if activity.appends > 0 { (activity.appends, activity.needsTick) = (0, true) }
     (logExcess, storesPages) = (store.log.excess, segments.contains { $0.kind == .full })
     if wasOpened { openingPauseEnd = now.advanced(byNanoseconds: configuration.openingPause) }
     wasOpened = false
     if let end = openingPauseEnd, now >= end { openingPauseEnd = nil }
-    if let trouble = diskTrouble, trouble.retryAt <= now {
+    if let fault = logFailure, fault.retryAt <= now {
       // The next write tests the disk, and sets the failure again if it does not succeed.
-      diskTrouble = nil
+      logFailure = nil
     }
-    if let trouble = backgroundTrouble, trouble.retryAt <= now {
-      backgroundTrouble = nil
+    if let fault = backgroundFailure, fault.retryAt <= now {
+      backgroundFailure = nil
       store.retryBackground()
     }
-    heedLosses()
+    handleLosses()
     tickCopies(now: now)
     recordVDLIfDue(now: now)
-    if !unsettledPages.isEmpty { lookAgainAtPages() }
+    if !unsettledPages.isEmpty { requeueUnsettledPages() }
     if nextGossip <= now { gossipRound(now: now, into: &out) }
     for i in segments.indices { repeatRequests(i, now: now, into: &out) }
     repairDamage(now: now, into: &out)
     if configuration.scrubInterval > 0, nextScrub <= now { scrub(now: now) }
     if space.isDue(now) { watchSpace(now: now) }
-    canFold =
-      fold == nil && !letsCommitsGoFirst && (chunkToFold(now: now) != nil || segmentToFoldForPeer(now: now) != nil)
-    if fold == nil, !letsCommitsGoFirst { beginCleaning(isFoldDue: canFold) }
-    store.log.isBeingFolded = canFold || fold != nil
+    canCoalesce =
+      coalescingPass == nil && !defersCoalescing
+      && (chunkToCoalesce(now: now) != nil || segmentToCoalesceForPeer(now: now) != nil)
+    if coalescingPass == nil, !defersCoalescing { beginCleaning(isCoalescingDue: canCoalesce) }
+    store.log.isBeingCoalesced = canCoalesce || coalescingPass != nil
     startRecountIfNeeded()
     flushReplies(into: &out)
   }
@@ -423,7 +425,7 @@ public struct StorageNode: ~Copyable, Sendable {
   public var statistics: StorageNodeStatistics {
     var s = counters
     (s.damageFound, s.damageRepaired) = damages.counts
-    s.isFull = diskTrouble?.isFull == true || backgroundTrouble?.isFull == true
+    s.isFull = logFailure?.isFull == true || backgroundFailure?.isFull == true
     s.isFailed = hasFailedDisk
     s.copy = copyMeter.progress
     (s.logBytes, s.uncoalescedBytes) = (store.log.usedBytes, store.log.uncoalescedBytes)
@@ -435,11 +437,11 @@ public struct StorageNode: ~Copyable, Sendable {
   }
 
   /// Whether writes are failing for a reason other than lack of space.
-  var hasFailedDisk: Bool { diskTrouble?.isFull == false || backgroundTrouble?.isFull == false }
+  var hasFailedDisk: Bool { logFailure?.isFull == false || backgroundFailure?.isFull == false }
 
-  private mutating func trouble(_ error: StorageBackendError, now: Instant) -> DiskTrouble {
+  private mutating func fault(_ error: StorageBackendError, now: Instant) -> DiskFailure {
     counters.storageFailures += 1
-    return DiskTrouble(
+    return DiskFailure(
       isFull: error.code == .noSpace, retryAt: now.advanced(byNanoseconds: configuration.diskRetryInterval))
   }
 
@@ -485,7 +487,7 @@ extension SegmentFacts {
 }
 
 /// The kind of the last disk failure, and the time of the next retry.
-struct DiskTrouble: Sendable, Equatable {
+struct DiskFailure: Sendable, Equatable {
   var isFull: Bool
   var retryAt: Instant
 }

@@ -15,7 +15,7 @@ enum StorageNodeLimits {
   /// It bounds how long preparing the job delays commits, and how long performing it delays journal writes.
   static let coalescePages = 48
   /// The factor applied to `coalescePages` when the log is filling up, which amortizes the two syncs of each job.
-  static let coalesceHaste = 4
+  static let urgentCoalesceFactor = 4
   /// The maximum number of pages in one job that need no I/O, because they stay in place or are removed.
   static let notedPages = 512
   /// The number of applied records that count as one page toward `coalescePages`, as a record is cheaper to read.
@@ -25,13 +25,13 @@ enum StorageNodeLimits {
   /// A few hundred small commits per second exceed it, whether from one client or from many that wait for a disk.
   static let idleBytes = 1 << 10
   /// The log usage, in percent, at which coalescing is no longer deferred.
-  static let foldingLogFullness = 50
+  static let urgentLogFullness = 50
   /// The bound on the coalescing credit under load, in records.
   ///
   /// It limits both the burst after coalescing was blocked and the deficit after a large step.
-  static let foldCreditMax = 1024
+  static let coalescingCreditMax = 1024
   /// The number of already coalesced pages that one step may skip, which bounds how long it delays commits.
-  static let foldedPages = 2048
+  static let skippedPagesMax = 2048
   /// The maximum number of replies that wait for the journal; further requests are dropped, and their senders retry.
   static let repliesMax = 1024
   /// The maximum number of catch-up requests per segment; the recoveries of at most two epochs send them at once.
@@ -75,7 +75,7 @@ enum StorageNodeLimits {
   /// The largest gap that a merged read includes, in bytes; reading it costs about as much as another system call.
   static let gapTogether: UInt64 = 8 << 10
   /// How full the log may be, in percent, for a tail segment to keep records that only some full members lack.
-  static let tailRoom = 50
+  static let tailLogFullness = 50
   /// The number of retries to one source of pages before another source is tried.
   static let baselineAttempts = 2
   /// The same for a copy that would lose its progress, because it cannot compare pages.

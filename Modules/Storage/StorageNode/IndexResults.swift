@@ -4,7 +4,7 @@ import BorealisStorageBackend
 ///
 /// The operation keeps the results instead of the indexes, because a page can have records in so many chunks that their
 /// indexes do not fit in memory together.
-struct IndexAnswers: Sendable {
+struct IndexResults: Sendable {
   /// What a lookup does if an index is not in memory.
   enum Source: Sendable {
     /// It reads the index synchronously.
@@ -17,7 +17,7 @@ struct IndexAnswers: Sendable {
   /// A query to the chunk with the given sequence number.
   struct Key: Hashable, Sendable {
     var sequence: UInt64
-    var question: IndexQuestion
+    var question: IndexQuery
   }
 
   var source: Source

@@ -6,7 +6,7 @@ import BorealisWire
 
 extension StorageNode {
   /// The result of coalescing a page.
-  enum FoldOutcome {
+  enum CoalescingOutcome {
     /// Its version is staged, or needs no change.
     case done
     /// Like `done`, but only a journal entry is needed, and no page data is read or written.
@@ -18,13 +18,15 @@ extension StorageNode {
   ///
   /// If data has yet to be fetched, it stages nothing, and returns `done` after collecting the reads. `mayBeWhole`
   /// indicates that a record may replace the whole page, in which case the stored version need not be read.
-  mutating func foldPage(_ i: Int, _ id: PageID, through: LSN, chunk: UInt64, mayBeWhole: Bool) -> FoldOutcome {
+  mutating func coalescePage(
+    _ i: Int, _ id: PageID, through: LSN, chunk: UInt64, mayBeWhole: Bool
+  ) -> CoalescingOutcome {
     if configuration.plantedBug == .collectIgnoringReadPoint, through > segments[i].minReadPoint { return .done }
-    if mayBeWhole, let outcome = foldWhole(i, id, through: through, chunk: chunk) { return outcome }
+    if mayBeWhole, let outcome = coalesceReplacedPage(i, id, through: through, chunk: chunk) { return outcome }
     let group = segments[i].group
     let pins = retention.pins
     let key = PageStore.Key(group: group, page: id)
-    guard let base = readFolded(i, id, through: through) else { return .failed }
+    guard let base = readBaseVersion(i, id, through: through) else { return .failed }
     var (lsn, isAbsent) = (base.page.lsn, base.page.isAbsent)
     var isChanged = base.isAhead
     let wasRemoved = isAbsent && lsn > .zero && !isChanged
@@ -44,7 +46,7 @@ extension StorageNode {
     } else {
       for k in entries.indices {
         let entry = entries[k]
-        guard shows(entry) else { continue }
+        guard isVisibleToReads(entry) else { continue }
         if isChanged, !fetched.isLacking, pins.contains(where: { lsn <= $0 && $0 < entry.lsn }) {
           guard stageVersion(group, id, lsn, isAbsent: isAbsent, pins) else { return .noRoom }
         }
@@ -61,7 +63,9 @@ extension StorageNode {
   }
 
   /// Coalesces a page without reading its stored version, or returns nil unless a record replaces the whole page.
-  private mutating func foldWhole(_ i: Int, _ id: PageID, through: LSN, chunk: UInt64) -> FoldOutcome? {
+  private mutating func coalesceReplacedPage(
+    _ i: Int, _ id: PageID, through: LSN, chunk: UInt64
+  ) -> CoalescingOutcome? {
     let key = PageStore.Key(group: segments[i].group, page: id)
     let from = max(store.pages.version(key.group, id) ?? .zero, segments[i].gcPoint)
     // A page with versions ahead of read points may have any number of records.
@@ -72,7 +76,8 @@ extension StorageNode {
     do throws(StorageBackendError) {
       try store.log.records(of: key.group, page: id, after: from, through: through, into: &entries, from: &fetched)
     } catch { return .failed }
-    guard entries.allSatisfy({ shows($0) }), entries.contains(where: { replacesPage($0) }), let last = entries.last
+    guard entries.allSatisfy({ isVisibleToReads($0) }), entries.contains(where: { replacesPage($0) }),
+      let last = entries.last
     else { return nil }
     if let place = store.log.placeToKeep(last) {
       guard !fetched.isLacking else { return .noted }
@@ -102,7 +107,7 @@ extension StorageNode {
   }
 
   /// Stages the removal of a discarded page, or returns nil if a tombstone must hide its records in other chunks.
-  private mutating func drop(_ key: PageStore.Key, through: LSN, chunk: UInt64) -> FoldOutcome? {
+  private mutating func drop(_ key: PageStore.Key, through: LSN, chunk: UInt64) -> CoalescingOutcome? {
     let (group, id) = (key.group, key.page)
     do throws(StorageBackendError) {
       let others = try store.log.hasRecords(
@@ -122,7 +127,7 @@ extension StorageNode {
   ///
   /// It prefers a version ahead of read points (`StorageNode+Ahead`) at or below `through`, unless there are pinned
   /// read points, which may need the versions in between.
-  private mutating func readFolded(
+  private mutating func readBaseVersion(
     _ i: Int, _ id: PageID, through: LSN
   ) -> (page: StoredPage, isAhead: Bool)? {
     let group = segments[i].group
