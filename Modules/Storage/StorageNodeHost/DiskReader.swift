@@ -22,7 +22,7 @@ final class DiskReader: Sendable {
   init(_ backend: any StorageBackend) { self.backend = backend }
 
   /// Returns whether page reads in this process have recently waited for a disk, so that background work should yield.
-  static func isAnybodyWaiting(_ now: Instant) -> Bool {
+  static func hasWaitingReads(_ now: Instant) -> Bool {
     now.nanoseconds < lastWait.load(ordering: .relaxed) + waitNanoseconds
   }
 
@@ -40,7 +40,7 @@ final class DiskReader: Sendable {
       if now >= deadline { break }
     }
     readers.subtract(1, ordering: .sequentiallyConsistent)
-    if now.nanoseconds(since: start) >= Self.slowNanoseconds, ReadQuestion(job) != nil {
+    if now.nanoseconds(since: start) >= Self.slowNanoseconds, ReadRequestID(job) != nil {
       Self.lastWait.store(now.nanoseconds, ordering: .relaxed)
     }
   }

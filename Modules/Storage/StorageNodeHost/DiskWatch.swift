@@ -15,44 +15,44 @@ public enum DiskFinding: Sendable {
 struct DiskWatch {
   private static let second: UInt64 = 1_000_000_000
   /// Corruption is reported once its counts are unchanged for this many checks, so that a burst causes one event.
-  private static let calmLooks = 3
+  private static let stableChecksMin = 3
   /// The number of checks after which corruption is reported even if its counts are still changing.
-  private static let looksMax = 60
+  private static let checksMax = 60
 
   private(set) var next = Instant.zero
   /// The number of consecutive checks in which the files were lost.
   private var losses = 0
-  private var told: (found: UInt64, repaired: UInt64) = (0, 0)
+  private var reported: (found: UInt64, repaired: UInt64) = (0, 0)
   private var seen: (found: UInt64, repaired: UInt64) = (0, 0)
   /// The numbers of checks since unreported corruption was first seen, and since its counts last changed.
-  private var (looks, calm) = (0, 0)
+  private var (checks, stableChecks) = (0, 0)
 
   func isDue(_ now: Instant) -> Bool { now >= next }
 
-  mutating func look(
+  mutating func checkDisk(
     at backend: any StorageBackend, damage: (found: UInt64, repaired: UInt64), _ now: Instant,
-    tell: (DiskFinding) -> Void
+    report: (DiskFinding) -> Void
   ) {
     next = now.next(multipleOf: DiskWatch.second)
     if let loss = backend.findLoss() {
       losses += 1
       // The first failed check is ignored, because a file is briefly missing while it is replaced by another link to
       // itself. After that, every check reports the loss, because the response depends on the other nodes' state.
-      if losses > 1 { tell(.loss(loss)) }
+      if losses > 1 { report(.loss(loss)) }
     } else {
-      if losses > 1 { tell(.isFound) }
+      if losses > 1 { report(.isFound) }
       losses = 0
     }
-    calm = damage == seen ? calm + 1 : 0
+    stableChecks = damage == seen ? stableChecks + 1 : 0
     seen = damage
-    guard damage != told else {
-      looks = 0
+    guard damage != reported else {
+      checks = 0
       return
     }
-    looks += 1
-    guard calm >= DiskWatch.calmLooks || looks >= DiskWatch.looksMax else { return }
-    tell(.damage(found: damage.found - told.found, repaired: damage.repaired - told.repaired))
-    told = damage
-    looks = 0
+    checks += 1
+    guard stableChecks >= DiskWatch.stableChecksMin || checks >= DiskWatch.checksMax else { return }
+    report(.damage(found: damage.found - reported.found, repaired: damage.repaired - reported.repaired))
+    reported = damage
+    checks = 0
   }
 }

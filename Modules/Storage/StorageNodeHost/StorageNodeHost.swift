@@ -15,7 +15,7 @@ import Synchronization
 /// Read jobs also run without the lock. The requesting thread reads cached pages itself, which is faster than waking
 /// another thread. Only the node's own threads block on the disk: the background thread for coalescing and scrubbing,
 /// and `ReadThreads` for all other reads. A hanging disk therefore blocks only its own node. If one of these threads
-/// hangs while it holds the lock, other callers time out and continue without the node (`ask`).
+/// hangs while it holds the lock, other callers time out and continue without the node (`withNode`).
 public final class StorageNodeHost: MessageReceiver, LogLane {
   /// The ID of the node.
   public let id: NodeID
@@ -55,19 +55,19 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   ///
   /// It exceeds the longest step even with a slow disk on a busy machine, because a spurious timeout drops a message
   /// and delays commits until it is retransmitted.
-  private static let patience = 2000
+  private static let lockTimeout = 2000
   /// The time for which `stop` waits for the node's last job, in milliseconds.
-  private static let endPatience: UInt64 = 30_000
+  private static let stopTimeout: UInt64 = 30_000
   /// The interval between coalescing steps while page reads are waiting for the disk.
-  private static let foldMilliseconds: UInt64 = 500
+  private static let throttleMilliseconds: UInt64 = 500
   /// Whether an attempt to acquire the lock has timed out, and none has succeeded since.
   private let isStuck = Atomic<Bool>(false)
   /// Work that other threads have deferred to the log thread, which may block on the node's lock.
-  private struct Late: Sendable {
+  private struct DeferredWork: Sendable {
     var ended: (job: StorageJob, error: StorageBackendError?)?
     var isLogDue = false
   }
-  private let late = Guarded(Late())
+  private let deferred = Guarded(DeferredWork())
   private let lastStatistics = Guarded(StorageNodeStatistics())
   private let reader: DiskReader
   private let readThreads = ReadThreads()
@@ -132,19 +132,19 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     guard isRunning.load(ordering: .acquiring) else { return }
     let plain = FilteredRead.isOne(bytes) ? filters.begin(bytes) : nil
     let bytes = plain ?? bytes
-    let question = ReadQuestion(bytes)
-    if let question, answering.load(ordering: .relaxed) == question.number { return sayBusy(to: bytes) }
+    let question = ReadRequestID(bytes)
+    if let question, answering.load(ordering: .relaxed) == question.number { return replyBusy(to: bytes) }
     var out: [Outgoing] = []
-    let answer = ask { node in work(on: question, &node) { $0.receive(bytes, now: SystemClock.now, into: &out) } }
+    let answer = withNode { node in work(on: question, &node) { $0.receive(bytes, now: SystemClock.now, into: &out) } }
     // If the node is blocked, the message is dropped as a network might drop it, and the sender retries.
     guard let job = answer else { return }
     send(out)
     // Filtered reads go to the disk threads even if their pages are in memory, so that they use all processors.
-    if let job { plain == nil ? tryAtOnce(job) : handOver(job) }
+    if let job { plain == nil ? tryInline(job) : handOver(job) }
   }
 
   /// Replies `busy` to the retransmission of a page read that is still being processed.
-  private func sayBusy(to bytes: [UInt8]) {
+  private func replyBusy(to bytes: [UInt8]) {
     guard let (header, message) = try? Message.decode(bytes), case .readPage(let request, _, _, _) = message else {
       return
     }
@@ -155,14 +155,14 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   }
 
   /// Performs a small page read on the requesting thread if that does not block, and otherwise passes it to the pool.
-  private func tryAtOnce(_ begun: consuming ReadJob) {
+  private func tryInline(_ begun: consuming ReadJob) {
     var job = begun
     guard case .answer(let message) = job.purpose, Message.asksForPages(message), job.isSmall else {
       return handOver(job)
     }
     job.readReady(from: backend)
     var out: [Outgoing] = []
-    guard job.isDone, let following = ask({ complete(job, &$0, into: &out) }) else { return handOver(job) }
+    guard job.isDone, let following = withNode({ complete(job, &$0, into: &out) }) else { return handOver(job) }
     send(out)
     if let following { handOver(following) }
   }
@@ -189,14 +189,14 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// Completes a read job on the locked node, and returns its follow-up job, if any.
   private func complete(_ job: ReadJob, _ node: inout StorageNode, into out: inout [Outgoing]) -> ReadJob? {
-    work(on: ReadQuestion(job), &node) { $0.complete(job, now: SystemClock.now, into: &out) }
+    work(on: ReadRequestID(job), &node) { $0.complete(job, now: SystemClock.now, into: &out) }
   }
 
   /// Runs one step on the locked node, records which threads must be woken, and returns the first new read job.
   ///
   /// The background thread takes any further read jobs.
   private func work(
-    on question: ReadQuestion?, _ node: inout StorageNode, _ step: (inout StorageNode) -> Void
+    on question: ReadRequestID?, _ node: inout StorageNode, _ step: (inout StorageNode) -> Void
   ) -> ReadJob? {
     if let question { answering.store(question.number, ordering: .relaxed) }
     step(&node)
@@ -220,9 +220,9 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// Calls `body` with the locked node, or returns nil if the node is blocked.
   ///
   /// Only the first caller waits for the timeout. Later ones fail immediately until the lock is available again.
-  private func ask<T>(_ body: (inout StorageNode) -> T) -> T? {
-    let patience = isStuck.load(ordering: .relaxed) ? 0 : StorageNodeHost.patience
-    let answer = node.withLock(within: patience, body)
+  private func withNode<T>(_ body: (inout StorageNode) -> T) -> T? {
+    let lockTimeout = isStuck.load(ordering: .relaxed) ? 0 : StorageNodeHost.lockTimeout
+    let answer = node.withLock(within: lockTimeout, body)
     // The flag is written only when it changes, because every thread that calls the node reads it.
     if isStuck.load(ordering: .relaxed) != (answer == nil) { isStuck.store(answer == nil, ordering: .relaxed) }
     return answer
@@ -230,7 +230,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// Starts the log and background work that the received messages have caused.
   public func endOfBurst() {
-    if wantsLog.load(ordering: .relaxed), wantsLog.exchange(false, ordering: .relaxed) { goOnWithLog() }
+    if wantsLog.load(ordering: .relaxed), wantsLog.exchange(false, ordering: .relaxed) { startLogJob() }
     if wantsBackground.load(ordering: .relaxed), wantsBackground.exchange(false, ordering: .relaxed) {
       backgroundSignal.raise()
     }
@@ -243,11 +243,11 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// Records the disk identities of the volume's nodes in this node's journal.
   package func remember(_ disks: [NodeDisk]) {
     // A node that is blocked receives the list when it is restarted.
-    if ask({ $0.remember(disks) }) != nil { backgroundSignal.raise() }
+    if withNode({ $0.remember(disks) }) != nil { backgroundSignal.raise() }
   }
 
   /// Returns the status of the node's segment of `group`, or nil if it has none or does not respond.
-  public func status(of group: ProtectionGroupID) -> SegmentStatus? { ask { $0.status(of: group) } ?? nil }
+  public func status(of group: ProtectionGroupID) -> SegmentStatus? { withNode { $0.status(of: group) } ?? nil }
 
   /// The free bytes on the node's disk, or nil if the backend does not report them.
   package var freeBytes: UInt64? { backend.freeBytes?.value }
@@ -256,7 +256,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// The node's statistics, or the last known values if it does not respond.
   public var statistics: StorageNodeStatistics {
-    guard var now = ask({ $0.statistics }) else { return lastStatistics.withLock { $0 } }
+    guard var now = withNode({ $0.statistics }) else { return lastStatistics.withLock { $0 } }
     if case let bytes = diskBytes.load(ordering: .relaxed), bytes > 0 { now.diskBytes = bytes }
     now.memoryLimitBytes = SystemInfo.memoryBytes
     lastStatistics.withLock { [now] in $0 = now }
@@ -264,11 +264,11 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   }
 
   /// The group configurations of the node's segments, or nil if it does not respond.
-  package var configurations: [GroupConfiguration]? { ask { $0.configurations } }
+  package var configurations: [GroupConfiguration]? { withNode { $0.configurations } }
   /// The volume epoch that the node has promised, or nil if it does not respond.
-  package var promisedEpoch: VolumeEpoch? { ask { $0.volumeEpoch } }
+  package var promisedEpoch: VolumeEpoch? { withNode { $0.volumeEpoch } }
   /// Sets whether the node rejects new records; it still serves reads and its peers.
-  package func refuseRecords(_ refuses: Bool) { _ = ask { $0.refuseRecords(refuses) } }
+  package func refuseRecords(_ refuses: Bool) { _ = withNode { $0.refuseRecords(refuses) } }
 
   /// Sets a handler that saves acknowledged commits that a recovery has voided, which are otherwise discarded.
   ///
@@ -287,11 +287,11 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// See `StorageNode.lostCommitsWereSaved`.
   package func lostCommitsWereSaved() -> Bool { node.withLock { $0.lostCommitsWereSaved() } }
   /// See `StorageNode.logPosition`; nil if the node does not respond.
-  package var logPosition: UInt64? { ask { $0.logPosition } }
+  package var logPosition: UInt64? { withNode { $0.logPosition } }
 
   /// Returns a description of each violated invariant.
   public func checkInvariants() -> [String] {
-    ask { $0.checkInvariants() } ?? ["\(id) is not responding because its disk I/O is blocked"]
+    withNode { $0.checkInvariants() } ?? ["\(id) is not responding because its disk I/O is blocked"]
   }
 
   /// Stops the node's threads and message delivery, and closes the backend.
@@ -302,8 +302,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     transport.unregister(.node(id))
     logSignal.raise()
     backgroundSignal.raise()
-    let patience = StorageNodeHost.patience
-    let answers = reader.close(within: patience) && node.withLock(within: patience, { _ in true }) != nil
+    let lockTimeout = StorageNodeHost.lockTimeout
+    let answers = reader.close(within: lockTimeout) && node.withLock(within: lockTimeout, { _ in true }) != nil
     let last = threads.withLock { threads in
       defer { threads = [] }
       return threads
@@ -315,7 +315,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       isClosed.raise()
     }
     // If the disk or a single write or sync hangs, the threads exit and the backend closes when that call returns.
-    if answers { isClosed.wait(milliseconds: StorageNodeHost.endPatience) }
+    if answers { isClosed.wait(milliseconds: StorageNodeHost.stopTimeout) }
   }
 
   private func send(_ out: [Outgoing]) {
@@ -326,7 +326,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     WorkerThread.letOthersFinish()
     while isRunning.load(ordering: .acquiring) {
       if queuesLogJobs {
-        if performReturned() || finishLate() { goOn() } else { logSignal.wait() }
+        if performReturned() || performDeferred() { goOn() } else { logSignal.wait() }
       } else if let job = node.withLock({ $0.nextJob(.log, now: SystemClock.now) }) {
         perform(job)
       } else {
@@ -343,10 +343,10 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   }
 
   /// Performs the work that other threads have deferred, and returns whether there was any.
-  private func finishLate() -> Bool {
-    let found = late.withLock { late in
-      defer { late = Late() }
-      return late
+  private func performDeferred() -> Bool {
+    let found = deferred.withLock { deferred in
+      defer { deferred = DeferredWork() }
+      return deferred
     }
     if let ended = found.ended { complete(ended.job, ended.error) }
     if found.isLogDue {
@@ -359,11 +359,11 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   }
 
   /// Submits the next log job to the backend, or wakes the log thread to perform it.
-  private func goOnWithLog() {
+  private func startLogJob() {
     guard queuesLogJobs else { return logSignal.raise() }
     guard isRunning.load(ordering: .acquiring) else { return }
-    guard let next = ask({ $0.nextJob(.log, now: SystemClock.now) }) else {
-      late.withLock { $0.isLogDue = true }
+    guard let next = withNode({ $0.nextJob(.log, now: SystemClock.now) }) else {
+      deferred.withLock { $0.isLogDue = true }
       return logSignal.raise()
     }
     guard let job = next else { return }
@@ -373,7 +373,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   public func ended(_ job: StorageJob, error: StorageBackendError?) {
     // Other nodes share the calling thread, so it must not block indefinitely.
     if complete(job, error, mayWait: false) { return }
-    late.withLock { $0.ended = (job, error) }
+    deferred.withLock { $0.ended = (job, error) }
     logSignal.raise()
   }
   /// Passes a job that the backend could not perform to the log thread.
@@ -393,7 +393,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       let now = SystemClock.now
       if now >= due {
         regular = now.advanced(byMilliseconds: tickMilliseconds)
-        if watch.isDue(now) { look(&watch, now) }
+        if watch.isDue(now) { checkDisk(&watch, now) }
         var out: [Outgoing] = []
         let hasLogWork = node.withLock { node in
           node.wallClockSeconds = Self.wallClockSeconds
@@ -402,7 +402,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
           takeReads(from: &node, into: &reads)
           return node.hasLogWork
         }
-        if hasLogWork { goOnWithLog() }
+        if hasLogWork { startLogJob() }
         send(out)
       }
       let readingEnd = now < regular ? regular : now.advanced(byMilliseconds: tickMilliseconds)
@@ -417,7 +417,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
         return (job, node.hasLogWork)
       }
       // The log lane writes the pack that has just been filled.
-      if hasLogWork { goOnWithLog() }
+      if hasLogWork { startLogJob() }
       if let job {
         perform(job)
       } else if !hasMoreToRead, reads.jobs.count == known {
@@ -433,7 +433,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   }
 
   /// Checks the disk's free space and the node's files, without holding the lock during these calls, which can hang.
-  private func look(_ watch: inout DiskWatch, _ now: Instant) {
+  private func checkDisk(_ watch: inout DiskWatch, _ now: Instant) {
     let free = backend.freeBytes
     let comparesPages = Self.carriesPageLists(transport)
     let (damage, readsLogBack) = node.withLock { node in
@@ -445,7 +445,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       files.expectLogReads(readsLogBack)
       diskBytes.store(files.allocatedBytes ?? 0, ordering: .relaxed)
     }
-    watch.look(at: backend, damage: damage, now, tell: onFinding)
+    watch.checkDisk(at: backend, damage: damage, now, report: onFinding)
     if let lost = node.withLock({ $0.unsavedLostCommits }) { onLostCommits.current?(lost) }
   }
 
@@ -453,8 +453,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private struct BackgroundReads {
     var jobs: [ReadJob] = []
     /// The earliest start of the next coalescing job while page reads have priority.
-    var nextFold = Instant.zero
-    var courtesy = CoalescingThrottle()
+    var nextCoalescing = Instant.zero
+    var throttle = CoalescingThrottle()
   }
 
   /// Takes the node's read jobs, and passes the urgent ones to the pool so that they do not queue behind coalescing.
@@ -470,11 +470,11 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// Performs background reads until `deadline`, and returns whether more could be performed immediately.
   private func performReads(_ reads: inout BackgroundReads, until deadline: Instant) -> Bool {
     let now = SystemClock.now
-    let yields = reads.courtesy.yields(othersWait: DiskReader.isAnybodyWaiting(now), now: now)
-    let holdsFolding = yields && now < reads.nextFold && node.withLock { $0.mayFoldLater }
-    while let k = reads.jobs.firstIndex(where: { !holdsFolding || $0.isBegun || $0.purpose == .scrub }) {
+    let yields = reads.throttle.yields(othersWait: DiskReader.hasWaitingReads(now), now: now)
+    let isThrottled = yields && now < reads.nextCoalescing && node.withLock { $0.mayFoldLater }
+    while let k = reads.jobs.firstIndex(where: { !isThrottled || $0.isBegun || $0.purpose == .scrub }) {
       if !reads.jobs[k].isBegun, reads.jobs[k].purpose != .scrub {
-        reads.nextFold = now.advanced(byMilliseconds: StorageNodeHost.foldMilliseconds)
+        reads.nextCoalescing = now.advanced(byMilliseconds: StorageNodeHost.throttleMilliseconds)
       }
       reader.read(&reads.jobs[k], until: deadline)
       guard reads.jobs[k].isDone else { return true }
@@ -497,14 +497,14 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     guard isRunning.load(ordering: .acquiring) else { return true }
     if error?.code == .inputOutput { onDiskFailure() }
     var out: [Outgoing] = []
-    func tell(_ node: inout StorageNode) -> (log: Bool, background: Bool) {
+    func report(_ node: inout StorageNode) -> (log: Bool, background: Bool) {
       node.complete(job, error: error, now: SystemClock.now, into: &out)
       return (log: node.hasLogWork, background: needsBackground(node))
     }
-    guard let work = mayWait ? node.withLock(tell) : ask(tell) else { return false }
+    guard let work = mayWait ? node.withLock(report) : withNode(report) else { return false }
     if work.log {
       // The callers still hold the buffers of a completed log job, so the next one starts later, in `goOn`.
-      if job.lane != .log { goOnWithLog() } else if queuesLogJobs { wantsLog.store(true, ordering: .relaxed) }
+      if job.lane != .log { startLogJob() } else if queuesLogJobs { wantsLog.store(true, ordering: .relaxed) }
     }
     if work.background, job.lane != .background { backgroundSignal.raise() }
     send(out)

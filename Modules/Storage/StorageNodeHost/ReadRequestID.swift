@@ -2,7 +2,7 @@ import BorealisStorageNode
 import BorealisWire
 
 /// Identifies a `readPage` request, so that its retransmissions can be recognized.
-struct ReadQuestion: Sendable {
+struct ReadRequestID: Sendable {
   /// A hash of the sender and its request ID.
   let number: UInt64
 
