@@ -9,9 +9,9 @@ struct DiskState: Sendable {
   /// Whether the node should be running, because it has not been stopped.
   var isWanted = false
   /// Whether a restart is scheduled.
-  var isAwaited = false
+  var isRestartScheduled = false
   /// The number of recent restarts; `last` is the time at which the latest was scheduled.
-  var openings: UInt64 = 0
+  var restarts: UInt64 = 0
   var last = Instant.zero
   /// The node's state if its files were lost while it was running.
   var loss: LostNodeState?
@@ -21,7 +21,7 @@ struct DiskState: Sendable {
 extension StorageFleet {
   private static let second: UInt64 = 1_000_000_000
   /// The longest delay before a restart, and the time without failures after which the delay is reset, in seconds.
-  private static let (pauseMax, calm): (UInt64, UInt64) = (60, 600)
+  private static let (pauseMax, resetInterval): (UInt64, UInt64) = (60, 600)
 
   /// Schedules a restart of a node, as after `kill -9`, with a delay that starts at one second and doubles.
   ///
@@ -29,13 +29,13 @@ extension StorageFleet {
   /// disk.
   func diskHasFailed(_ i: Int) {
     let pause = disks.withLock { disks -> UInt64? in
-      guard disks[i].isWanted, !disks[i].isAwaited else { return nil }
+      guard disks[i].isWanted, !disks[i].isRestartScheduled else { return nil }
       let now = SystemClock.now
-      if now.nanoseconds(since: disks[i].last) > Self.calm * Self.second { disks[i].openings = 0 }
-      defer { disks[i].openings += 1 }
-      disks[i].isAwaited = true
+      if now.nanoseconds(since: disks[i].last) > Self.resetInterval * Self.second { disks[i].restarts = 0 }
+      defer { disks[i].restarts += 1 }
+      disks[i].isRestartScheduled = true
       disks[i].last = now
-      return min(Self.pauseMax, 1 << min(disks[i].openings, 8))
+      return min(Self.pauseMax, 1 << min(disks[i].restarts, 8))
     }
     guard let pause else { return }
     _ = WorkerThread("\(placements[i].node) disk") { [weak self] in
@@ -46,10 +46,10 @@ extension StorageFleet {
   private func openAgain(_ i: Int) {
     func isWanted() -> Bool { disks.withLock { $0[i].isWanted } }
     var hasFailed = false
-    turns[i].withLock { _ in
+    lifecycleLocks[i].withLock { _ in
       guard isWanted() else { return }
       hasFailed = true
-      guard canBeginAgain(i) else { return }
+      guard canReopen(i) else { return }
       halt(i)
       // Stopping the node may have blocked for so long that a concurrent `stop` has timed out and returned.
       guard isWanted() else { return }
@@ -58,13 +58,13 @@ extension StorageFleet {
       // A concurrent `stop` may also have timed out while the node was starting.
       if !isWanted() { halt(i) }
     }
-    disks.withLock { $0[i].isAwaited = false }
+    disks.withLock { $0[i].isRestartScheduled = false }
     if hasFailed { diskHasFailed(i) }
   }
   /// Returns whether a running node could be reopened.
   ///
   /// On a read-only disk it could not, so it is left running to serve reads.
-  private func canBeginAgain(_ i: Int) -> Bool {
+  private func canReopen(_ i: Int) -> Bool {
     guard host(placements[i].node) != nil else { return true }
     do throws(StorageBackendError) { try openBackend(placements[i]).close() } catch { return error.code == .locked }
     return true

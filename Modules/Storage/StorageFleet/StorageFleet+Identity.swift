@@ -37,9 +37,9 @@ extension StorageFleet {
         candidates.append(candidate)
       } catch { try refused(i, error) }
     }
-    for stranger in strangers(candidates) {
-      let i = candidates[stranger].place
-      candidates.remove(at: stranger).host?.stop()
+    for mismatched in mismatchedCandidates(candidates) {
+      let i = candidates[mismatched].place
+      candidates.remove(at: mismatched).host?.stop()
       try refused(i, anotherDisk(i))
     }
     learnDisks(candidates.compactMap(\.host))
@@ -54,7 +54,7 @@ extension StorageFleet {
         }
       } catch { try refused(next.place, error) }
     }
-    tellDisks()
+    distributeDisks()
   }
 
   /// Returns the disk identity stored on a backend, or nil if it is empty; the backend is closed on failure.
@@ -79,7 +79,7 @@ extension StorageFleet {
   }
 
   /// Records all known disk identities on every running node.
-  func tellDisks() {
+  func distributeDisks() {
     let disks = knownDisks.withLock { $0 }
     for host in running { host.remember(disks) }
   }
@@ -102,18 +102,18 @@ extension StorageFleet {
   ///
   /// The candidates that most nodes contradict are removed first, because a disk from another volume contradicts all of
   /// the correct nodes.
-  private func strangers(_ candidates: [Candidate]) -> [Int] {
+  private func mismatchedCandidates(_ candidates: [Candidate]) -> [Int] {
     let known = candidates.map { $0.host?.acquaintance }
     var left = Array(candidates.indices.filter { known[$0] != nil })
     var found: [Int] = []
     while true {
-      let doubts = left.map { i in
+      let contradictions = left.map { i in
         left.count { j in
           known[j]?.disks.contains { $0.node == known[i]?.disk.node && $0 != known[i]?.disk } == true
         }
       }
-      guard let most = doubts.max(), most > 0 else { return found.sorted(by: >) }
-      let worst = zip(left, doubts).filter { $0.1 == most }.map { $0.0 }
+      guard let most = contradictions.max(), most > 0 else { return found.sorted(by: >) }
+      let worst = zip(left, contradictions).filter { $0.1 == most }.map { $0.0 }
       found += worst
       left.removeAll { worst.contains($0) }
     }

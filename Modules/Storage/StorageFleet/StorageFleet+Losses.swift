@@ -13,13 +13,13 @@ extension StorageFleet {
   func found(_ finding: DiskFinding, at i: Int) {
     let node = placements[i].node
     switch finding {
-    case .damage(let found, let repaired): news.tell(.damage(node, found: found, repaired: repaired))
+    case .damage(let found, let repaired): eventQueue.tell(.damage(node, found: found, repaired: repaired))
     case .loss(let error): lose(i, error)
     case .isFound:
       guard let before = disks.withLock({ disks in disks[i].loss.exchange(with: nil) }) else { return }
       if before == .servesReads { host(node)?.refuseRecords(false) }
       setFailure(nil, of: i)
-      news.tell(.nodeFound(node))
+      eventQueue.tell(.nodeFound(node))
     }
   }
 
@@ -31,9 +31,9 @@ extension StorageFleet {
   /// can still be read and exported.
   private func lose(_ i: Int, _ error: StorageBackendError) {
     // The decisions are serialized, or two nodes could both stop while each relies on the other for the quorum.
-    losing.withLock { _ in
+    lossLock.withLock { _ in
       guard disks.withLock({ $0[i].isWanted }) else { return }
-      let outcome = fate(of: i)
+      let outcome = stateAfterLoss(of: i)
       let before = disks.withLock { disks in disks[i].loss.exchange(with: outcome) }
       // This is repeated on every report, because a failed flush replaces the rejection with a temporary one.
       if outcome == .servesReads { host(placements[i].node)?.refuseRecords(true) }
@@ -42,16 +42,16 @@ extension StorageFleet {
       if outcome == .isDown {
         disks.withLock { $0[i].isWanted = false }
         _ = WorkerThread("\(placements[i].node) end") { [self] in
-          turns[i].withLock { _ in if !disks.withLock({ $0[i].isWanted }) { halt(i) } }
+          lifecycleLocks[i].withLock { _ in if !disks.withLock({ $0[i].isWanted }) { halt(i) } }
         }
       } else if before == .servesReads {
         host(placements[i].node)?.refuseRecords(false)
       }
-      news.tell(.nodeLost(placements[i].node, error, outcome))
+      eventQueue.tell(.nodeLost(placements[i].node, error, outcome))
     }
   }
 
-  private func fate(of i: Int) -> LostNodeState {
+  private func stateAfterLoss(of i: Int) -> LostNodeState {
     // The state of nodes in other processes is unknown here, and the disks of different machines fail independently.
     guard network == nil else { return .isDown }
     let (lost, own) = (placements[i].node, host(placements[i].node))

@@ -23,7 +23,7 @@ package struct StorageAlert: Hashable, Sendable, Codable {
 }
 
 /// Where a fleet saves lost commits, and the alerts about them.
-struct LostCommitsKeeping: Sendable {
+struct LostCommitsState: Sendable {
   var directory: String?
   var onAlert: @Sendable (StorageAlert) -> Void = { _ in }
   /// An alert about a file lasts until the operator removes that file.
@@ -72,7 +72,7 @@ extension StorageFleet {
     setFailure(StorageBackendError(.cannotOpen, operation: "open", file: nil, detail: problem), of: i)
     disks.withLock { $0[i].isWanted = false }
     _ = WorkerThread("\(lost.node) end") { [self] in
-      turns[i].withLock { _ in if !disks.withLock({ $0[i].isWanted }) { halt(i) } }
+      lifecycleLocks[i].withLock { _ in if !disks.withLock({ $0[i].isWanted }) { halt(i) } }
     }
   }
 

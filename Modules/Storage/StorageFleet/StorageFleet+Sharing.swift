@@ -30,10 +30,10 @@ extension StorageFleet {
   /// From then on, the writer and the readers are told that they are fenced, as that host's nodes would tell them.
   /// Otherwise commits would wait forever for nodes that never restart.
   package func giveWay() {
-    let answerers = topology.map { SupersededNode(node: $0.node, transport: transport) }
-    for answerer in answerers {
-      stop(answerer.node)
-      transport.register(.node(answerer.node), answerer)
+    let stubs = topology.map { SupersededNode(node: $0.node, transport: transport) }
+    for stub in stubs {
+      stop(stub.node)
+      transport.register(.node(stub.node), stub)
     }
   }
 }

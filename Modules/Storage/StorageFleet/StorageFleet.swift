@@ -46,12 +46,12 @@ public final class StorageFleet: Sendable {
   /// The recorded disk identity of each node, ordered by node.
   let knownDisks = Mutex<[NodeDisk]>([])
   /// One lock for each node, which is held while that node is started or stopped.
-  let turns: [Guarded<Void>]
-  let news = FleetNews()
-  let keeper = FleetKeeper()
-  let lostCommits = Guarded(LostCommitsKeeping())
+  let lifecycleLocks: [Guarded<Void>]
+  let eventQueue = FleetEventQueue()
+  let fileMonitor = VolumeFileMonitor()
+  let lostCommits = Guarded(LostCommitsState())
   /// Serializes the decisions about nodes that have lost their files.
-  let losing = Guarded(())
+  let lossLock = Guarded(())
   /// The settings for nodes on storage that is shared with other hosts.
   let sharing = Guarded(Sharing())
   /// Returns the size of a node's disk in bytes, which a storage backend does not report.
@@ -98,7 +98,7 @@ public final class StorageFleet: Sendable {
       volume: volume, topology: topology, transport: transport, metadataStore: metadataStore,
       limits: .init(
         pageSize: configuration.pageSize, logBytes: configuration.logLimit, stagedBytes: configuration.stagedLimit))
-    turns = topology.map { _ in Guarded(()) }
+    lifecycleLocks = topology.map { _ in Guarded(()) }
     hosts.withLock { $0 = Array(repeating: nil, count: topology.count) }
     failures.withLock { $0 = Array(repeating: nil, count: topology.count) }
     disks.withLock { $0 = Array(repeating: DiskState(isWanted: true), count: topology.count) }
@@ -161,18 +161,18 @@ public final class StorageFleet: Sendable {
     if let remote { return try remote.setRunning(true, node) }
     guard let i = placements.firstIndex(where: { $0.node == node }) else { return }
     disks.withLock { $0[i].isWanted = true }
-    try turns[i].withLock { _ throws(StorageBackendError) in try begin(i) }
+    try lifecycleLocks[i].withLock { _ throws(StorageBackendError) in try begin(i) }
   }
   /// Starts node `i` unless it runs.
   ///
-  /// The caller holds `turns[i]`.
+  /// The caller holds `lifecycleLocks[i]`.
   func begin(_ i: Int) throws(StorageBackendError) {
     if hosts.withLock({ $0[i] != nil }) { return }
     let backend = try openBackend(placements[i])
     try check(try disk(of: i, on: backend), i, backend)
     let host = try open(i, on: backend)
     run(host, i)
-    tellDisks()
+    distributeDisks()
   }
   /// Opens a node without connecting it to the transport, which `run` does.
   func open(_ i: Int, on backend: any StorageBackend) throws(StorageBackendError) -> StorageNodeHost {
@@ -207,7 +207,7 @@ public final class StorageFleet: Sendable {
     guard let i = placements.firstIndex(where: { $0.node == node }) else { return }
     disks.withLock { $0[i].isWanted = false }
     // The timeout avoids waiting for a restart that is blocked on a hanging disk.
-    if turns[i].withLock(within: 10_000, { _ in halt(i) }) == nil { halt(i) }
+    if lifecycleLocks[i].withLock(within: 10_000, { _ in halt(i) }) == nil { halt(i) }
   }
   func halt(_ i: Int) {
     let host = hosts.withLock { hosts in
@@ -231,7 +231,7 @@ public final class StorageFleet: Sendable {
   public func stop() {
     for node in placements { stop(node.node) }
     remote?.close()
-    keeper.settle()
+    fileMonitor.settle()
     sharing.withLock { $0.atStop }?()
   }
 
@@ -244,7 +244,7 @@ public final class StorageFleet: Sendable {
   /// Sets the handler for disk events, replacing any previous one.
   ///
   /// The handler may be called on any thread. Events that occurred while no handler was set are delivered immediately.
-  public func onEvent(_ handler: (@Sendable (StorageFleetEvent) -> Void)?) { news.listen(handler) }
+  public func onEvent(_ handler: (@Sendable (StorageFleetEvent) -> Void)?) { eventQueue.listen(handler) }
   /// Returns the error of a node that is down because it could not be opened or has lost its files.
   ///
   /// The result is nil for all other nodes, including those that were stopped deliberately.

@@ -66,29 +66,29 @@ public enum LostNodeState: String, Sendable, Hashable {
 }
 
 /// Delivers fleet events to a handler, and buffers them while no handler is set.
-final class FleetNews: Sendable {
+final class FleetEventQueue: Sendable {
   private struct State {
     var handler: (@Sendable (StorageFleetEvent) -> Void)?
-    var untold: [StorageFleetEvent] = []
+    var undelivered: [StorageFleetEvent] = []
   }
   /// The maximum number of buffered events; later ones are dropped.
-  private static let untoldMax = 100
+  private static let undeliveredMax = 100
   private let state = Guarded(State())
 
   func tell(_ event: StorageFleetEvent) {
     let handler = state.withLock { state in
-      if state.handler == nil, state.untold.count < Self.untoldMax { state.untold.append(event) }
+      if state.handler == nil, state.undelivered.count < Self.undeliveredMax { state.undelivered.append(event) }
       return state.handler
     }
     handler?(event)
   }
   func listen(_ handler: (@Sendable (StorageFleetEvent) -> Void)?) {
-    let untold = state.withLock { state -> [StorageFleetEvent] in
+    let undelivered = state.withLock { state -> [StorageFleetEvent] in
       state.handler = handler
       guard handler != nil else { return [] }
-      defer { state.untold = [] }
-      return state.untold
+      defer { state.undelivered = [] }
+      return state.undelivered
     }
-    for event in untold { handler?(event) }
+    for event in undelivered { handler?(event) }
   }
 }

@@ -4,12 +4,12 @@ import BorealisSystem
 import Synchronization
 
 /// Checks the volume's files outside the node directories about once a second, for as long as any node is running.
-final class FleetKeeper: Sendable {
+final class VolumeFileMonitor: Sendable {
   typealias Look = @Sendable () -> [StorageFleetEvent]
   private struct State {
     var looks: [Look] = []
     /// The descriptions of the problems that have been reported and still persist.
-    var told: [String] = []
+    var reported: [String] = []
   }
   /// The lock is held for the duration of a check.
   private let state = Guarded(State())
@@ -27,8 +27,8 @@ final class FleetKeeper: Sendable {
       guard isWanted() else { return [] }
       let found = state.looks.flatMap { $0() }
       let sentences = found.map(\.description)
-      defer { state.told = sentences }
-      return zip(found, sentences).filter { !state.told.contains($0.1) }.map(\.0)
+      defer { state.reported = sentences }
+      return zip(found, sentences).filter { !state.reported.contains($0.1) }.map(\.0)
     }
     for event in events { tell(event) }
   }
@@ -41,7 +41,7 @@ final class FleetKeeper: Sendable {
       while fleet != nil {
         ThreadSignal().wait(until: SystemClock.now.next(multipleOf: 1_000_000_000))
         guard let fleet else { return }
-        fleet.keeper.look(isWanted: { fleet.isRunning }) { fleet.news.tell($0) }
+        fleet.fileMonitor.look(isWanted: { fleet.isRunning }) { fleet.eventQueue.tell($0) }
       }
     }
   }
@@ -52,7 +52,7 @@ extension StorageFleet {
   ///
   /// The function should recreate deleted files that the next start needs, and return events that describe them.
   package func keepFiles(_ look: @escaping @Sendable () -> [StorageFleetEvent]) {
-    if keeper.add(look) { FleetKeeper.run(for: self) }
+    if fileMonitor.add(look) { VolumeFileMonitor.run(for: self) }
   }
   /// Whether any node runs.
   var isRunning: Bool { remote?.isOpen ?? !running.isEmpty }
