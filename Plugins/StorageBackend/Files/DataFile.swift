@@ -5,49 +5,51 @@ import Synchronization
 
 /// One open file of the backend.
 ///
-/// A failed flush ends its use for writing. Linux reports the failure once, marks the pages that it could not write
-/// clean and drops them: a second fdatasync then succeeds although the data is lost, so trying again would acknowledge
-/// lost writes. (PostgreSQL's "fsync surprise" of 2018, whence its panic at a failed fsync; Rebello et al., "Can
-/// Applications Recover from fsync Failures?", USENIX ATC 2020.) Only opening again, and recovering from what the
-/// device really holds, is safe; reading goes on meanwhile.
+/// After a failed flush, the file rejects writes but still serves reads. Linux reports the failure once and marks the
+/// unwritten pages clean, so a second fdatasync would succeed and acknowledge lost writes. PostgreSQL panics on a
+/// failed fsync for the same reason (see Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC
+/// 2020). The only safe response is to reopen the file and recover from the contents of the device.
 final class DataFile: Sendable {
   /// Steps in which reserved space of the log is written with zeros.
   private static let zeroStep = 1 << 20
 
   let file: StorageFile
   let descriptor: Descriptor
-  /// What reserves space, beside the flushes of others: a lost page is told of to each that has the file open, once.
+  /// The descriptor for reserving space.
+  ///
+  /// Linux reports a writeback error once per open file, so sharing the log's descriptor could hide an error from a
+  /// concurrent commit.
   private let reserving: Descriptor
   private let flush: FileStorageOptions.Flush
   private let isInMemory: Bool
   /// Why the first failed flush failed.
   private let flushFailure = Mutex<String?>(nil)
-  /// The same as a flag that costs nothing to look at.
+  /// Whether `flushFailure` is set, readable without the lock.
   ///
   /// Relaxed: a write that races with the failing flush may go either way, and the flush after it is refused.
   private let hasFailed = Atomic(false)
-  /// Held by what moves the file's end, so that `reserve` does not write zeros over a write behind the old end.
+  /// Serializes changes of the file size, so that `reserve` cannot zero a concurrent write beyond the old end.
   private let growth = Mutex(())
   /// At or below the file's end: writes up to here need not take `growth`.
   ///
   /// Relaxed: it guards no other memory.
   private let settledEnd: Atomic<UInt64>
 
-  /// Whether the file was once shorter than it was made here.
+  /// Whether the file was ever found to be truncated externally.
   ///
   /// Relaxed: it guards no other memory.
   private let wasCut = Atomic(false)
 
-  /// Blocks that were written before: another write there changes bytes and nothing else.
+  /// A subset of the blocks that were written before, and can be overwritten without a metadata change.
   ///
-  /// Their metadata are durable once `changes` are. It need not name all of them.
+  /// Their metadata is durable once `changes` are flushed.
   private let written: Mutex<ByteRanges>
 
-  /// For the log: how a commit's flush is written; nil: as all else.
+  /// The direct I/O path of the log, or nil if all writes use the page cache.
   private let direct: DirectWrites?
   /// Counts changes that need a flush, each before its call returns.
   ///
-  /// It begins above `flushed`: what an earlier process has left in the page cache wants one, too.
+  /// It starts above `flushed`, because an earlier process may have left dirty pages in the page cache.
   private let changes: Atomic<UInt64> = Atomic(1)
   /// Changes up to here are durable.
   private let flushed: Atomic<UInt64> = Atomic(0)
@@ -108,7 +110,7 @@ final class DataFile: Sendable {
     }
   }
 
-  /// A long write that is durable at once; false where it must be written as all else.
+  /// Writes a large buffer durably, or returns false if the caller must use the page cache.
   private func writeLarge(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(StorageBackendError) -> Bool {
     guard let direct else { return false }
     do throws(SystemFailure) {
@@ -121,7 +123,7 @@ final class DataFile: Sendable {
   }
   func expectReads(_ isExpected: Bool) { direct?.fetchesBack.store(isExpected, ordering: .relaxed) }
 
-  /// A write that is durable at once; false where it must be written as all else.
+  /// Writes a small buffer durably, or returns false if the caller must use the page cache.
   private func writeDirectly(
     _ direct: DirectWrites, at offset: UInt64, _ bytes: UnsafeRawBufferPointer
   ) throws(StorageBackendError) -> Bool {
@@ -131,27 +133,27 @@ final class DataFile: Sendable {
   }
   /// Remembers how a direct write failed.
   func directWriteFailed(_ failure: SystemFailure) -> StorageBackendError {
-    // For lack of space nothing was lost; anything else is a failed flush (see above).
+    // A lack of space loses no data. Any other error counts as a failed flush.
     if failure.code != .noSpace { rememberFailure(failure) }
     return StorageBackendError(failure.code, operation: "write", file: file, detail: failure.detail)
   }
 
-  /// Has flushes of the device through another file go on to reach it: see `Descriptor.renewAsDeviceFile`.
+  /// Keeps device flushes effective; see `Descriptor.renewAsDeviceFile`.
   func renewDeviceFile() { try? direct?.device?.renewAsDeviceFile() }
 
   // MARK: Writes through a queue
 
-  /// How to write a piece around the page cache; nil where it must be written as all else.
+  /// Returns the direct I/O path for a write, or nil if the write is not eligible.
   func directWrites(at offset: UInt64, _ length: Int) -> DirectWrites? {
     guard let direct, direct.takes(offset, length), !hasFailed.load(ordering: .relaxed) else { return nil }
     let (end, overflow) = offset.addingReportingOverflow(UInt64(length))
     return !overflow && end <= settledEnd.load(ordering: .relaxed) ? direct : nil
   }
-  /// Whether a write there changes nothing but bytes.
+  /// Returns whether the range can be overwritten without a metadata change.
   func isWritten(_ range: Range<UInt64>) -> Bool { written.withLock { $0.covers(range) } }
-  /// The change that a flush would make durable last; nil where all are.
+  /// The number of the latest change, or nil if all changes are durable.
   var unflushed: UInt64? {
-    // Changes that are counted later may or may not be in this flush: they want another one.
+    // Changes that are counted after this load need another flush.
     let change = changes.load(ordering: .acquiring)
     return change <= flushed.load(ordering: .acquiring) ? nil : change
   }
@@ -160,7 +162,7 @@ final class DataFile: Sendable {
   /// Remembers how a flush failed.
   func flushFailed(_ failure: SystemFailure) -> StorageBackendError {
     rememberFailure(failure)
-    // Whatever the number: a flush that failed for lack of space has lost its pages, too.
+    // This is always an I/O error, because a flush that failed for lack of space has also lost its pages.
     return StorageBackendError(.inputOutput, operation: "sync", file: file, detail: failure.detail)
   }
   private func noteChange() { changes.wrappingAdd(1, ordering: .acquiringAndReleasing) }
@@ -180,9 +182,9 @@ final class DataFile: Sendable {
       let old = try descriptor.size()
       if end <= old { return }
       let isAllocated = try descriptor.preallocate(from: old, to: end)
-      // The log is written with zeros as well. Allocated but unwritten extents have to be converted when they are first
-      // written, which makes each flush of a commit carry a change of metadata; zeros flushed now spare it that. In
-      // steps, so that the flush of a commit that comes in between has little to carry for us.
+      // The log is also zero-filled. Otherwise the first write to an allocated extent would convert it, which adds a
+      // metadata change to the flush of each commit. The zeros are flushed in steps, so that a concurrent commit has
+      // few of them to flush.
       if file == .log || !isAllocated {
         if try !writeZerosDirectly(from: old, to: end) {
           try reserving.writeZeros(from: old, to: end, step: DataFile.zeroStep) { () throws(SystemFailure) in
@@ -234,12 +236,14 @@ final class DataFile: Sendable {
     }
   }
 
-  /// Whether somebody else has cut the file off; not told while it is changing.
+  /// Returns whether the file was truncated externally, or the previous result while its size is changing.
   func findCut() -> Bool {
     _ = growth.withLockIfAvailable { (_: inout sending Void) in noteCut() }
     return wasCut.load(ordering: .relaxed)
   }
-  /// Under `growth`: remembers whether bytes are missing at the end, before the file grows over the place.
+  /// Records an external truncation before growth can hide it.
+  ///
+  /// The caller must hold `growth`.
   private func noteCut() {
     guard let size = try? descriptor.size(), size < settledEnd.load(ordering: .relaxed) else { return }
     wasCut.store(true, ordering: .relaxed)

@@ -2,14 +2,14 @@ import BorealisCore
 import BorealisSystem
 import CBorealisSystem
 
-/// When the device file is to be renewed: in time for any disk.
+/// Schedules calls of `Descriptor.renewAsDeviceFile` before the journal's commit numbers can wrap around.
 struct DeviceFileRenewal {
-  /// Within it a journal would have to make 600,000 commits a second.
+  /// One hour in nanoseconds, within which a wraparound would take 600,000 journal commits per second.
   static let interval: UInt64 = 3600 * 1_000_000_000
   private var last: Instant
 
   init(openedAt now: Instant) { last = now }
-  /// Whether it is due; then the next time is set.
+  /// Returns whether a renewal is due and, if so, starts the next interval.
   mutating func isDue(_ now: Instant) -> Bool {
     guard now.nanoseconds(since: last) >= DeviceFileRenewal.interval else { return false }
     last = now
@@ -18,17 +18,18 @@ struct DeviceFileRenewal {
 }
 
 extension Descriptor {
-  /// For a log: opens the file through which a flush reaches its device; nil where none is known.
+  /// Opens a file whose flush also flushes this log's device, or returns nil if none is known.
   ///
-  /// All that the device has completed is durable then, whatever file it belongs to: on Linux's ext4 `fdatasync` ends
-  /// with a flush of the device (fs/ext4/fsync.c). Through which file depends on the journal:
-  /// - With one, a regular file. For a directory ext4 commits the journal, and leaves the device alone where that has
-  ///   nothing to commit.
-  /// - Without one, the top directory of the file system. ext4 first writes the block that holds the file's inode, if
-  ///   it has changed: that of `lock` holds the inodes of logs, whose times change every few milliseconds. And before
-  ///   Linux 6.5 it flushes the device only for a file that has changed itself: no file will do.
+  /// On ext4, `fdatasync` ends with a device flush (fs/ext4/fsync.c), which makes the completed writes of all files
+  /// durable.
   ///
-  /// - Parameter directory: the backend's, with its `lock`.
+  /// - With a journal, it must be a regular file. For a directory, ext4 only commits the journal, and skips the device
+  ///   flush if there is nothing to commit.
+  /// - Without a journal, it is the file system's top directory. ext4 first writes the file's inode block if that is
+  ///   dirty, and `lock` shares its block with logs, whose timestamps change every few milliseconds. Before Linux 6.5
+  ///   no file is suitable, because ext4 flushes the device only for a file that has changed.
+  ///
+  /// - Parameter directory: The backend's directory, which contains `lock`.
   func deviceFile(in directory: Descriptor) -> Descriptor? {
     let found: Descriptor? =
       switch borealis_ext4_has_journal(number) {
@@ -65,13 +66,12 @@ extension Descriptor {
     Descriptor(number: try retrying { openat(number, name, flags | O_CLOEXEC) })
   }
 
-  /// Of a device file: has flushes through it go on to reach the device, for another 2^31 commits of the file system's
-  /// journal.
+  /// Keeps flushes of this file reaching the device for another 2^31 journal commits.
   ///
-  /// ext4 keeps the number of the commit that a file was changed in last, or opened at, and flushes the device for it
-  /// where that commit is over. Numbers have 32 bits and are compared by their distance: 2^31 commits later, which is
-  /// 50 days at 500 a second, the old one seems to be still to come, and ext4 leaves the flush to it
-  /// (jbd2_trans_will_send_data_barrier). With its length the file gets the number of now. Nothing is changed where the
-  /// device file is a directory, which has no part in this.
+  /// For each file, ext4 records the commit in which it was last changed or opened, and flushes the device itself if
+  /// that commit has finished. Commit numbers have 32 bits and wrap around. After 2^31 commits (50 days at 500 per
+  /// second), the recorded commit appears to be in the future, so ext4 skips the flush
+  /// (jbd2_trans_will_send_data_barrier). Changing the file's length records the current commit. A directory needs no
+  /// renewal and is not changed.
   func renewAsDeviceFile() throws(SystemFailure) { try truncate(to: try size() == 0 ? 1 : 0) }
 }

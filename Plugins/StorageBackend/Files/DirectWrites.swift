@@ -2,46 +2,49 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-/// Writes that are durable when they return: around the page cache (O_DIRECT), each with its flush (O_DSYNC).
+/// Performs writes that bypass the page cache (O_DIRECT) and are durable on return (O_DSYNC).
 ///
-/// O_DSYNC promises of one write what fdatasync promises of all before it: the bytes, and whatever is needed to find
-/// them, are on the device when the call returns, through a flush of the device's cache where it has one. Around the
-/// page cache, because otherwise the kernel copies the bytes, marks the page, looks for marked pages at the flush and
-/// waits for each: measured on six files, 350 instead of 590 us for four of six.
+/// O_DSYNC gives one write the guarantee of fdatasync: the data and the metadata needed to find it are on the device,
+/// whose cache is flushed. O_DIRECT saves copying the data and tracking dirty pages. With six files, four writes
+/// completed in 350 instead of 590 us.
 ///
-/// A failure leaves nothing in the page cache that a later flush could lose in silence; but the device may have failed
-/// to flush, so that the caller must treat it as a failed flush.
+/// A failure leaves no dirty pages that could be lost silently. The device flush may have failed, however, so the
+/// caller must treat it as a failed flush.
 final class DirectWrites: @unchecked Sendable {
   // @unchecked: `buffer` is used only under `turn`, and `largeBuffer` only under `largeTurn`.
 
-  /// What was written so is fetched into the page cache when it has come to this much, in one read that nobody waits
-  /// for: it is read soon, record by record, when the log is folded into pages.
+  /// The number of written bytes that are read back into the page cache in one asynchronous request.
+  ///
+  /// Coalescing soon reads them record by record.
   private static let fetchLength: UInt64 = 256 << 10
   /// The page cache is emptied in steps of this, before the first write into each.
   private static let emptiedLength: UInt64 = 1 << 20
 
   /// The longest write of a commit; longer ones use `writeLarge`.
   static let lengthMax = 64 << 10
-  /// The size of the pieces of those.
+  /// The size of the pieces into which `writeLarge` splits a write.
   private static let largeLength = 1 << 20
-  /// Offsets and lengths must be multiples of this; a device that asks for more refuses, and is left alone from then
-  /// on.
+  /// The required alignment of offsets and lengths.
+  ///
+  /// If a device needs a larger one, its first rejection disables direct writes.
   static let sector: UInt64 = 512
 
   enum Outcome {
-    /// Durable.
+    /// The data is durable.
     case written
-    /// Nothing was done: to be written in another way.
+    /// The caller must write the data through the page cache.
     case declined
   }
 
   let descriptor: Descriptor
-  /// The same without a flush, where one of `device` makes its writes durable; else nil.
+  /// A descriptor without O_DSYNC, or nil unless a flush of `device` would make its writes durable.
   let unflushed: Descriptor?
   /// The file through which a flush reaches the device; nil where none is known.
   let device: Descriptor?
   private let buffer: UnsafeMutableRawBufferPointer
-  /// The range written last, one piece behind the other, that was not fetched back yet.
+  /// The latest contiguous range that was written and not yet read back.
+  ///
+  /// The lock also protects `buffer`.
   private let turn = Mutex<Range<UInt64>>(0..<0)
   /// Where the range begins whose pages were taken out of the page cache last.
   ///
@@ -54,7 +57,7 @@ final class DirectWrites: @unchecked Sendable {
   private let isRefused = Atomic(false)
   private let isClosed = Atomic(false)
 
-  /// For a file that is open by its path; nil where the system or the file system knows no such writes.
+  /// Opens a file for direct writes, or returns nil if the platform or file system does not support them.
   ///
   /// - Parameter device: the file's `deviceFile`, closed with this.
   init?(_ path: String, device: Descriptor?) {
@@ -66,8 +69,8 @@ final class DirectWrites: @unchecked Sendable {
     }
     self.descriptor = descriptor
     self.device = device
-    // ext4 takes such writes for all files, and passes them through the page cache in silence where it journals or
-    // encrypts the contents: a flush of the device would leave them there. It tells no alignment then, or its blocks'.
+    // ext4 accepts O_DIRECT for all files, but silently uses the page cache for journaled or encrypted data, which a
+    // device flush would not make durable. It then reports either no alignment or its block size.
     let isAround = (1...DirectWrites.sector).contains(descriptor.directAlignment)
     unflushed = device != nil && isAround ? try? Descriptor.open(path, flags: O_RDWR | flags & ~O_DSYNC) : nil
     buffer = .allocate(byteCount: DirectWrites.lengthMax, alignment: 4096)
@@ -95,11 +98,11 @@ final class DirectWrites: @unchecked Sendable {
     #endif
   }
 
-  /// Writes where that can be done in this way; throws what the system said.
+  /// Writes up to `lengthMax` aligned bytes durably, or declines the write.
   func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(SystemFailure) -> Outcome {
     guard takes(offset, bytes.count) else { return .declined }
     emptyCache(offset)
-    // Somebody else is writing: no reason to wait for them.
+    // If another thread is using the buffer, decline instead of waiting.
     let outcome = try turn.withLockIfAvailable {
       (recent: inout sending Range<UInt64>) throws(SystemFailure) -> Outcome in
       buffer.copyMemory(from: bytes)
@@ -146,10 +149,9 @@ final class DirectWrites: @unchecked Sendable {
     isRefused.store(true, ordering: .relaxed)
     return true
   }
-  /// Takes what is written over next out of the page cache: the zeros of a new chunk, the records of one that had its
-  /// place.
+  /// Evicts the range that is overwritten next, which holds the zeros of a new chunk or the records of an old one.
   ///
-  /// Where the kernel finds such pages it does not begin with a write at once, but has another thread do it.
+  /// Cached pages would make the kernel defer the write to a worker thread.
   func emptyCache(_ offset: UInt64) {
     let start = offset - offset % DirectWrites.emptiedLength
     guard emptied.exchange(start, ordering: .relaxed) != start else { return }
@@ -164,12 +166,12 @@ final class DirectWrites: @unchecked Sendable {
   }
   private func note(_ offset: UInt64, _ length: UInt64, in recent: inout Range<UInt64>) {
     recent = (recent.upperBound == offset ? recent.lowerBound : offset)..<(offset + length)
-    // Whole pages: the last one is written on.
+    // Read back only whole pages, because the last page is still being written.
     let end = recent.upperBound - recent.upperBound % 4096
     guard end >= recent.lowerBound + DirectWrites.fetchLength else { return }
     #if os(Linux)
       if fetchesBack.load(ordering: .relaxed) {
-        // A wish: where it is not granted, reading is slower.
+        // This is only a hint. If it fails, later reads are slower.
         _ = posix_fadvise(
           descriptor.number, off_t(recent.lowerBound), off_t(end - recent.lowerBound), Int32(POSIX_FADV_WILLNEED))
       }

@@ -2,12 +2,13 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisSystem
 
-/// Where a backend's open files were found, to see whether they still would be.
+/// Detects that a backend's open files were deleted, moved, replaced or truncated.
 struct FileNames: Sendable {
-  /// Whole: the process may change its directory.
+  /// An absolute path, because the working directory may change.
   private let directory: String
-  /// Whether names are known to lead to the open files: some file systems number a file anew each time that it is
-  /// looked up.
+  /// Whether inode numbers identify the files.
+  ///
+  /// Some file systems assign a new number on each lookup.
   private let areStable: Bool
 
   init(in directory: String, _ files: [DataFile], _ lock: Descriptor) {
@@ -21,7 +22,7 @@ struct FileNames: Sendable {
       && FileNames.change(of: "\(found ?? "")/lock", from: lock) == nil
   }
 
-  /// What is not where it was opened, or not as long as it was written.
+  /// Returns an error for the first missing, replaced or truncated file, and recreates a missing lock file.
   func findLoss(_ files: [DataFile], _ lock: Descriptor) -> StorageBackendError? {
     guard areStable else { return nil }
     for file in files {
@@ -36,7 +37,9 @@ struct FileNames: Sendable {
     return nil
   }
 
-  /// What has become of a name that led to an open file; nil where it still does, and where that cannot be told now.
+  /// Describes why `path` no longer names the open file.
+  ///
+  /// Returns nil if it still does, or if that is unknown.
   private static func change(of path: String, from open: Descriptor) -> String? {
     var (file, named) = (stat(), stat())
     guard fstat(open.number, &file) == 0 else { return nil }
@@ -47,11 +50,13 @@ struct FileNames: Sendable {
     return named.st_ino == file.st_ino && named.st_dev == file.st_dev ? nil : "was replaced by another file"
   }
 
-  /// Makes the lock file anew, and takes it under the old descriptor; tried again at the next look where that fails.
+  /// Recreates and locks the lock file under the old descriptor number.
+  ///
+  /// The next check retries after a failure.
   private func remake(_ lock: Descriptor) {
     guard let new = try? Descriptor.open("\(directory)/lock", flags: O_RDWR | O_CREAT, mode: 0o600) else { return }
     defer { new.close() }
-    // Who has it meanwhile will find the other files in use, or has them.
+    // Another process may have locked the new file in the meantime.
     guard (try? new.lock()) == true else { return }
     lock.become(new)
   }

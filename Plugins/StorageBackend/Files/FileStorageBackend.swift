@@ -54,12 +54,12 @@ public final class FileStorageBackend: StorageBackend {
         opened.append(descriptor)
         files.append(
           try step(path) { () throws(SystemFailure) in
-            // First: the system tells each opening of lost pages, until one has heard of them.
+            // This comes first, because Linux reports an old writeback error to each new descriptor until one has seen
+            // it.
             if options.flush == .device { try descriptor.forgetLostWrites() }
             let isDirect = file == .log && options.flush == .device
             let direct = isDirect ? DirectWrites(path, device: descriptor.deviceFile(in: place)) : nil
-            // The log is reserved while it is flushed for commits, and the system tells of lost pages once for each
-            // opening.
+            // Reservations run concurrently with commits, and Linux reports a writeback error once per open file.
             let reserving = file == .log ? try Descriptor.open(path, flags: O_RDWR) : descriptor
             if file == .log { opened.append(reserving) }
             return try DataFile(file, descriptor, reserving: reserving, flush: options.flush, direct: direct)
@@ -68,7 +68,7 @@ public final class FileStorageBackend: StorageBackend {
       // The log may be a link to another disk, and one flush serves all that are in a queue.
       let log = files[Int(StorageFile.log.rawValue)].descriptor
       let device = try step(directory) { () throws(SystemFailure) in try log.identity().device }
-      // Every time: the process that made the files may have been killed before it came to this.
+      // Always flush, because the process that created the files may have been killed before it did.
       try step(directory) { () throws(SystemFailure) in try place.flushDirectory() }
       place.close()
       self.directory = directory
@@ -200,7 +200,7 @@ public final class FileStorageBackend: StorageBackend {
     }
   }
 
-  /// Renews the file through which the log's device is flushed, where it is time to; whether it was.
+  /// Renews the file through which the log's device is flushed if that is due, and returns whether it was.
   @discardableResult func renewDeviceFile(now: Instant) -> Bool {
     guard renewal.withLock({ $0.isDue(now) }) else { return false }
     files[Int(StorageFile.log.rawValue)].renewDeviceFile()
@@ -228,7 +228,7 @@ private enum OpenFailure: Error {
   case failed(String, SystemFailure)
 }
 
-/// Runs one step of opening; a failure is told with the path that it concerns.
+/// Runs one step of opening, and adds the path to its error.
 private func step<Result>(
   _ path: String, _ body: () throws(SystemFailure) -> Result
 ) throws(OpenFailure) -> Result {

@@ -4,20 +4,18 @@ import BorealisSystem
 import CBorealisFlushRing
 import Synchronization
 
-/// One thread that has the kernel write and flush the logs of all nodes that share a device (io_uring).
+/// Writes and flushes the logs of all nodes on one device from a single thread, using io_uring.
 ///
-/// Six nodes with a thread each are six wake-ups for a commit, twice: for the write, and when it has ended. This one
-/// hands all writes to the kernel at once and takes what has ended; while commits are busy it does not sleep, and
-/// nobody has to wake it. Where the system has no io_uring or does not allow it, as in many containers, there is no
-/// queue, and nodes write on threads of their own.
+/// With a thread for each of six nodes, a commit needs six wake-ups to submit and six to complete. This thread submits
+/// all writes together, and needs no wake-up under load. If io_uring is unavailable, as in many containers, there is no
+/// queue and each node writes on its own thread.
 ///
-/// And where the file system flushes a device as a whole (`deviceFile`) one flush follows the writes of all nodes, not
-/// one each: 205 instead of 480 us for six logs. Each device has a thread of its own, so that one that
-/// stands still holds up nobody elsewhere.
+/// If the whole device can be flushed (`deviceFile`), one flush covers all nodes, which takes 205 instead of 480 us for
+/// six logs. Each device has its own thread, so a stalled device does not delay others.
 ///
-/// A client alone needs not even that one: it leads its own flush (`FlushLeadership`).
+/// When the queue is idle, a committing client flushes on its own thread (`FlushLeadership`).
 final class FlushQueue: FlushLeadership {
-  /// By the number of the device; nil: the system allows none.
+  /// The queues by device number, with nil if io_uring is unavailable.
   private static let queues = Mutex<[UInt64: FlushQueue?]>([:])
   /// The process's queue for a device; nil where the system allows none.
   static func of(device: UInt64) -> FlushQueue? {
@@ -30,15 +28,15 @@ final class FlushQueue: FlushLeadership {
   }
 
   private let inbox = Guarded<[LogFlight]>([])
-  /// Whether the thread sleeps or is about to: who puts something into the inbox then rings the bell.
+  /// Whether the thread is sleeping or about to sleep, so that `put` must wake it.
   private let isAsleep = Atomic(false)
-  /// Whether it has nothing under way.
+  /// Whether the thread has no requests in progress.
   private let isIdle = Atomic(false)
   private let bell: Int32
 
-  /// The thread that leads; 0: none.
+  /// The ID of the thread that is performing its own flush, or 0.
   private let leader = Atomic<UInt>(0)
-  /// The leader's alone.
+  /// The ring that only the leader uses.
   private let ledRing: FlushRing
   private let led = Guarded<[LogFlight]>([])
 
@@ -65,11 +63,11 @@ final class FlushQueue: FlushLeadership {
     return nil
   }
 
-  /// Takes a flight, whose lane will hear of its end.
+  /// Queues a write, whose lane is notified on completion.
   func put(_ flight: LogFlight) {
     if leader.load(ordering: .relaxed) == currentThreadID { return led.withLock { $0.append(flight) } }
     inbox.withLock { $0.append(flight) }
-    // In one order with the thread's own: one of the two sees what the other has done.
+    // Sequential consistency ensures that either this call sees the flag or the thread sees the write.
     if isAsleep.load(ordering: .sequentiallyConsistent),
       isAsleep.exchange(false, ordering: .sequentiallyConsistent)
     {
@@ -89,8 +87,8 @@ final class FlushQueue: FlushLeadership {
       let isMore = inbox.withLock { !$0.isEmpty }
       if isMore { isAsleep.store(false, ordering: .sequentiallyConsistent) }
       isIdle.store(!isMore && ring.count == 0, ordering: .relaxed)
-      // Nothing can be said before the last write has ended: to be woken for each costs more than it takes. The bell
-      // counts, too: who comes late waits for the others' writes at most.
+      // Wait for all writes, because none can be acknowledged before the shared flush. A wake-up also counts as a
+      // completion, so a late request waits at most for the writes in progress.
       ring.take(least: isMore ? 0 : max(1, ring.writing))
       isIdle.store(false, ordering: .relaxed)
       isAsleep.store(false, ordering: .sequentiallyConsistent)
@@ -101,7 +99,7 @@ final class FlushQueue: FlushLeadership {
   // MARK: Leading
 
   func take() -> Bool {
-    // Where others are at work, the same flush serves all: that is the thread's.
+    // If the queue is busy, its thread serves all clients with one flush.
     guard isIdle.load(ordering: .relaxed) else { return false }
     return leader.compareExchange(expected: 0, desired: currentThreadID, ordering: .acquiring).exchanged
   }
@@ -120,12 +118,11 @@ final class FlushQueue: FlushLeadership {
       for flight in rest { put(flight) }
     }
     ledRing.begin(takeLed())
-    // Some ask for a flush of their file when they have ended; nothing may be left in the ring.
+    // A completed write may submit a flush of its file, and the ring must be left empty.
     while ledRing.count > 0 { ledRing.take(least: ledRing.count) }
-    // Before anybody hears of the flush: what they begin then is for everybody's thread.
+    // Release leadership before the lanes are notified, so that their next writes go to the queue's thread.
     ledRing.flush(then: letGo)
-    // Where each write carries its own flush, that has let nobody go. What others have begun meanwhile is not the
-    // leader's to wait for.
+    // Without a device flush, leadership is still held. The leader must not wait for writes queued since.
     if isLeading { letGo() }
   }
 }

@@ -3,21 +3,23 @@ import BorealisStorageBackend
 import BorealisSystem
 import CBorealisFlushRing
 
-/// Requests to the kernel (io_uring), and the flights that are under way with them.
+/// An io_uring instance and the log writes that are in progress on it.
 ///
-/// Of one thread at a time: who uses it says how that is kept.
+/// The owner must ensure that only one thread uses it at a time.
 final class FlushRing: @unchecked Sendable {
   /// Requests that are handed over at once; more than that are handed over in turns.
   private static let entries: UInt32 = 128
-  /// The tag of the bell's request; flights have their addresses.
+  /// The tag of the wake-up request.
+  ///
+  /// A log write is tagged with its address.
   private static let bellTag: UInt64 = 0
 
   private let ring: OpaquePointer
   private let rung = UnsafeMutablePointer<UInt64>.allocate(capacity: 1)
   private var isBellArmed = false
-  /// Requests of flights that have not ended.
+  /// The number of incomplete write and flush requests.
   private(set) var count = 0
-  /// Those of them that wait for a flush of the device when they have.
+  /// The number of incomplete writes that will need a device flush.
   private(set) var writing = 0
   /// Flights that wait for the device's flush.
   private var written: [LogFlight] = []
@@ -35,16 +37,16 @@ final class FlushRing: @unchecked Sendable {
     rung.deallocate()
   }
 
-  /// Has the kernel begin with these.
+  /// Submits the writes to the kernel.
   func begin(_ flights: [LogFlight]) {
     for (i, flight) in flights.enumerated() {
       if flight.wantsFlush { writing += 1 }
       submit(flight)
-      // More than two at once the kernel gives to the device only when it has them all: it can begin with these.
+      // Submit in pairs, because the kernel holds back a larger batch until it has prepared all of it.
       if i % 2 == 1 { enter(least: 0) }
     }
   }
-  /// Has the ring wake up for a bell, too.
+  /// Queues a read of the wake-up descriptor, so that another thread can end a wait.
   func arm(_ bell: Int32) {
     if isBellArmed { return }
     queue { borealis_flush_ring_read(ring, bell, rung, 8, FlushRing.bellTag) }
@@ -71,9 +73,9 @@ final class FlushRing: @unchecked Sendable {
     }
   }
 
-  /// Flushes the device for those whose writes have ended, once all have; calls `then` before anybody hears of it.
+  /// Flushes the device once all writes have completed, and calls `then` before notifying their lanes.
   ///
-  /// Who is still writing is served by the same flush. A node has one write under way at most: they come to an end.
+  /// The flush cannot be postponed indefinitely, because each node has at most one write in progress.
   func flush(then: () -> Void = {}) {
     guard writing == 0, let first = written.first else { return }
     let failure = first.flushDevice()
@@ -96,7 +98,7 @@ final class FlushRing: @unchecked Sendable {
       }
     }
   }
-  /// Whose request has ended.
+  /// Returns the log write of a completed request, and consumes the request's reference to it.
   private func flight(_ tag: UInt64) -> LogFlight {
     guard let pointer = UnsafeMutableRawPointer(bitPattern: UInt(tag)) else {
       preconditionFailure("an io_uring completion has no owner")
@@ -109,7 +111,7 @@ final class FlushRing: @unchecked Sendable {
   }
   private func enter(least: UInt32) {
     let code = borealis_flush_ring_enter(ring, least)
-    // Nobody could be told that their commits will never end: better to stop than to hang.
+    // The pending commits could be neither completed nor failed, so crash instead of hanging.
     precondition(
       code == 0 || code == EINTR || code == EAGAIN || code == EBUSY,
       "io_uring_enter failed: \(String(cString: strerror(code)))")

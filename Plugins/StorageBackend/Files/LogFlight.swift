@@ -3,12 +3,12 @@ import BorealisStorageBackend
 import BorealisSystem
 import Synchronization
 
-/// A commit's write to one log, on its way through a `FlushQueue`; used again for the next one.
+/// The state of one commit's log write while it passes through a `FlushQueue`.
 ///
-/// It is the log's own: a node has one such job under way at most.
+/// Each log reuses one instance, because a node has at most one such write in progress.
 final class LogFlight: @unchecked Sendable {
-  // @unchecked: `buffer`, `trip` and `request` belong to whoever has won `isTaken`, and from `put` on to the queue's
-  // thread, until it lets go of `isTaken` again.
+  // @unchecked: the mutable state belongs to the thread that sets `isTaken`. From `put` on, it belongs to the flushing
+  // thread, until that clears `isTaken`.
 
   /// What the kernel is to do next.
   enum Request {
@@ -24,7 +24,7 @@ final class LogFlight: @unchecked Sendable {
     let length: Int
     /// Whether the write is durable only with the next flush of its device.
     var wantsFlush: Bool
-    /// Counted changes of the file that the flush under way makes durable.
+    /// The number of the last file change that the pending flush makes durable.
     var change: UInt64 = 0
   }
 
@@ -41,7 +41,9 @@ final class LogFlight: @unchecked Sendable {
   }
   deinit { buffer.deallocate() }
 
-  /// Takes a job's write, if no other is under way; the caller has entered the use lock, which is left at the end.
+  /// Prepares a job's write, or returns false if another is in progress.
+  ///
+  /// The caller must have entered the use lock, which is left when the write completes.
   func take(
     _ bytes: [UInt8], at offset: UInt64, of job: StorageJob, in file: DataFile, _ direct: DirectWrites,
     for lane: any LogLane
@@ -59,20 +61,20 @@ final class LogFlight: @unchecked Sendable {
     return true
   }
 
-  /// Whether the request under way leaves it to a flush of the device to be durable.
+  /// Whether the current request needs a device flush to become durable.
   var wantsFlush: Bool { trip?.wantsFlush ?? false }
 
   /// What follows when a request has ended.
   enum Landing {
-    /// Another request, `request`.
+    /// `request` must be submitted next.
     case again
     /// The write is done, and durable when its device is flushed: `flushed` follows.
     case written
-    /// Nothing: the lane has heard of it, and may go on.
+    /// The lane has been notified and can continue.
     case over(any LogLane)
   }
 
-  /// The request has ended, with a count or minus an errno value.
+  /// Handles a completion, whose result is a byte count or a negated errno value.
   func landed(_ result: Int32) -> Landing {
     guard var trip else { preconditionFailure("an io_uring completion has no owner") }
     if case .flush = request {
@@ -82,13 +84,13 @@ final class LogFlight: @unchecked Sendable {
     }
     guard result == trip.length else {
       let failure = result < 0 ? SystemFailure(number: -result) : nil
-      // In part, or not in this way: all of it is written again where a thread can wait for it.
+      // After a partial, interrupted or unsupported write, the lane repeats the whole job with blocking I/O.
       guard let failure, !failure.isTemporary else { return giveBack(trip) }
       if trip.direct.refuses(failure) { return giveBack(trip) }
       return end(trip, trip.file.directWriteFailed(failure))
     }
     trip.direct.note(trip.offset, trip.length)
-    // What others have written into the file, the index of a full chunk, wants a flush of its own.
+    // Buffered writes to the file, such as the index of a full chunk, need a flush of the file itself.
     guard let change = trip.file.unflushed else { return trip.wantsFlush ? .written : end(trip, nil) }
     trip.change = change
     trip.wantsFlush = false
@@ -123,7 +125,9 @@ final class LogFlight: @unchecked Sendable {
     use.leave()
     return .over(trip.lane)
   }
-  /// Before the lane hears of it: it may have the next job.
+  /// Makes this object reusable.
+  ///
+  /// This must precede notifying the lane, which may submit its next job at once.
   private func free() {
     trip = nil
     isTaken.store(false, ordering: .releasing)

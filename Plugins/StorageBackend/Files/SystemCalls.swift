@@ -9,7 +9,7 @@ struct SystemFailure: Error {
 
   static var last: SystemFailure { SystemFailure(number: errno) }
 
-  /// The seam's code for it.
+  /// The corresponding error code of the storage backend protocol.
   var code: StorageBackendError.Code {
     switch number {
     // EFBIG: the process's file size limit, which can be raised like a quota.
@@ -17,9 +17,8 @@ struct SystemFailure: Error {
     default: .inputOutput
     }
   }
-  /// Whether it says nothing of the device: the same call may succeed now.
+  /// Whether the failure is transient, so that the call can be retried.
   var isTemporary: Bool { number == EINTR || number == EAGAIN }
-  /// The system's words and number.
   var detail: String { "\(String(cString: strerror(number))), errno \(number)" }
 }
 
@@ -67,7 +66,7 @@ struct Descriptor: Sendable {
     var status = stat()
     return fstat(number, &status) == 0 ? UInt64(clamping: status.st_blocks) * 512 : nil
   }
-  /// What its file system has left for this user; nil where it does not tell.
+  /// The free space available to this user, or nil if the file system does not report it.
   var freeBytes: UInt64? {
     var system = statvfs()
     guard fstatvfs(number, &system) == 0, system.f_blocks > 0 else { return nil }
@@ -79,7 +78,7 @@ struct Descriptor: Sendable {
     try retrying { fstat(number, &status) }
     return (UInt64(truncatingIfNeeded: status.st_dev), UInt64(truncatingIfNeeded: status.st_ino))
   }
-  /// What the offsets of writes around the page cache must be multiples of; 0 where none is known to go around it.
+  /// The alignment that direct I/O requires, or 0 if writes are not known to bypass the page cache.
   var directAlignment: UInt64 { UInt64(borealis_direct_alignment(number)) }
   /// The runs of written blocks; none where the file system does not tell.
   func writtenBlocks() -> ByteRanges {
@@ -165,13 +164,13 @@ struct Descriptor: Sendable {
     }
   }
   func flushData() throws(SystemFailure) { try retrying { borealis_data_sync(number) } }
-  /// Has reads begin with what the device holds.
+  /// Flushes the file and evicts it from the page cache, so that reads return the contents of the device.
   ///
-  /// Linux keeps in its page cache what it could not write, as if it had: who opens the file again after a failed flush
-  /// would read lost bytes and take them for durable ones.
+  /// Linux keeps pages that it failed to write as clean pages. After reopening, they would be mistaken for durable
+  /// data.
   func forgetLostWrites() throws(SystemFailure) {
     #if os(Linux)
-      // The first one fails also for what was lost before, where nobody has heard of it: no reason not to open.
+      // The first flush may report an error from before the file was opened, which must not prevent opening.
       do throws(SystemFailure) { try flushData() } catch { try flushData() }
       _ = posix_fadvise(number, 0, 0, Int32(POSIX_FADV_DONTNEED))
     #endif
@@ -195,15 +194,14 @@ struct Descriptor: Sendable {
       throw error
     }
   }
-  /// Has this number lead to the open file of another one; what it led to before is closed.
+  /// Closes this descriptor's file and makes its number refer to the file of `other`.
   func become(_ other: Descriptor) {
     _ = dup2(other.number, number)
     _ = fcntl(number, F_SETFD, FD_CLOEXEC)
   }
-  /// Gives the lock back, where this open file has it.
+  /// Releases the lock if this open file holds it.
   ///
-  /// Closing it does not while a child process still has its copy: each one has, from its fork until it runs its
-  /// program.
+  /// Closing is not sufficient, because a child process has a copy of the descriptor between fork and exec.
   func unlock() { _ = flock(number, LOCK_UN) }
 }
 

@@ -1,10 +1,10 @@
 import BorealisSystem
 import Synchronization
 
-/// Lets calls in until the end, which waits for those that are in.
+/// Admits concurrent calls until `end`, which waits for them to finish.
 ///
-/// A descriptor's number must not be reused for another file while a call still means the old one. A call may be left
-/// on another thread than the one that entered.
+/// This prevents a descriptor number from being reused while a call still refers to it. A call may enter and leave on
+/// different threads.
 final class UseLock: Sendable {
   private let count = Atomic(0)
   private let isEnded = Atomic(false)

@@ -3,10 +3,10 @@
   import BorealisStorageBackend
   import BorealisSystem
 
-  /// What a storage node has lately read or written, in blocks: the part that the system's page cache plays for files.
+  /// Caches the blocks that a storage node has recently read or written, as the page cache does for local files.
   ///
-  /// A block knows which of its bytes it has. A write always counts, and what is fetched from Ceph only fills the gaps:
-  /// so a fetch that is overtaken by a write cannot bring old bytes back. The lock is never held while Ceph is asked.
+  /// Each block tracks its valid bytes. Data from Ceph only fills the gaps, so a slow fetch cannot overwrite a newer
+  /// write. The lock is never held during a Ceph request.
   final class BlockCache: Sendable {
     /// Bytes of a block; an object holds a whole number of them.
     static let blockBytes: UInt64 = 64 << 10
@@ -20,10 +20,11 @@
     private final class Block: @unchecked Sendable {
       // @unchecked: only touched under the cache's lock.
       var key: Key
-      /// Mapped by itself: what a thread has from `malloc` goes back to that thread's arena, and each of many threads
-      /// would come to keep as much as the whole cache.
+      /// The data, in a separate mapping.
+      ///
+      /// Memory from `malloc` returns to a per-thread arena, and each arena could grow to the size of the cache.
       let bytes: UnsafeMutableRawPointer
-      /// The offsets of the file that it has.
+      /// The file offsets whose bytes are valid.
       var known = ByteRanges()
       /// It has bytes that Ceph has not been sent yet, and has to stay.
       var isUnsent = false
@@ -57,7 +58,7 @@
     }
     private struct State: Sendable {
       var blocks: [Key: Block] = [:]
-      /// All blocks, and the next one that may have to go: one that was used since the hand last passed it stays.
+      /// All blocks, in the order of the clock sweep that evicts them.
       var ring: [Block] = []
       var hand = 0
       var unsent: [StorageFile: [Block]] = [:]
@@ -86,15 +87,15 @@
       }
     }
 
-    /// Fills `buffer`, which is not empty, and has `fetch` bring the blocks that lack something of it, in one piece.
+    /// Fills a nonempty `buffer`, loading the incomplete blocks with one call of `fetch`.
     ///
-    /// Where the file is being read in its order, the piece goes on beyond the buffer, but begins no block at `limit`.
+    /// Sequential access also reads ahead, but only blocks that start below `limit`.
     func read(
       _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer, limit: UInt64,
       fetch: (UInt64, UnsafeMutableRawBufferPointer) throws(RADOSFailure) -> Void
     ) throws(RADOSFailure) {
       let wanted = offset..<offset + UInt64(buffer.count)
-      // These very blocks answer, also where they leave the cache meanwhile: they have what was unsent at this moment.
+      // Retain the blocks even if they are evicted during the fetch, because they may hold writes that are unsent now.
       let (blocks, lacking) = state.withLock { state in
         let blocks = Self.indices(wanted).map { block(Key(file: file, index: $0), &state) }
         let lacking = blocks.filter { !$0.known.covers(wanted.clamped(to: $0.range)) }
@@ -115,9 +116,9 @@
       state.withLock { _ in for block in blocks { block.copy(wanted, into: buffer) } }
     }
 
-    /// New blocks behind one that is fetched: nearly as many as are here in a row before it.
+    /// Allocates read-ahead blocks, nearly as many as are cached consecutively before `key`.
     ///
-    /// A scan so soon asks Ceph once for many blocks, and reads at random hardly fetch any for nothing.
+    /// Sequential scans therefore soon use large requests, while random reads rarely read ahead.
     private func blocksAhead(of key: Key, limit: UInt64, _ state: inout State) -> [Block] {
       func isHere(_ index: UInt64) -> Bool { state.blocks[Key(file: key.file, index: index)] != nil }
       let most = min(Self.aheadMax, UInt64(capacity / 4))
@@ -183,7 +184,7 @@
         remove(old, &state)
         evicted = old
       }
-      // The memory of the one that went is used again, unless a read still has it.
+      // Reuse the evicted block's memory unless a read still refers to it.
       let new = (isKnownUniquelyReferenced(&evicted) ? evicted : nil) ?? Block(key)
       (new.key, new.known) = (key, ByteRanges())
       new.place = state.ring.count

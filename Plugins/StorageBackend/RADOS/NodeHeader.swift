@@ -52,7 +52,7 @@
       }
     }
 
-    /// Says so where the header is gone, or the pool with it.
+    /// Returns an error if the header or its pool was removed.
     func findLoss() -> StorageBackendError? {
       do throws(RADOSFailure) { if try objects.size(of: name) ?? 0 > 0 { return nil } } catch { return nil }
       return StorageBackendError(.lost, operation: "look", file: nil, detail: "\(objects.place(of: name)) was removed")

@@ -5,7 +5,7 @@
   ///
   /// Each step copies the bytes that it is given. A change is performed once.
   final class ObjectChange: @unchecked Sendable {
-    // @unchecked: whoever builds a change hands it on, or keeps it behind a lock; two threads never have it at once.
+    // @unchecked: a change is either transferred to another thread or protected by a lock.
     let operation: rados_write_op_t = rados_create_write_op()
     private(set) var isRemoval = false
 

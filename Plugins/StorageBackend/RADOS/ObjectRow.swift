@@ -3,19 +3,19 @@
   import BorealisSystem
   import Synchronization
 
-  /// One file of a storage node as a row of objects; what an object lacks, or one that is missing, reads as zeros.
+  /// Stores one file of a storage node as a sequence of objects, in which missing data reads as zeros.
   ///
-  /// 1. No object lies behind the one that the header calls the last: the header grows first, and shrinks last. A crash
-  ///   in between leaves a size between the old and the new one, and bytes that were cut off never come back.
-  /// 2. Only a change that makes an object longer can find the pool full. It is made at once, so that its caller hears.
-  /// 3. All other writes are gathered, and go to Ceph at the next sync as one change for each object: a change costs
-  ///   milliseconds, however small it is. Until then the cache has them.
+  /// 1. No object exists beyond the last one in the header: the header is updated first when growing, and last when
+  ///   shrinking. A crash leaves a size between the old and the new one, and truncated bytes never reappear.
+  /// 2. Only extending an object can fail on a full pool. It is done immediately, so that the caller gets the error.
+  /// 3. Other writes stay in the cache until the next sync sends one change per object, because even a small change
+  ///   takes milliseconds.
   final class ObjectRow: Sendable {
     /// Bytes of an object.
     static let objectBytes: UInt64 = 4 << 20
     /// Bytes of a file at most, so that no sum of offsets overflows.
     static let bytesMax: UInt64 = 1 << 60
-    /// So much is gathered at most, each write counted as a block of the cache at least.
+    /// The maximum number of buffered bytes, where each write counts as at least one cache block.
     private static let gatheredMax: UInt64 = 16 << 20
 
     private struct State: Sendable {
@@ -24,7 +24,9 @@
       var sizes: [UInt64: UInt64]
       var gathered: [UInt64: ObjectChange] = [:]
       var gatheredBytes: UInt64 = 0
-      /// After this nobody knows what Ceph has, so nothing is changed any more.
+      /// A failure that left the state in Ceph unknown.
+      ///
+      /// All later changes are rejected.
       var failure: RADOSFailure?
     }
     /// Held throughout a change; reads do without.
@@ -183,7 +185,9 @@
       }
     }
 
-    /// Runs a change alone; after any failure but that of rule 2 there is none any more.
+    /// Runs a change under the lock.
+    ///
+    /// Any failure other than that of rule 2 rejects all later changes.
     private func changing(_ body: (inout State) throws(RADOSFailure) -> Void) throws(RADOSFailure) {
       try state.withLock { state throws(RADOSFailure) in
         if let failure = state.failure { throw failure }
@@ -222,7 +226,7 @@
       let changes = state.gathered.map { (object: name($0.key), change: $0.value) }
       (state.gathered, state.gatheredBytes) = ([:], 0)
       do throws(RADOSFailure) { try objects.perform(changes) } catch {
-        // They are lost, also where the cause was want of room: no later sync may say that they are durable.
+        // The writes are lost even if the pool was only full, so no later sync may report them as durable.
         state.failure = error.isFull ? RADOSFailure(number: EIO, subject: error.subject) : error
         throw error
       }

@@ -21,7 +21,7 @@
 
     init(_ connection: RADOSConnection) { self.connection = connection }
 
-    /// What was last heard of a pool; never waits, and has a thread ask again where that is due.
+    /// Returns the cached capacity of a pool, and starts a background refresh if one is due.
     func last(of pool: String) -> Room? {
       state.withLock { state in
         if let next = state.next, next <= SystemClock.now {
@@ -32,7 +32,7 @@
       }
     }
 
-    /// Asks the monitors, and blocks; where they do not answer, what was heard before stays.
+    /// Queries the monitors synchronously, and keeps the previous values on failure.
     func refresh() {
       let found = (try? connection.ask("df", ["detail": "detail"])).map(Self.rooms)
       state.withLock { state in
@@ -48,7 +48,7 @@
         func bytes(_ name: String) -> UInt64 { (figures[name] as? NSNumber)?.uint64Value ?? 0 }
         let (stored, quota) = (bytes("stored"), bytes("quota_bytes"))
         let free = min(bytes("max_avail"), quota == 0 ? .max : quota - min(quota, stored))
-        // A pool of which the disks have not told yet has zeros.
+        // A pool shows zeros until its OSDs have reported.
         if stored + free > 0 { rooms[name] = (ByteCount(stored + free), ByteCount(free)) }
       }
       return rooms

@@ -6,10 +6,10 @@
   import Foundation
   import Synchronization
 
-  /// One client of a Ceph cluster: what Ceph shuts out as a whole.
+  /// One client of a Ceph cluster, which is the unit that Ceph blocklists.
   ///
-  /// Everything that a process has of one volume shares a connection, so that one entry in the blocklist ends all of
-  /// its writes at once. A connection that was shut out is never made anew.
+  /// A process uses one connection per volume, so that one blocklist entry fences all of its writes. A blocklisted
+  /// connection is never reestablished.
   final class RADOSConnection: @unchecked Sendable {
     // @unchecked: librados lets any thread use `cluster`, which lives as long as this object.
     let cluster: rados_t
@@ -60,7 +60,7 @@
       rados_conf_get(cluster, "mon_host", &monitors, monitors.count)
       rados_conf_set(cluster, "client_mount_timeout", "\(monitorSeconds)")
       rados_conf_set(cluster, "rados_mon_op_timeout", "\(options.answerLimit.components.seconds)")
-      // Whatever the file says: a write that has timed out may still arrive, behind the one that has replaced it.
+      // Override the configuration, because a write that timed out could still be applied after a newer one.
       rados_conf_set(cluster, "rados_osd_op_timeout", "0")
       let result = rados_connect(cluster)
       guard result < 0 else { return }
@@ -108,12 +108,12 @@
         ?? [:]
     }
 
-    // MARK: Shutting out
+    // MARK: Fencing
 
-    /// Has Ceph refuse everything from the client at `address`.
+    /// Blocklists the client at `address`.
     ///
-    /// From the return on, an object that this connection has touched takes no write of that client: each request names
-    /// the newest map of the cluster that its sender knows, and a disk fetches that map before it answers.
+    /// After the return, that client cannot write to any object that this connection has accessed: each request names
+    /// its sender's OSD map, and an OSD fetches that map before it responds.
     func expel(_ address: String) throws(RADOSFailure) {
       // The monitors ignore a time that is not written as a fraction.
       let order = #"{"prefix": "osd blocklist", "blocklistop": "add", "addr": "\#(address)", "#
@@ -132,9 +132,9 @@
       try check(rados_wait_for_latest_osdmap(cluster), "the OSD map")
     }
 
-    /// Whether Ceph has said that somebody has shut this connection out.
+    /// Whether Ceph has reported that this connection is blocklisted.
     var isShutOut: Bool { shutOut.load(ordering: .relaxed) }
-    /// Has `listener` called once, on a thread of its own, when that is or becomes so.
+    /// Calls `listener` once, on a new thread, when the connection is known to be blocklisted.
     func onShutOut(_ listener: @escaping @Sendable () -> Void) {
       listeners.withLock { $0.append(listener) }
       if isShutOut { noteShutOut() }

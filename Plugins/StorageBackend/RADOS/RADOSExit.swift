@@ -2,7 +2,7 @@
   import BorealisSystem
   import CBorealisRADOS
 
-  /// Keeps the end of the process and the threads of librados apart.
+  /// Prevents the threads of librados from crashing the process during `exit`.
   ///
   /// `exit` destroys the static objects of librados, and a thread of it that runs then crashes the process. A
   /// connection that is being shut down nearly always does; one that is idle does when one of its timers is due just
@@ -18,8 +18,7 @@
     /// How long `exit` waits for connections that are being shut down, which takes milliseconds.
     private static let patienceMilliseconds = 5000
 
-    /// Has a process that has connected to Ceph end without the exit handlers from before that, once its output is
-    /// flushed.
+    /// Makes `exit` flush output and skip the exit handlers that were registered before the first connection.
     ///
     /// That is safe also with connections that are open, and is for programs that know that they need no such handler.
     package static func skipDestructors() { state.withLock { $0.skipsDestructors = true } }

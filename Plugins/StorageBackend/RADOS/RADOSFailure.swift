@@ -4,7 +4,7 @@
   import BorealisStorageBackend
   import BorealisSystem
 
-  /// What librados has answered instead of success; the one place that turns it into the errors of the seams.
+  /// An error from librados, with its conversions to storage backend and metadata store errors.
   struct RADOSFailure: Error, Sendable {
     /// The system's number of the error.
     let number: Int32
@@ -53,17 +53,17 @@
   }
 
   extension StorageBackendError {
-    /// A place that cannot be opened, and what to do about it.
+    /// Returns a `.cannotOpen` error with advice for the operator.
     static func refusal(_ detail: String, _ advice: String) -> StorageBackendError {
       StorageBackendError(.cannotOpen, operation: "open", file: nil, detail: detail, advice: advice)
     }
-    /// A record that a place cannot be opened without, and that cannot be read.
+    /// Returns a `.cannotOpen` error for a required record that cannot be read.
     static func unreadable(_ error: MetadataStoreError) -> StorageBackendError {
       refusal(error.detail, "use the version of Borealis that wrote it, or restore the volume from its backup")
     }
   }
 
-  /// Runs `body` while its errors are those of opening a place.
+  /// Runs `body`, and reports its failure as an error of the operation `open`.
   func opening<T>(_ body: () throws(RADOSFailure) -> T) throws(StorageBackendError) -> T {
     do { return try body() } catch { throw error.of("open") }
   }

@@ -5,11 +5,11 @@
   import CBorealisRADOS
   import Foundation
 
-  /// Makes a connection the one user of a place, until it lets go or falls silent.
+  /// Gives a connection exclusive use of a volume or node until it releases the lock or becomes unresponsive.
   ///
-  /// Ceph's lock on an object names the holder and protects nothing. The holder also watches the object, and answers
-  /// whoever calls there. A holder that has not answered for `RADOSOptions.patience` is put on Ceph's blocklist, and
-  /// only then is its lock broken: so it does not matter whether it was dead, stopped or cut off.
+  /// Ceph's object lock is only advisory. The holder also watches the object and acknowledges notifications. A holder
+  /// that does not respond for `RADOSOptions.patience` is blocklisted before its lock is broken, so a takeover is safe
+  /// whether it is dead, suspended or partitioned.
   final class RADOSLock: Sendable {
     private let objects: RADOSObjects
     private let object: String
@@ -20,9 +20,9 @@
 
     /// The name of the lock, and its cookie.
     private static let name = "borealis"
-    /// Time between two calls of a silent holder, and between two looks of a holder at its watch.
+    /// The interval between probes of a holder, and between a holder's checks of its watch.
     private static let roundMilliseconds: UInt64 = 1000
-    /// How often the lock may change hands while somebody tries to get it.
+    /// The maximum number of attempts to acquire a lock whose holder keeps changing.
     private static let holdersMax = 8
     /// What this process answers.
     private static let introduction: String = {
@@ -60,7 +60,9 @@
       keeper.withLock { $0 = WorkerThread("ceph lock") { [self] in keep() } }
     }
 
-    /// Lets go, and blocks; where Ceph refuses, the next one takes the lock as that of a dead process.
+    /// Releases the lock synchronously.
+    ///
+    /// If that fails, the next owner takes it over as from a dead process.
     func release() {
       guard let thread = keeper.withLock({ $0.take() }) else { return }
       ending.raise()
@@ -72,14 +74,14 @@
 
     // MARK: Taking
 
-    /// Takes the lock; or says who has it and lives.
+    /// Acquires the lock and returns nil, or returns a description of its responsive holder.
     private func take() throws(RADOSFailure) -> String? {
       let connection = objects.connection
       for _ in 0..<Self.holdersMax {
         let result = rados_lock_exclusive(objects.context, object, Self.name, Self.name, Self.introduction, nil, 0)
-        // EEXIST: this connection has not got rid of it the last time.
+        // EEXIST means that this connection failed to release the lock earlier.
         if result == 0 || result == -EEXIST {
-          // Somebody else may have shut out the holder before, and that has to count for this connection's reads, too.
+          // Another client may have blocklisted the previous holder. This connection's reads must enforce that too.
           try connection.learnNewestMap()
           try beginWatch()
           return nil
@@ -105,9 +107,9 @@
       return Holder(client: string(found.client), cookie: string(found.cookie), address: string(found.address))
     }
 
-    /// What the holder answers; nil where it is silent for too long, or has let go.
+    /// Returns the holder's response, or nil if it is unresponsive or has released the lock.
     ///
-    /// Rounds are counted, not time: while Ceph itself is away a round does not end, and says nothing against the
+    /// The timeout counts rounds, which do not complete during a Ceph outage, so an outage does not count against the
     /// holder.
     private func call(_ holder: Holder) throws(RADOSFailure) -> String? {
       for _ in 0..<objects.connection.options.patience.components.seconds {
@@ -119,7 +121,7 @@
           return String(text(of: said).filter { $0.isASCII && $0 >= " " })
         }
         guard try findHolder() == holder else { return nil }
-        // Where nobody watches the answer comes at once, and the holder may be about to.
+        // Without a watcher the call returns immediately, but the holder may be about to register its watch.
         ThreadSignal().wait(until: end)
       }
       return nil
@@ -135,7 +137,7 @@
     private func beginWatch() throws(RADOSFailure) {
       var number: UInt64 = 0
       let answer: rados_watchcb2_t = { argument, call, watch, _, _, _ in
-        // The object is kept alive by its thread, and then by `release`, until no such call is under way any more.
+        // The lock's thread, and then `release`, retain the object until all callbacks have finished.
         guard let lock = argument.map({ Unmanaged<RADOSLock>.fromOpaque($0).takeUnretainedValue() }) else { return }
         let words = RADOSLock.introduction
         rados_notify_ack(lock.objects.context, lock.object, call, watch, words, Int32(words.utf8.count))

@@ -54,7 +54,7 @@
       return (bytes, bytes.isEmpty ? nil : try VolumeMetadata(CheckedRecord(bytes, at: place)))
     }
 
-    /// Makes the change, and begins again where somebody else was first.
+    /// Applies the change with a compare-and-swap, and retries after a conflict.
     package func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
       for _ in 0..<Self.attemptsMax {
         let (bytes, found) = try read()

@@ -14,14 +14,14 @@
     enum WhenFull {
       /// It fails if it makes an object longer.
       case fail
-      /// It is done all the same: it frees room, uses room that was reserved, or is a few bytes that an opening needs.
+      /// The change is forced, because it frees space, uses reserved space, or is a small write needed for opening.
       case force
 
       fileprivate var flags: Int32 {
         Int32(self == .fail ? LIBRADOS_OPERATION_FULL_TRY : LIBRADOS_OPERATION_FULL_FORCE)
       }
     }
-    /// Changes of different objects that are under way at once.
+    /// The maximum number of objects that are changed concurrently.
     private static let flightMax = 16
 
     init(_ connection: RADOSConnection, pool: String) throws(StorageBackendError) {
@@ -49,10 +49,10 @@
 
     deinit { rados_ioctx_destroy(context) }
 
-    /// An object's name for people.
+    /// Returns an object's name for use in messages.
     func place(of object: String) -> String { "rados:\(pool)/\(connection.options.name)/\(object)" }
 
-    /// Runs calls whose end is not waited for beyond `RADOSOptions.answerLimit`: ETIMEDOUT then.
+    /// Runs `body`, and throws ETIMEDOUT without cancelling it if it exceeds `RADOSOptions.answerLimit`.
     func inTime<T: Sendable>(_ body: @escaping @Sendable () throws(RADOSFailure) -> T) throws(RADOSFailure) -> T {
       let silence = RADOSFailure(number: ETIMEDOUT, subject: "the pool '\(pool)'")
       return try within(connection.options.answerLimit, or: silence, body)
@@ -92,7 +92,9 @@
         rados_write_op_operate(change.operation, context, object, nil, whenFull.flags), place(of: object))
     }
 
-    /// Makes changes of different objects side by side, also in a full pool; none is under way after the return.
+    /// Changes different objects concurrently, even in a full pool.
+    ///
+    /// No change is in progress after the return.
     func perform(_ changes: [(object: String, change: ObjectChange)]) throws(RADOSFailure) {
       for first in stride(from: 0, to: changes.count, by: Self.flightMax) {
         let flight = changes[first...].prefix(Self.flightMax)

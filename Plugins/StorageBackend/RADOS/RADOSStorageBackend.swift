@@ -19,7 +19,8 @@
     private let room: PoolRoom
     /// By the number of the file.
     private let rows: [ObjectRow]
-    // In one order with each other: `close` sees a call that has begun, or that call sees that the backend is closed.
+    // The number of calls in progress. Sequential consistency ensures that either `close` sees a call or the call sees
+    // `isClosed`.
     private let calls = Atomic(0)
     private let isClosed = Atomic(false)
 
@@ -130,7 +131,7 @@
     public func close() {
       guard !isClosed.exchange(true, ordering: .sequentiallyConsistent) else { return }
       while calls.load(ordering: .sequentiallyConsistent) > 0 { usleep(1000) }
-      // Nobody was promised these writes, so nobody is told where they fail.
+      // Errors can be ignored, because these writes were never reported as durable.
       for row in rows { try? row.sync() }
       cache.removeAll()
       lock.release()

@@ -18,9 +18,9 @@
     private let lock = Guarded<RADOSLock?>(nil)
 
     private static let lockObject = "volume.lock"
-    /// The object in which whoever runs the volume keeps what else the next host needs, and its bytes at most.
+    /// The name and maximum size of the object that holds the additional state that the next host needs.
     private static let (notesObject, notesBytesMax) = ("directory", 1 << 20)
-    /// Ceph takes half a minute to give up a silent disk, and some more to go on without it: reads outlast that.
+    /// A read timeout that outlasts the 30 s in which Ceph detects a failed OSD, and the recovery after that.
     private static let readTimeoutNanoseconds: UInt64 = 120_000_000_000
     /// How long the end waits for Ceph to take the lock back.
     private static let releaseMilliseconds: UInt64 = 5000
@@ -46,7 +46,7 @@
     /// Refuses a policy or pools that are not the volume's, or do not fit together where it is to be made.
     package func check(_ policy: any ReplicationPolicy) throws(StorageBackendError) {
       let (layout, known) = (try VolumeLayout.load(from: objects), try metadata())
-      // Nodes that another policy has more would be made, and be left behind.
+      // A policy with more nodes would create them and leave them orphaned.
       if let known, known.policy != policy.name {
         throw .refusal(
           "\(options.address) was created with the policy '\(known.policy)', not '\(policy.name)'",
@@ -69,7 +69,7 @@
 
     // MARK: The lock
 
-    /// Becomes the volume's one user, unless this object is already; a holder that is dead or silent is shut out.
+    /// Acquires the volume's lock unless it is already held, and fences a dead or unresponsive holder.
     ///
     /// - Throws: `.locked` where the holder answers.
     package func hold() throws(StorageBackendError) {
@@ -128,7 +128,7 @@
         throw error
       }
       fleet.setShared(readTimeout: Self.readTimeoutNanoseconds, atStop: atStop)
-      // Their pools have not answered, and will when their disks are back.
+      // Retry the nodes whose pools did not respond, because their OSDs may return.
       for node in fleet.topology.map(\.node) where fleet.startFailure(of: node)?.code == .inputOutput {
         fleet.keepTrying(node)
       }
@@ -149,7 +149,7 @@
       return new
     }
 
-    /// Gives what says, without waiting, how much one copy may take and has left; nil where Ceph does not tell.
+    /// Returns a nonblocking function for the total and free space of the fullest pool, or nil if Ceph reports none.
     package func watchRoom() -> (@Sendable () -> (total: ByteCount, free: ByteCount))? {
       room.refresh()
       let pools = pools(try? VolumeLayout.load(from: objects))
@@ -182,7 +182,7 @@
       } catch { throw error.of("write") }
     }
 
-    // MARK: The end
+    // MARK: Removal
 
     /// Removes all objects of the volume; where that is interrupted, it can be done again.
     ///
@@ -196,7 +196,8 @@
         if let place = try? RADOSObjects(objects.connection, pool: pool) { places.append(place) }
       }
       do throws(RADOSFailure) {
-        // The metadata goes first, so that nobody opens half a volume; and what says where the rest is goes last.
+        // Remove the metadata first, so that a partial volume cannot be opened. The layout locates the nodes, so it is
+        // removed after them.
         try objects.remove([RADOSMetadataStore.object, Self.notesObject])
         for place in places { try place.remove(try place.names().filter { $0.hasPrefix("node-") }) }
         try objects.remove([VolumeLayout.object])

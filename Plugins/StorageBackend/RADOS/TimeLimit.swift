@@ -2,12 +2,10 @@
   import BorealisCore
   import BorealisSystem
 
-  /// Runs `body` on a thread of its own, and waits for it, but not for longer than `limit`.
+  /// Runs `body` on a new thread, and waits at most `limit` for its result.
   ///
-  /// Calls of librados wait for ever where an object's disks are away, and cannot be taken back.
-  /// - Parameters:
-  ///   - silence: what is thrown when the time is over.
-  ///   - late: gets what `body` gives after that, to close it.
+  /// Calls of librados cannot be cancelled, and block indefinitely while an object's OSDs are unavailable. On a
+  /// timeout, this throws the given error and passes any later result to `late` for cleanup.
   func within<T: Sendable, Failure>(
     _ limit: Duration, or silence: Failure, late: @escaping @Sendable (T) -> Void = { _ in },
     _ body: @escaping @Sendable () throws(Failure) -> T

@@ -5,7 +5,7 @@
   import BorealisStorageBackend
   import Foundation
 
-  /// Which volume is in a place, and in which pools its nodes are: the object `volume.id`, written once.
+  /// The ID of a volume and the pools of its nodes, which are written once to the object `volume.id`.
   struct VolumeLayout: Sendable {
     let volume: VolumeID
     /// By zone; empty where the nodes are in the pool of this object.
