@@ -2,14 +2,14 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-/// What the engine has learned about the databases of its clusters.
+/// A thread-safe cache of the facts that the engine needs to open internal connections to each cluster.
 final class ClusterNotes: Sendable {
   private let directories: ServerDirectories
-  /// What servers keep of the passwords of `ClusterRole`, by cluster.
+  /// The SCRAM verifier of `ClusterRole`, by cluster.
   private let verifiers = Mutex<[String: (text: String, passwordCount: Int)]>([:])
-  /// Databases that let in, by cluster, besides `postgres` and `template1`.
+  /// The databases other than `postgres` and `template1` that allow connections, by cluster.
   private let databases = Mutex<[String: [String]]>([:])
-  /// Until when a cluster's database `postgres` is not tried first, since it did not let in.
+  /// The time until which the database `postgres` is tried last because it refused a connection, by cluster.
   private let homeless = Mutex<[String: Instant]>([:])
   /// The major version of each cluster's servers, once one has started here.
   private let versions = Mutex<[String: Int]>([:])
@@ -20,34 +20,34 @@ final class ClusterNotes: Sendable {
   func verifier(of cluster: String) -> String? {
     verifiers.withLock { $0[cluster] }.flatMap { $0.passwordCount == directories.clusterPasswordCount ? $0.text : nil }
   }
-  /// Notes what a writer is told to keep of it.
+  /// Records the verifier that was set for `ClusterRole` on the writer.
   func note(verifier: String, of cluster: String) {
     verifiers.withLock { $0[cluster] = (verifier, directories.clusterPasswordCount) }
   }
-  /// The major version of a cluster's servers; 0: none has started here.
+  /// Returns the major version of a cluster's servers, or 0 if none has started in this process.
   func version(of cluster: String) -> Int { versions.withLock { $0[cluster] ?? 0 } }
   /// Notes the version of a server that has started.
   func note(version: Int, of cluster: String) { versions.withLock { $0[cluster] = version } }
-  /// Databases for the cluster's own connections that end at once, in the order in which they are to be tried.
+  /// Returns the databases that short-lived internal connections try, in order.
   func databases(of cluster: String) -> [String] {
     let others = ["template1"] + (databases.withLock { $0[cluster] } ?? noted(cluster))
-    // Each refusal is a line in the server's log.
+    // The order avoids repeated refusals, each of which adds a line to the server log.
     return isHomeless(cluster) ? others + [PostgreSQLServer.ownDatabase] : [PostgreSQLServer.ownDatabase] + others
   }
-  /// Whether the database `postgres` has not let the cluster in lately.
+  /// Returns whether the database `postgres` has refused an internal connection within the last minute.
   func isHomeless(_ cluster: String) -> Bool {
     homeless.withLock { $0[cluster].map { SystemClock.now < $0 } ?? false }
   }
-  /// Notes that it has not: for a minute it is not tried first.
+  /// Records that the database `postgres` refused a connection, so that it is tried last for one minute.
   func noteHomeless(_ cluster: String) {
     homeless.withLock { $0[cluster] = SystemClock.now.advanced(byMilliseconds: 60_000) }
   }
   private func noted(_ cluster: String) -> [String] {
     SystemFiles.text(of: databaseNote(cluster))?.split(separator: "\n").map(String.init) ?? []
   }
-  /// Notes which others there are; kept over restarts, since the next start may need one.
+  /// Records the fallback databases, also in a file, because the next start may need one.
   func note(databases names: [String], of cluster: String) {
-    // One in a line: there may be line feeds in names.
+    // The file has one name per line, so it cannot store a name that contains a line feed.
     let names = names.filter { !$0.contains("\n") }
     let isNew = databases.withLock { databases in
       defer { databases[cluster] = names }

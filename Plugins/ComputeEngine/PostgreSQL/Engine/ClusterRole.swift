@@ -1,29 +1,29 @@
 import BorealisComputeEngine
 
-/// The cluster's own role on its servers: as whom readers stream from their writer, and ask it.
+/// The internal database role with which readers stream from the writer and query it.
 ///
-/// The superuser's password is its user's to change; readers go on all the same.
+/// It is separate from the superuser, so that replication continues when users change the superuser's password.
 enum ClusterRole {
-  /// Its name.
+  /// The name of the role.
   static let name = "borealisadmin"
 
-  /// Asks what a server keeps of its password; no row: it is not there, or may not do what it has to.
+  /// Selects the role's password verifier, or no row if the role is missing or lacks a required attribute.
   static let verifierQuery = """
     select rolpassword from pg_authid where rolname = '\(name)' and rolsuper and rolreplication and rolcanlogin
       and rolconnlimit < 0 and coalesce(rolvaliduntil, 'infinity') = 'infinity'
     """
 
-  /// Makes the role, or makes it again what it has to be.
+  /// Creates the role, or restores its attributes and password.
   ///
-  /// - Parameter verifier: what the server is to keep of its password.
+  /// - Parameter verifier: The SCRAM verifier of the password.
   static func make(_ verifier: String, on session: PQSession) throws(SQLError) {
-    // Standbys that a commit would wait for cannot log in yet.
+    // The commit must not wait for synchronous standbys, because they cannot log in yet.
     _ = try session.execute(
       "SET synchronous_commit = local; SET default_transaction_read_only = off", parameters: [])
     let found = try session.query("select rolsuper, oid from pg_roles where rolname = '\(name)'", parameters: []).first
     var isThere = found != nil
     if let found, try !found.get(0, as: Bool.self) {
-      // Somebody else's, and with it come its members: they must not become superusers.
+      // This is a user's role with the same name. It is renamed so that its members do not become superusers.
       let number = try found.get(1, as: Int.self)
       _ = try session.execute("ALTER ROLE \(name) RENAME TO \(name)_\(number)", parameters: [])
       isThere = false

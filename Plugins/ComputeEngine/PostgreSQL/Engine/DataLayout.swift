@@ -1,16 +1,17 @@
 import BorealisFileSystem
 
-/// Which files of a data directory are what, by their names.
+/// Classifies the files of a data directory by their names.
 struct DataLayout {
   /// Main forks of tables and indexes, by their paths: `base/5/16384`, `base/5/16384.1`, `global/1260`.
   private(set) var relations: [[UInt8]: InodeNumber] = [:]
-  /// Maps of free space, up to 24 KiB for each table however small: no query of a standby reads them, and its replay
-  /// takes zeros.
+  /// The free space maps, which take up to 24 KiB even for a small table.
+  ///
+  /// Queries on a standby do not read them, and WAL replay accepts zeroed pages in them.
   private(set) var spaceMaps: Set<InodeNumber> = []
-  /// Segments of the write-ahead log, by their 24 digits.
+  /// The WAL segment files, whose names have 24 hexadecimal digits.
   private var segments: [(name: [UInt8], inode: InodeNumber)] = []
 
-  /// Looks at the data directory of a file system.
+  /// Scans the data directory in `files`.
   init(of files: VolumeFileSystem) throws(FileSystemError) {
     let data = try files.lookup(ServedDatabase.folder, in: .root).inode
     let base = try files.lookup("base", in: data).inode
@@ -30,16 +31,17 @@ struct DataLayout {
     }
     segments = try files.logSegments()
   }
-  /// The relations that another data directory has as well: the same path is the same relation, since the server gives
-  /// a number to a new one only where no file has it, and keeps the files of dropped ones until a checkpoint.
+  /// Returns the inodes of the relations that exist in both data directories.
+  ///
+  /// Equal paths identify the same relation, because PostgreSQL assigns a relfilenode only if no file has that number,
+  /// and keeps the files of dropped relations until the next checkpoint.
   func pairs(with other: DataLayout) -> [(own: InodeNumber, base: InodeNumber)] {
     relations.compactMap { path, own in other.relations[path].map { (own, $0) } }.sorted { $0.own < $1.own }
   }
   private static func isNumber(_ name: ArraySlice<UInt8>) -> Bool {
     !name.isEmpty && name.allSatisfy { (48...57).contains($0) }
   }
-  /// Forks of tables and indexes, which the server reads and writes in blocks; without full-page images in the log,
-  /// none of these may ever be half written.
+  /// The relation forks, whose blocks must be written atomically because the WAL has no full-page images.
   static let wholeBlocks = WholeBlocks(
     size: 8192, in: [["*", "base", "*"], ["*", "global"], ["*", "pg_tblspc", "*", "*", "*"]]
   ) { name in
@@ -49,8 +51,9 @@ struct DataLayout {
       && (parts.count == 1 || isNumber(parts[1]))
   }
   private static let forks: Set<[UInt8]> = [Array("fsm".utf8), Array("vm".utf8), Array("init".utf8)]
-  /// Files that the server removes itself when it starts: what sorts, hash tables and cursors have no memory for, and
-  /// the changes of long transactions that a replication slot decodes.
+  /// The temporary files that the server removes at startup.
+  ///
+  /// They hold data that sorts, hash tables, cursors and the logical decoding of long transactions spill to disk.
   static let scratch = [
     ScratchFiles.Place(["*", "base", "pgsql_tmp", "**"]),
     ScratchFiles.Place(["*", "pg_tblspc", "*", "*", "pgsql_tmp", "**"]),
@@ -58,21 +61,22 @@ struct DataLayout {
       name.bytes.starts(with: Array("xid-".utf8)) && name.bytes.suffix(6) == Array(".spill".utf8)[...]
     },
   ]
-  /// A file without a suffix such as `_fsm`: other forks, and whatever else there is, have no LSN at the beginning of
-  /// each block, or change without one.
+  /// Returns whether a file name is that of a main fork, which has no suffix such as `_fsm`.
+  ///
+  /// The blocks of other files either do not start with an LSN or can change without a new one.
   static func isRelation(_ name: [UInt8]) -> Bool {
     let parts = name.split(separator: 46, maxSplits: 1, omittingEmptySubsequences: false)
     return parts.allSatisfy(isNumber)
   }
-  /// Segments of log that end before one.
+  /// Returns the WAL files whose segment numbers are below `segment`.
   func logFiles(before segment: UInt64, segmentSize: UInt64) -> Set<InodeNumber> {
     Set(segments.filter { LogSegment.number($0.name, size: segmentSize).map { $0 < segment } ?? false }.map(\.inode))
   }
 }
 
-/// The names of the log's segments.
+/// Parses the names of WAL segment files.
 enum LogSegment {
-  /// The number of a segment; nil where that is no name of one.
+  /// Returns the segment number, or nil if `name` is not the name of a WAL file.
   ///
   /// The first 8 digits are the timeline.
   static func number(_ name: [UInt8], size: UInt64) -> UInt64? {
@@ -83,12 +87,12 @@ enum LogSegment {
   }
 }
 
-/// Takes the contents away from log that the standby has replayed.
+/// Frees the contents of the WAL files that a standby has replayed.
 ///
-/// Nobody reads it again, since a reader that ends begins at a fresh read point. The files stay, the server removes
-/// them when it wants.
+/// They are never read again, because a reader always restarts at a new read point. The files remain until the server
+/// removes them.
 final class LogEmptier {
-  /// One that is used again has another name, and new log.
+  /// Identifies a WAL file by both name and inode, because a recycled file has a new name and new contents.
   private struct Segment: Hashable {
     var name: [UInt8]
     var inode: InodeNumber
@@ -98,7 +102,7 @@ final class LogEmptier {
 
   init(_ files: VolumeFileSystem) { self.files = files }
 
-  /// Empties the segments before the one that is being replayed; how many.
+  /// Empties the segments before `segment`, which is being replayed, and returns their count.
   func empty(before segment: UInt64, segmentSize: UInt64) throws(FileSystemError) -> Int {
     let all = try files.logSegments().map { Segment(name: $0.name, inode: $0.inode) }
     done.formIntersection(all)
@@ -107,7 +111,7 @@ final class LogEmptier {
       guard let number = LogSegment.number(one.name, size: segmentSize), number < segment else { continue }
       let file: OpenFile
       do throws(FileSystemError) { file = try files.open(one.inode) } catch {
-        // The server was faster.
+        // The server has already removed the file.
         guard error.code == .notFound else { throw error }
         continue
       }
@@ -122,11 +126,11 @@ final class LogEmptier {
 }
 
 extension VolumeFileSystem {
-  /// Whether the data directory has tablespaces within itself.
+  /// Returns whether the data directory has in-place tablespaces.
   func hasOwnTablespaces() throws(FileSystemError) -> Bool {
     try !tablespaces(.directory, in: try lookup(ServedDatabase.folder, in: .root).inode).isEmpty
   }
-  /// Tablespaces of a data directory: those within it are directories, those elsewhere links.
+  /// Returns the entries of `pg_tblspc` of one type: directories are in-place tablespaces, and links are external ones.
   func tablespaces(_ type: FileType, in data: InodeNumber) throws(FileSystemError) -> [DirectoryEntry] {
     let folder: InodeNumber
     do throws(FileSystemError) { folder = try lookup("pg_tblspc", in: data).inode } catch {
@@ -135,7 +139,7 @@ extension VolumeFileSystem {
     }
     return try all(of: folder).filter { $0.type == type }
   }
-  /// The directories with tables of tablespaces within the data directory: `pg_tblspc/16400/PG_15_202209061/5/`.
+  /// Returns the database directories of in-place tablespaces, such as `pg_tblspc/16400/PG_15_202209061/5/`.
   fileprivate func tablespaceDirectories(
     in data: InodeNumber
   ) throws(FileSystemError) -> [(path: [UInt8], inode: InodeNumber)] {
@@ -150,7 +154,7 @@ extension VolumeFileSystem {
     }
     return found
   }
-  /// The files of the log, by their names.
+  /// Returns the segment files in `pg_wal`.
   fileprivate func logSegments() throws(FileSystemError) -> [(name: [UInt8], inode: InodeNumber)] {
     let data = try lookup(ServedDatabase.folder, in: .root).inode
     return try all(of: try lookup("pg_wal", in: data).inode)

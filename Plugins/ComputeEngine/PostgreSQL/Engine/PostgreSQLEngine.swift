@@ -65,7 +65,7 @@ public struct PostgreSQLEngine: ComputeEngine {
     return instance
   }
 
-  /// Makes the cluster's own role on a writer what it has to be; blocks.
+  /// Creates or repairs `ClusterRole` on a writer; blocks.
   func makeRole(of cluster: String, on session: PQSession) throws(SQLError) {
     let password: String
     do throws(PostgreSQLError) { password = try directories.clusterPassword(of: cluster) } catch {

@@ -3,7 +3,7 @@ import BorealisComputeEngine
 import BorealisCore
 import BorealisSystem
 
-/// A question on a connection made for it, which has no answer yet.
+/// A query that is in progress on a short-lived connection.
 struct BriefQuestion: Sendable {
   let sql: String
   let server: PostgreSQLServer
@@ -16,9 +16,9 @@ struct ProbeAttempt: Sendable {
   let result: Task<Result<SessionThread, SQLError>, Never>
 }
 
-// Questions of the cluster's own to the server.
+// Internal queries, such as those of health checks.
 extension PostgreSQLEngineInstance {
-  /// Time between two questions to such a server, in milliseconds.
+  /// The minimum interval between health checks on short-lived connections, in milliseconds.
   private static let briefMilliseconds: UInt64 = 1000
   /// The timeout of the connection attempts that are repeated, in milliseconds, which is too long to expire.
   ///
@@ -26,15 +26,15 @@ extension PostgreSQLEngineInstance {
   /// would accumulate. An attempt ends at the latest when its server does.
   static let attemptMilliseconds: UInt64 = 86_400_000
 
-  /// Asks the server something, on the connection that is kept for it.
+  /// Runs an internal query on the persistent health check connection.
   ///
-  /// That is one to the database `postgres`. Where users have dropped or closed that, it is a new one each time: a
-  /// lasting one to another database would be in their way.
+  /// That connection uses the database `postgres`. If the database was dropped or disallows connections, each query
+  /// opens a new connection, because a persistent one would keep users from dropping, renaming or copying its database.
   ///
-  /// - Throws: `SQLError`; what `isAnswer` of it says tells a server that refuses from one that does not answer.
+  /// - Throws: An `SQLError` whose `isAnswer` distinguishes an error response from an unresponsive server.
   func ask(_ sql: String, _ timeoutMilliseconds: UInt64) async throws(SQLError) -> [SQLRow] {
     if let probe = state.withLock({ $0.own.probe }) {
-      // Where somebody has ended that connection another one tells how the server is.
+      // A user may have terminated this backend, so the query is retried on a new connection.
       do throws(SQLError) { return try await ask(probe, sql) } catch {
         if error.code != .connectionLost { throw error }
       }
@@ -49,7 +49,8 @@ extension PostgreSQLEngineInstance {
       }
       probe = new
     } catch {
-      // One that has hung refuses as well, once those who wait for it have taken all: a connection that is open tells.
+      // A hung server also refuses connections once waiting clients hold all slots. A query on an open connection
+      // distinguishes it from a busy server.
       guard error.code == .tooManyConnections, let reserve = state.withLock({ $0.own.reserve }),
         let rows = try? await reserve.perform({ try $0.query(sql, parameters: []) })
       else { throw error }
@@ -61,7 +62,7 @@ extension PostgreSQLEngineInstance {
     do throws(SQLError) {
       return try await typed { try await probe.perform { try $0.query(sql, parameters: []) } }
     } catch {
-      // A statement that failed, for a lock perhaps, leaves its connection as it was.
+      // The connection remains usable after a statement error, such as a lock timeout.
       if error.code == .connectionLost || !error.isAnswer {
         state.withLock { if $0.own.probe === probe { $0.own.probe = nil } }
         probe.close()
@@ -74,7 +75,7 @@ extension PostgreSQLEngineInstance {
       throw SQLError(.engine, "\(error)", instance: identifier.name)
     }
   }
-  /// Opens the connection that is kept, and returns nil if its database refuses it or has not answered yet.
+  /// Opens the persistent connection, and returns nil if its database refuses it or has not answered yet.
   private func newProbe(_ attachment: Attachment, _ timeoutMilliseconds: UInt64) async throws(SQLError)
     -> SessionThread?
   {
@@ -95,7 +96,7 @@ extension PostgreSQLEngineInstance {
   }
   private func openProbe(_ attachment: Attachment) async -> Result<SessionThread, SQLError> {
     let server = attachment.database.server
-    // Last, so that every check finds either the attempt or its connection.
+    // The attempt is cleared last, so that every check finds either the attempt or its connection.
     defer { state.withLock { if $0.own.attempt?.server === server { $0.own.attempt = nil } } }
     let new: SessionThread
     do throws(SQLError) { new = try await connectProbe(server, timeoutMilliseconds: Self.attemptMilliseconds) } catch {
@@ -111,10 +112,10 @@ extension PostgreSQLEngineInstance {
     }
     return .success(new)
   }
-  /// Asks on a connection that ends at once, to whichever database lets in.
+  /// Runs a query on a short-lived connection to the first database that accepts one.
   ///
-  /// One at a time: where the machine is so busy that an answer takes longer than a check may, it counts for those that
-  /// follow.
+  /// Only one such query runs at a time. If an overloaded machine delays the response beyond the timeout of a health
+  /// check, later checks use that response.
   private func askBriefly(
     _ server: PostgreSQLServer, _ sql: String, _ timeoutMilliseconds: UInt64
   ) async throws(SQLError) -> [SQLRow] {
@@ -137,7 +138,7 @@ extension PostgreSQLEngineInstance {
       .busy, "new connections are waiting for a lock", engineCode: SQLState.engineCode(SQLState.lockNotAvailable),
       instance: identifier.name)
   }
-  /// Returns the question that the server is being asked, and asks `sql` if there is none.
+  /// Returns the query that is in progress on the server, and starts `sql` if there is none.
   private func pendingQuestion(_ server: PostgreSQLServer, orAsk sql: String) -> BriefQuestion {
     state.withLock { state in
       if let known = state.own.question, known.server === server { return known }
@@ -170,7 +171,7 @@ extension PostgreSQLEngineInstance {
     }
     return result
   }
-  /// Whether the server has answered lately, and has no connection on which it could be asked all the time.
+  /// Whether the health query can be skipped, because the server recently responded on a short-lived connection.
   var hasAnsweredLately: Bool { state.withLock { $0.own.probe == nil && SystemClock.now < $0.own.askableAt } }
   /// Opens the connection of health checks.
   func connectProbe(

@@ -3,18 +3,18 @@ import BorealisClusterModel
 import BorealisCore
 import BorealisSystem
 
-// Becoming a writer or a reader, and the reader's log.
+// Starting the server as a writer or a reader, and monitoring its log.
 extension PostgreSQLEngineInstance {
-  /// How long a new server is given for its first answer.
+  /// The timeout of the first query on a new server.
   private static let firstAnswerMilliseconds: UInt64 = 10_000
 
-  /// Goes on with other storage: the server is ended and started on that.
+  /// Terminates the current server and starts a new one on `storage`.
   ///
-  /// A reader's view is thrown away, and a new writer starts from the volume as after a crash: what the old writer has
-  /// acknowledged is there. A reader that follows a new writer begins at a fresh read point of it; clients of other
-  /// processes connect again.
+  /// A reader's view is discarded. A new writer performs crash recovery from the volume, which contains every commit
+  /// that the old writer acknowledged. A reader that follows a new writer starts at a new read point. External clients
+  /// must reconnect.
   ///
-  /// - Throws: where it fails, the instance has ended.
+  /// - Throws: An `EngineError`, after which the instance is terminated.
   public func attach(_ storage: EngineStorage) async throws(EngineError) {
     let (old, own, bounds, isTerminated) = state.withLock { state in
       defer {
@@ -35,7 +35,7 @@ extension PostgreSQLEngineInstance {
         self?.noteLog(line)
       }, onWait: onWait, resources: resources, features: features)
     let started: Result<ServedDatabase, EngineError> = await onThread {
-      // Nothing of the old one is kept, and the new one needs its port.
+      // The old server is killed first, because its state is not needed and the new server uses its port.
       old?.database.terminateAndWait()
       old?.database.storage.close()
       do throws(EngineError) { return .success(try ServedDatabase(order, storage)) } catch { return .failure(error) }
@@ -47,10 +47,11 @@ extension PostgreSQLEngineInstance {
       state.withLock { $0.own.isChanging = false }
       throw error
     }
-    // Before anybody is told where it listens: clients may take all connections, those that are for the cluster too.
+    // This connection is opened before the address is published, because clients can take all connection slots,
+    // including the reserved ones.
     let probe = try? await connectProbe(database.server)
-    // The first time it needs pages that have to come from storage. On a busy machine that takes longer than a check
-    // may.
+    // This warms the cache. The first health query reads pages from storage, which can take longer than the timeout of
+    // a health check on a busy machine.
     if let probe {
       _ = await withTimeLimit(milliseconds: Self.firstAnswerMilliseconds) {
         try? await probe.perform { try $0.query(Self.healthQuery, parameters: []) }
@@ -65,10 +66,10 @@ extension PostgreSQLEngineInstance {
     guard storage.role == .writer else { return }
     if let line = database.server.lastLines.last { tellSettingsWithoutEffect(after: line) }
     Task { [weak self] in await self?.reserveSession(database.server) }
-    // Readers that start now log in by it.
+    // Readers that start now need the role to log in.
     Task { [weak self] in await self?.checkRole(database.server, 10_000) }
   }
-  /// Makes a server that has started the one that the instance works on; false where the instance has ended meanwhile.
+  /// Makes a started server the current attachment, and returns false if the instance was terminated meanwhile.
   private func adopt(
     _ database: ServedDatabase, as role: InstanceRole, probe: SessionThread?, after old: Attachment?
   ) -> Bool {
@@ -84,7 +85,7 @@ extension PostgreSQLEngineInstance {
       state.own.replay = ReplayState()
       state.own.visible = .zero
       state.own.isEndingRecord = false
-      // The old server may have said something until its end.
+      // The old server's log may have set this value again before that server exited.
       state.own.staleness = nil
       state.own.probe = probe
       state.own.askableAt = .zero
@@ -94,9 +95,9 @@ extension PostgreSQLEngineInstance {
     }
   }
 
-  /// Gets a new writer's connection for the next handover, before clients take all; nobody waits for it.
+  /// Opens the writer's connection for the next planned failover, before clients can take all slots.
   ///
-  /// - Parameter anywhere: it is needed now, and ends soon: other databases than `postgres` will do.
+  /// - Parameter anywhere: Allows databases other than `postgres`, for a connection that is needed now and closes soon.
   func reserveSession(_ server: PostgreSQLServer, anywhere: Bool = false) async {
     var target = server.ownTarget(for: .handover)
     if anywhere {
@@ -114,12 +115,12 @@ extension PostgreSQLEngineInstance {
     if !isKept { session.close() }
   }
 
-  /// What the server's own processes say where a reader cannot go on from where it is.
+  /// The log messages which show that a reader cannot continue replay, as process type, text and reported reason.
   private static let staleLines = [
     ("walreceiver", "has already been removed", "the writer has already removed WAL that this reader needs"),
     ("startup", "insufficient parameter settings", "the writer's parameter settings are higher than this reader's"),
   ]
-  /// Gives a line of the server's log to all who want it.
+  /// Passes a line of the server log to the log file, the cluster's log and `PostgreSQLOptions.onLog`.
   private static func tell(
     _ line: String, _ engine: PostgreSQLEngine, _ cluster: String, _ instance: InstanceIdentifier,
     _ onLog: @Sendable (LogLevel, String) -> Void
@@ -128,7 +129,7 @@ extension PostgreSQLEngineInstance {
     onLog(LogLevel(ofServerLine: line), line)
     engine.options.onLog(instance, line)
   }
-  /// Says in the log, with the time of one of its lines, what `ALTER SYSTEM` has set in vain; nobody waits for it.
+  /// Logs a warning in the background for each ineffective `ALTER SYSTEM` setting, with the timestamp of `line`.
   private func tellSettingsWithoutEffect(after line: String) {
     guard let server = attachment()?.database.server, let end = line.firstRange(of: "] ")?.upperBound else { return }
     _ = WorkerThread { [engine, cluster, identifier, onLog] in
@@ -138,7 +139,7 @@ extension PostgreSQLEngineInstance {
     }
   }
   private func noteLog(_ line: String) {
-    // One of the writer's is enough: the file is the volume's.
+    // Only the writer warns, because all instances get `postgresql.auto.conf` from the volume.
     if role == .writer, line.contains("] postmaster LOG:  received SIGHUP") { tellSettingsWithoutEffect(after: line) }
     if SlotWatch.isRefusal(line) { state.withLock { $0.own.slots.refusedAt = SystemClock.now } }
     guard let staleness = Self.staleness(in: line) else { return }
@@ -146,9 +147,9 @@ extension PostgreSQLEngineInstance {
       if state.own.role == .reader, state.own.staleness == nil { state.own.staleness = staleness }
     }
   }
-  /// Why a reader cannot go on, if a line of its log says so.
+  /// Returns the reason why a reader cannot continue replay, if a line of its log reports one.
   ///
-  /// Clients can have anything written there, but not at the beginning of a line: see `log_line_prefix`.
+  /// Clients can put arbitrary text in the log, but cannot forge the `log_line_prefix` at the start of a line.
   static func staleness(in line: String) -> String? {
     // "2026-12-19 17:00:00.123 UTC [4711] walreceiver FATAL:  …"; a line that continues another begins with a tab.
     guard !line.hasPrefix("\t"), let process = line.firstRange(of: "] ")?.upperBound else { return nil }

@@ -4,12 +4,12 @@ public import BorealisCore
 import BorealisSystem
 import BorealisVolumeHost
 
-// Signs of life, and what a reader has replayed.
+// Health checks, and the replay progress of readers.
 extension PostgreSQLEngineInstance {
-  /// Runs a statement of its own on the server, on a connection of its own, and looks whether the volume was taken.
+  /// Checks that the server responds to a query on an internal connection, and that the volume is not fenced.
   ///
-  /// A reader that cannot go on from where it is ends here, with `.terminated`: started again, it begins at a fresh
-  /// read point.
+  /// A reader that cannot continue replay is terminated, and the method throws `.terminated`. It restarts at a new read
+  /// point.
   public func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError) {
     let begin = SystemClock.now
     let (attachment, isTerminated, isChanging, isIsolated, staleness) = state.withLock {
@@ -25,8 +25,7 @@ extension PostgreSQLEngineInstance {
       throw EngineError(.terminated, identifier, "the server has exited\(words)")
     }
     let isReader = attachment.database.storage.role == .reader
-    // Beside the question: clients that are there already, as that connection is, see nothing of a first process that
-    // hangs.
+    // The postmaster is probed in parallel, because existing connections keep working when it hangs.
     async let closed = attachment.database.door.trouble(within: timeoutMilliseconds)
     let answered = await withTimeLimit(milliseconds: timeoutMilliseconds) { [self] in
       await look(attachment, timeoutMilliseconds, isIsolated: isIsolated, wasStale: staleness != nil)
@@ -35,7 +34,7 @@ extension PostgreSQLEngineInstance {
     if self.isTerminated { throw state.ended }
     try state.checkNotFenced(attachment.database.storage)
     guard answered == true, trouble == nil else {
-      // Its time was over, and no drill's doing.
+      // A timeout without an injected fault may be caused by the raised CPU share; see `ProcessorShare`.
       if answered == nil, !isIsolated { ProcessorShare.own.giveBack() }
       let silence = answered == true ? trouble : nil
       throw EngineError(
@@ -48,11 +47,11 @@ extension PostgreSQLEngineInstance {
       return
     }
     attachment.database.limit?.lookAgain()
-    // It has answered: whatever becomes of this is no sign of its end.
+    // The server has responded, so the outcome of the role check does not affect the health check.
     let rest = timeoutMilliseconds - min(timeoutMilliseconds, SystemClock.now.nanoseconds(since: begin) / 1_000_000)
     _ = await withTimeLimit(milliseconds: rest) { [self] in await checkRole(attachment.database.server, rest) }
   }
-  /// Whether the server answers, and does what it is to do; notes what it says.
+  /// Runs the health query, records its results, and returns whether the server responds in the expected role.
   private func look(
     _ attachment: Attachment, _ timeoutMilliseconds: UInt64, isIsolated: Bool, wasStale: Bool
   ) async -> Bool {
@@ -65,7 +64,8 @@ extension PostgreSQLEngineInstance {
     let query = isReader ? Self.healthQuery : Self.healthQuery(countingSince: snapshot)
     let rows: [SQLRow]
     do throws(SQLError) { rows = try await ask(query, timeoutMilliseconds) } catch {
-      // All connections are taken, a database is dropped, a catalog locked: a server that refuses works.
+      // A server that returns an error, for example for exhausted slots, a dropped database or a locked catalog, is
+      // considered alive.
       return error.isAnswer
     }
     guard let row = rows.first, let inRecovery: Bool = try? row.get(0), let others: Int = try? row.get(1),
@@ -77,16 +77,16 @@ extension PostgreSQLEngineInstance {
       if active > 0 { state.statistics.lastUse = now }
       state.own.replay.note(
         end: try? row.get(3), replayed: (try? row.get(6)) ?? 0, lastCommit: (try? row.get(4)) ?? 0)
-      // Lines of the log said so before, and clients have a hand in them: what the server does counts.
+      // Clients can influence the log, so staleness that was inferred from it counts only if the query confirms it.
       if wasStale, (try? row.get(5, as: Bool.self)) != true { state.own.staleness = nil }
     }
     countCommits(row, since: snapshot, on: attachment)
     return inRecovery == isReader
   }
-  /// Looks once a second whether readers can log in, and makes the cluster's own role again what it has to be.
+  /// Checks at most once per second that readers can log in, and repairs `ClusterRole` if they cannot.
   ///
-  /// Somebody may have loaded the roles of another cluster, or dropped it. Nobody waits for the change: without a
-  /// quorum no commit ends.
+  /// A user may have dropped the role or restored the roles of another cluster. The repair runs in the background,
+  /// because its commit blocks while there is no write quorum.
   func checkRole(_ server: PostgreSQLServer, _ timeoutMilliseconds: UInt64) async {
     let isDue = state.withLock { state in
       let now = SystemClock.now
@@ -108,11 +108,11 @@ extension PostgreSQLEngineInstance {
       self?.state.withLock { $0.own.isMendingRole = false }
     }
   }
-  /// Databases that let in, for when `postgres` and `template1` do not.
+  /// Selects the fallback databases that are used if `postgres` and `template1` refuse connections.
   private static let databaseQuery = """
     select datname from pg_database where datallowconn and datname not in ('postgres', 'template1') order by oid limit 4
     """
-  /// Ends a reader that cannot go on from where it is; what its health check says.
+  /// Terminates a reader that cannot continue replay, and returns the error for its health check.
   private func end(_ attachment: Attachment, _ staleness: String) -> EngineError {
     terminate(ifStill: attachment)
     return EngineError(.terminated, identifier, "\(staleness); the reader restarts at a new read point")
@@ -125,14 +125,14 @@ extension PostgreSQLEngineInstance {
     guard held > engine.options.readPointMillisecondsMax else { return nil }
     return "the reader's read point has not advanced toward the writer for \(held / 1000) s"
   }
-  /// What a health check wants to know.
+  /// The query of a health check.
   ///
-  /// Whether it replays; clients that are not of this process, and those of them that do something. Of a reader,
-  /// the end of the WAL that its writer has announced, when the last commit that it shows was made, in microseconds
-  /// since 1970, whether it does not go on, and how far it has replayed.
+  /// Columns 0 to 2 are whether the server is in recovery, the number of external clients, and the number of those that
+  /// are not idle. Columns 3 to 6 apply to readers: the end of the WAL that the writer has announced, the time of the
+  /// last replayed commit in microseconds since 1970, whether replay is paused or streaming has stopped, and the replay
+  /// position.
   ///
-  /// Of the view `pg_stat_activity` only the function beneath: the view needs two catalogs, and waits where somebody
-  /// has locked them.
+  /// The query avoids the view `pg_stat_activity`, which joins two catalogs that users can lock.
   static let healthQuery = """
     select pg_is_in_recovery(), count(*), count(*) filter (where state <> 'idle'),
       (select (latest_end_lsn - '0/0')::bigint from pg_stat_wal_receiver),
@@ -143,9 +143,9 @@ extension PostgreSQLEngineInstance {
     from pg_stat_get_activity(null)
     where \(OwnConnection.isOther)
     """
-  /// Ends each client's connection when it is between two transactions, for 50 ms at most.
+  /// Polls for up to 50 ms, and terminates each external client's backend that is between two transactions.
   ///
-  /// Under load that moment is a fraction of a millisecond: the server itself has to look, again and again.
+  /// The loop runs in the server, because under load that interval is a fraction of a millisecond.
   private static let endBetweenTransactions = """
     do $$
     declare
@@ -162,43 +162,43 @@ extension PostgreSQLEngineInstance {
     end
     $$
     """
-  /// True for each client that is in a transaction; ends the others.
+  /// Selects true for each external client that is in a transaction, and terminates the others.
   private static let drainQuery = """
     select case when xact_start is null then not pg_terminate_backend(pid) else true end from pg_stat_get_activity(null)
     where \(OwnConnection.isOther)
     """
 
-  /// Ends the connections of clients of other processes that are between two transactions; whether others are in one.
+  /// Disconnects the external clients that are between transactions, and returns whether any is still in one.
   ///
-  /// They would begin the next one, and no moment would come at which nothing is under way.
+  /// Clients that stayed connected would start new transactions, so draining would never finish.
   func othersAreBusy() async -> Bool {
-    // Without PL/pgSQL, which somebody may have dropped, it takes longer.
+    // This fails if PL/pgSQL was dropped, which only makes draining slower.
     _ = try? await ask(PostgreSQLEngineInstance.endBetweenTransactions, 1000)
     guard let rows = try? await ask(PostgreSQLEngineInstance.drainQuery, 1000) else { return false }
     return rows.contains { (try? $0.get(0, as: Bool.self)) ?? false }
   }
 
-  /// Ends the instance, unless it works on something else meanwhile.
+  /// Terminates the instance, unless `attachment` has been or is being replaced.
   private func terminate(ifStill attachment: Attachment) {
     let isSame = state.withLock { !$0.own.isChanging && $0.attachment?.generation == attachment.generation }
     if isSame { terminate() }
   }
-  /// The age of what a reader shows, as of its last health check; nil for a writer.
+  /// The replica lag as of the last health check, or nil for a writer.
   public var lagMilliseconds: Double? {
     state.withLock { $0.own.role == .reader ? $0.own.replay.lagMilliseconds(SystemClock.wallClock) : nil }
   }
 
-  // MARK: Reading what was written elsewhere
+  // MARK: Read-after-write consistency
 
-  /// Waits until this instance shows what its writer had acknowledged when this was called; whether it does.
+  /// Waits until all commits that the writer acknowledged before this call are visible, and returns whether they are.
   ///
-  /// The volume's LSNs are none of PostgreSQL's: a reader asks its writer how far its log is durable now, which is at
-  /// or beyond everything up to `lsn` if `lsn` was the writer's position before, and waits until it has replayed that.
+  /// Volume LSNs are unrelated to WAL positions. A reader therefore queries the writer's WAL flush position and waits
+  /// until it has replayed that far. This covers `lsn`, provided that `lsn` is an earlier position of the writer.
   public func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool {
     guard let attachment = attachment() else { return false }
     let database = attachment.database
     guard case .standby(let writer, let authority) = database.server.configuration.role else { return true }
-    // Most reads come after no new write: they ask nobody.
+    // Most reads do not follow a new write, and need no query.
     if lsn > .zero, state.withLock({ $0.own.visible >= lsn }) { return true }
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     let target = ConnectionTarget(
@@ -212,7 +212,7 @@ extension PostgreSQLEngineInstance {
         let there = try PQSession(target, instance: name, timeoutMilliseconds: timeoutMilliseconds)
         let rows = try there.query(
           "select pg_current_wal_flush_lsn()::text, pg_current_wal_insert_lsn()::text", parameters: [])
-        // Its clients need the place.
+        // This frees the writer's connection slot before the wait.
         there.close()
         guard let positions = rows.first?.values, !positions.contains(.null) else { return (false, false) }
         let here = try PQSession(own, instance: name, timeoutMilliseconds: timeoutMilliseconds)
@@ -234,21 +234,23 @@ extension PostgreSQLEngineInstance {
       } catch { return (false, false) }
     }
     state.withLock { state in
-      // Of the same life: with another writer it begins anew. And of all that was in the log, not only of what the
-      // server knew to be durable: a commit that the volume had already may be acknowledged at the same LSN later.
+      // The cached LSN is valid only for the same attachment. It also requires replay up to the insert position, not
+      // just the flush position, because a commit that is already on the volume may be acknowledged later at the same
+      // LSN.
       if showsAll, state.attachment?.generation == attachment.generation {
         state.own.visible = max(state.own.visible, lsn)
       }
     }
     return isVisible
   }
-  /// How long a reader is waited for before the writer is asked to end a record.
+  /// How long to wait for replay before making the writer flush its WAL to a record boundary.
   private static let patienceMilliseconds: UInt64 = 20
-  /// Has a writer write its log to the end of a record, soon; nobody waits for it.
+  /// Makes the writer flush its WAL to a record boundary, in the background.
   ///
-  /// False where that is under way. A writer writes whole pages of what nobody waits for. The last record of a
-  /// transaction that goes on may so be there in part, and a standby replays no part: it would be behind until somebody
-  /// commits.
+  /// Unless a commit is waiting, PostgreSQL flushes only whole WAL pages, so the flush position can lie inside a record
+  /// of an open transaction. A standby cannot replay a partial record, and would stay behind until the next commit.
+  ///
+  /// - Returns: False if such a request is already in progress.
   private func endRecord(_ writer: ConnectionTarget) -> Bool {
     let isFirst = state.withLock { state in
       defer { state.own.isEndingRecord = true }

@@ -3,9 +3,9 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-// What the instance uses, and who uses it.
+// Resource usage, and the detection of clients.
 extension PostgreSQLEngineInstance {
-  /// The processor time of the server and its mount; its `shared_buffers`, and what its processes have for themselves.
+  /// Measures the CPU time of the server and its mount, and the sum of `shared_buffers` and private process memory.
   public func measure() async -> EngineUsage {
     guard let server = attachment()?.database.server else { return EngineUsage() }
     return await onThread {
@@ -23,8 +23,8 @@ extension PostgreSQLEngineInstance {
   public func hasOtherClients() async -> Bool {
     guard let database = attachment()?.database else { return false }
     let answer = await withTimeLimit(milliseconds: 5000) { [self] in
-      // In the order in which a client passes them, so that none slips through: the socket's queue, the login, the
-      // server's list.
+      // The listen queue, the logins and the active sessions are checked in the order in which a client passes through
+      // them, so that no client is missed.
       guard await onThread({ database.door.isQueueServed() && !Self.hasArrivals(database.server) }) else { return true }
       guard let row = (try? await ask(Self.clientQuery, 2000))?.first, row[0] == .integer(0) else { return true }
       return countsVacuum(isRunning: row[1] != .integer(0))
@@ -52,17 +52,18 @@ extension PostgreSQLEngineInstance {
       count(*) filter (where backend_type = 'autovacuum worker' and query like 'autovacuum:%')
     from pg_stat_get_activity(null)
     """
-  /// Whether a process of the server is with a client that has not logged in yet.
+  /// Returns whether a backend serves a client that has not logged in yet.
   ///
-  /// Such a process has the postmaster's title until the client has said who it is. Those of the cluster's own
-  /// connections are gone within moments.
+  /// Such a backend has the postmaster's title until it receives the startup packet. The scan is repeated for 100 ms,
+  /// so that internal connections, which log in quickly, do not count.
   private static func hasArrivals(_ server: PostgreSQLServer) -> Bool {
     for _ in 0..<10 {
       let isAnyThere = server.meter.withLock { $0.children(of: server.pid) }.contains { pid in
         let title = SystemFiles.text(of: "/proc/\(pid)/cmdline")?.prefix { $0 != "\0" } ?? ""
         guard title.hasPrefix("postgres: ") else { return !title.isEmpty }
         let words = title.split(separator: " ").filter { $0 != "waiting" }
-        // "postgres: shop-1: clerk orders 127.0.0.1(4711) authentication"; the process that replays has fewer words.
+        // An example is "postgres: shop-1: clerk orders 127.0.0.1(4711) authentication". The title of the startup
+        // process has fewer words.
         return words.count > 4 && (words.last == "authentication" || words.last == "startup")
       }
       guard isAnyThere else { return false }

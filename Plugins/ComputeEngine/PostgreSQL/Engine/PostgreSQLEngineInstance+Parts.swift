@@ -2,13 +2,13 @@ import BorealisFileSystem
 import BorealisSystem
 
 extension PostgreSQLEngineInstance {
-  /// What can be lost of an instance on its own, while this process goes on.
+  /// A component of an instance that can fail while this process keeps running.
   package enum Part: String, CaseIterable, Sendable {
     case server = "kill -9 of the server's first process"
     case mount = "its mount is lost"
     case processes = "kill -9 of all its processes"
   }
-  /// Loses a part, for drills and tests; nothing here knows: that has to be found out.
+  /// Makes a component fail for drills and tests, without notifying the instance, which must detect the failure.
   package func lose(_ part: Part) {
     guard let database = attachment()?.database else { return }
     switch part {

@@ -5,29 +5,29 @@ public import BorealisFileSystem
 import BorealisSystem
 import BorealisVolumeHost
 
-/// An instance of PostgreSQL: a server of its own on a mount of the volume, or on a private view of it.
+/// An instance that runs one PostgreSQL server, on a mount of the volume (writer) or of a private view of it (reader).
 public final class PostgreSQLEngineInstance: EngineInstance {
-  /// What an instance works on; replaced as a whole by `attach`.
+  /// The running server and its storage, which `attach` replaces together.
   struct Attachment: EngineAttachment {
     let database: ServedDatabase
     let generation: AttachmentGeneration
   }
-  /// What the instance keeps about its server, beside what `InstanceState` keeps for every engine.
+  /// The PostgreSQL-specific part of `InstanceState`.
   struct ServerState: ServerInstanceState {
     var role = InstanceRole.reader
-    /// Where it listens; kept while it is given other storage.
+    /// The listening address, which stays set while `attach` replaces the server.
     var address: EngineAddress?
     /// Whether `attach` is replacing the server.
     var isChanging = false
-    /// Why a reader has to begin at a fresh read point.
+    /// The reason why a reader must restart at a new read point.
     var staleness: String?
-    /// Clients' connections that are not this process's, at the last health check.
+    /// The number of external client connections at the last health check.
     var otherConnections = 0
     /// The commits of all clients, as of the last health check.
     var commits = CommitCounter()
-    /// The connection of health checks; it stays where an answer is late, since clients may have taken all others.
+    /// The health check connection, which stays open after a timeout because clients may hold all other slots.
     var probe: SessionThread?
-    /// When a server without that connection is to be asked next, and what it is being asked now.
+    /// The earliest time of the next health query while `probe` is nil.
     var askableAt = Instant.zero
     var question: BriefQuestion?
     /// The attempt to open `probe` that is in progress.
@@ -38,19 +38,19 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     var vacuumingSince: Instant?
     /// The longest time for which it may do so.
     var vacuumLimit = Duration.seconds(3600)
-    /// A writer's connection for the checkpoints of a handover: clients may have taken all others.
+    /// The writer's connection for the checkpoints of a planned failover, when clients may hold all other slots.
     var reserve: SessionThread?
-    /// Whether the cluster's own role is being made what it has to be, and when it is to be looked at next.
+    /// Whether a repair of `ClusterRole` is in progress.
     var isMendingRole = false
     var roleCheckableAt = Instant.zero
-    /// Whether this reader's writer is being asked to end a record of its log.
+    /// Whether a request that the writer flush its WAL to a record boundary is in progress.
     var isEndingRecord = false
-    /// The volume's LSN up to which a reader was found to show all that was acknowledged.
+    /// The volume LSN up to which all acknowledged commits are known to be visible on this reader.
     var visible = LSN.zero
-    /// What a reader was last seen to show.
+    /// A reader's replay progress at the last health check.
     var replay = ReplayState()
 
-    /// Takes the instance's own connections away; the caller closes them.
+    /// Removes and returns the internal connections, which the caller must close.
     mutating func takeOwnSessions() -> [SessionThread] {
       defer { (probe, reserve) = (nil, nil) }
       return [probe, reserve].compactMap(\.self)
@@ -62,7 +62,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   let cluster: String
   /// The cluster's log.
   let onLog: @Sendable (LogLevel, String) -> Void
-  /// Tells the cluster what a start waits for.
+  /// Reports what a start or a shutdown is waiting for.
   let onWait: @Sendable (String) -> Void
   /// Reports that the server was killed during its shutdown.
   let onKill: @Sendable (String) -> Void
@@ -81,13 +81,13 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   }
   deinit { terminate() }
 
-  // MARK: What it is
+  // MARK: Properties
 
-  /// What it does now.
+  /// The current role.
   public var role: InstanceRole { state.withLock { $0.own.role } }
-  /// Where clients connect to; the same for as long as the instance has its name, where the port is free.
+  /// The address for clients, which stays the same for an instance name as long as the port is available.
   public var address: EngineAddress? { state.withLock { $0.own.address } }
-  /// What it has done; commits and connections are those of all clients, as of the last health check.
+  /// The instance's counters, in which commits and connections cover all clients as of the last health check.
   public var statistics: EngineStatistics {
     state.withLock { state in
       var all = state.statistics
@@ -96,19 +96,17 @@ public final class PostgreSQLEngineInstance: EngineInstance {
       return all
     }
   }
-  /// What the server has asked of its mount; nil when the instance has ended.
+  /// The I/O counters of the server's mount, or nil after termination.
   public var mountStatistics: MountStatistics? { attachment()?.database.mount.statistics }
-  /// A reader's own changes to its view; nil for a writer.
+  /// The counters of the overlay that holds a reader's private changes, or nil for a writer.
   public var overlayStatistics: OverlaySpace.Statistics? { attachment()?.database.overlay?.statistics }
-  /// What was done to keep a reader's view near its writer; nil for a writer.
+  /// The counters for the maintenance of a reader's view, or nil for a writer.
   public var viewStatistics: ViewStatistics? { attachment()?.database.upkeep?.statistics }
-  /// The LSN of the volume at which a reader's view is: what storage keeps for it; nil for a writer.
+  /// The read point of a reader's view, whose page versions storage retains, or nil for a writer.
   public var readPoint: LSN? { attachment()?.database.readPoint }
   /// The last lines of the server's log.
   public var lastLogLines: [String] { attachment()?.database.server.lastLines ?? [] }
-  /// What libpq is told to connect as the superuser, without the password: `psql "…"`.
-  ///
-  /// nil when the instance has ended.
+  /// The superuser's libpq connection string without the password, or nil after termination.
   public var connectionString: String? {
     guard let database = attachment()?.database, let address else { return nil }
     let security =
@@ -118,19 +116,19 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     return "host=\(address.host) port=\(address.port) user=\(engine.options.superuser) dbname=postgres \(security)"
   }
 
-  /// The volume's VDL if this is the writer; nil for a reader.
+  /// The volume's VDL for the writer, or nil for a reader.
   ///
-  /// What a reader has replayed is counted in PostgreSQL's own LSNs, of which the volume knows nothing.
+  /// A reader's progress is a WAL position, which is unrelated to volume LSNs.
   public var position: LSN? {
     guard case .writer(let volume) = attachment()?.database.storage else { return nil }
     return volume.vdl
   }
 
-  /// What the instance works on; nil when it has ended.
+  /// Returns the current server and storage, or nil after termination.
   func attachment() -> Attachment? { state.attachment }
   var isTerminated: Bool { state.isTerminated }
 
-  /// A new connection, as the superuser, to the database `postgres`; to `template1` where that does not exist.
+  /// Connects as the superuser to the database `postgres`, or to `template1` if `postgres` does not exist.
   public func connect() async throws(SQLError) -> any SQLConnection {
     try await ServerConnection(to: self, state) { [identifier] attachment, onCommitSent throws(SQLError) in
       try await SessionThread.connect(
@@ -138,18 +136,19 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     }
   }
 
-  // MARK: Its end
+  // MARK: Failover and termination
 
-  /// Writes checkpoints until one was quick, three at most: the next writer replays what came after its beginning, and
-  /// writes that out before it takes connections.
+  /// Runs up to three checkpoints, until one takes at most 500 ms.
+  ///
+  /// This shortens the failover, because the next writer must replay and write out all changes since the start of the
+  /// last checkpoint before it accepts connections.
   public func prepareHandover() async {
     for _ in 0..<3 {
       let begin = SystemClock.now
       guard await writeCheckpoint(), SystemClock.now.nanoseconds(since: begin) > 500_000_000 else { return }
     }
   }
-  /// Writes a checkpoint on the connection that is kept for it, or on a new one where that was ended; whether it was
-  /// written in time.
+  /// Runs a checkpoint on the reserved connection, which is reopened if lost, and returns whether it finished in time.
   func writeCheckpoint() async -> Bool {
     for _ in 0..<2 {
       if state.withLock({ $0.own.reserve == nil }), let server = attachment()?.database.server {
@@ -166,7 +165,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     }
     return false
   }
-  /// Begins no transaction of this process any more, and waits for those under way, those of other clients too.
+  /// Stops admitting transactions from this process, and waits for the open transactions of all clients.
   public func drain(timeoutMilliseconds: UInt64) async -> Bool {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     guard await state.drain(until: deadline) else { return false }
@@ -180,8 +179,9 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     }
     return true
   }
-  /// Ends the server in good order: its last checkpoint writes what is in its memory already, where the next one would
-  /// read and replay.
+  /// Shuts the server down gracefully.
+  ///
+  /// The shutdown checkpoint writes pages from memory that the next writer would otherwise have to read and recover.
   public func finishHandover(timeoutMilliseconds: UInt64) async {
     guard let server = attachment()?.database.server else { return }
     let wasWriting = role == .writer && server.isRunning
@@ -189,10 +189,10 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     if wasWriting, !isClean { reportKill("it did not shut down within the \(timeoutMilliseconds) ms of a failover") }
   }
 
-  /// Ends the server and all its processes at once, and its mount: what was not acknowledged is not.
+  /// Kills all server processes and aborts the mount, so that no further commit is acknowledged.
   public func terminate() {
     let (attachment, own) = end()
-    // The processes first: none of them may acknowledge anything any more.
+    // The processes are killed first, so that they cannot acknowledge another commit.
     attachment?.database.terminate()
     attachment?.database.storage.close()
     for session in own {
@@ -209,12 +209,14 @@ public final class PostgreSQLEngineInstance: EngineInstance {
       return (state.isTerminated ? nil : state.attachment, state.own.takeOwnSessions())
     }
   }
-  /// Plays a fault; the next commit is the next one of a connection of this process.
+  /// Injects a fault; one that is triggered by the next commit considers only the connections of this process.
   public func inject(_ fault: EngineFault) { state.withLock { $0.inject(fault) } }
 
-  /// Takes a size outside of its bounds for new bounds.
+  /// Sets the capacity, and treats a value outside the current bounds as new bounds.
   public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }
-  /// Has a new limit of connections for this process at once; the server's memory and its own limit with its next
-  /// start.
+  /// Sets the capacity bounds.
+  ///
+  /// The connection limit for this process changes immediately. The server's memory and connection limit change at its
+  /// next start.
   public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { state.withLock { $0.bounds = bounds } }
 }

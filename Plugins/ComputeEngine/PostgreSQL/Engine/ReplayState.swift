@@ -1,21 +1,22 @@
 import BorealisSystem
 
-/// What a reader was seen to show of its writer's commits.
+/// Estimates replica lag from the replay positions that health checks observe.
 struct ReplayState: Sendable {
-  /// Whether it showed all that the writer had sent.
+  /// Whether the reader had replayed all WAL that the writer had sent.
   private(set) var showsAll = true
-  /// The latest time of which it shows everything that the writer had sent, in nanoseconds since 1970.
+  /// The latest time up to which all WAL that the writer had sent is replayed, in nanoseconds since 1970.
   private(set) var showedAllAt: UInt64
-  /// When the last commit that it shows was made, in nanoseconds since 1970; 0: it shows none since it was started.
+  /// The time of the last replayed commit in nanoseconds since 1970, or 0 if there was none since the start.
   private(set) var lastCommit: UInt64 = 0
   /// Earlier ends of the writer's WAL that replay has not reached, and when each was seen; the oldest comes first.
   private var outstanding: [(end: Int, seenAt: UInt64)] = []
 
   init(now: UInt64 = SystemClock.wallClock) { showedAllAt = now }
 
-  /// Takes what a health check has found: WAL positions in bytes, and commits in microseconds since 1970.
+  /// Records the result of a health check, with WAL positions in bytes and the commit time in microseconds since 1970.
   ///
-  /// A reader that follows a long load closely never shows everything, so it also counts which earlier end it shows.
+  /// Under continuous writes, even a fast reader never catches up completely, so reaching an earlier end of the WAL
+  /// also counts as progress.
   mutating func note(end: Int?, replayed: Int, lastCommit: Int, now: UInt64 = SystemClock.wallClock) {
     showsAll = end.map { $0 <= replayed } ?? false
     if let end, end > outstanding.last?.end ?? -1 {
@@ -27,7 +28,7 @@ struct ReplayState: Sendable {
     if showsAll { showedAllAt = now }
     self.lastCommit = UInt64(clamping: lastCommit) &* 1000
   }
-  /// The age of what it shows, as long as it does not show all; never more than the time since it did.
+  /// Returns the replica lag, which is 0 if the reader has caught up and never exceeds the time since `showedAllAt`.
   func lagMilliseconds(_ now: UInt64) -> Double {
     showsAll ? 0 : Double(now &- min(now, max(lastCommit, showedAllAt))) / 1_000_000
   }

@@ -7,41 +7,44 @@ import BorealisVolumeHost
 import Synchronization
 import BorealisSystem
 
-/// A server on a mount of the volume, or on one of a private view of it: what an instance is at the moment.
+/// Owns a running server and its mount, and terminates the server if the storage is lost.
+///
+/// A writer mounts the volume. A reader mounts a view, which is a private overlay on a read point of the volume.
 final class ServedDatabase: Sendable {
   /// The directory of the database on the volume.
   static let folder: FileName = "pgdata"
 
-  /// The volume, as the instance was given it.
+  /// The storage that was passed to `attach`.
   let storage: EngineStorage
   let server: PostgreSQLServer
-  /// Whether it takes new clients.
+  /// Checks that the postmaster accepts new connections.
   let door: PostmasterProbe
   let mount: any MountedFileSystem
   /// A reader's own changes; nil for the writer.
   let overlay: OverlaySpace?
   /// Moves a reader's view; nil for the writer.
   let upkeep: ViewUpkeep?
-  /// The LSN at which a reader's view is; nil for the writer.
+  /// The read point of a reader's view, or nil for the writer.
   var readPoint: LSN? { (overlay?.base as? ReadPointSpace)?.readPoint }
-  /// Whether storage keeps a reader's view no longer: too much was written while it stood still.
+  /// Whether a reader's read point has expired, because too much was written since it last advanced.
   var hasLostReadPoint: Bool {
     guard case .reader(let reader, _) = storage else { return false }
-    // In this order: the view moves on meanwhile; and a reader whose writer was replaced is given another one.
+    // The lower bound is read first, because the view advances concurrently. A reader that is detached because its
+    // writer was replaced gets new storage in any case.
     let kept = reader.lowestReadPoint
     return reader.isAttached && readPoint.map { $0 < kept } ?? false
   }
-  /// Keeps room on the disks for the log; nil for readers, and where nothing is known of the room.
+  /// Reserves disk space for the WAL; nil for a reader, or if the free space is unknown.
   let limit: GrowthLimit?
-  /// Certificates, where there are any.
+  /// The server's certificates, or nil without TLS.
   let certificates: ServerCertificates?
   let files: VolumeFileSystem
   private let isEnded = Atomic(false)
   private let release: @Sendable () -> Void
 
-  /// Mounts the volume and starts a server on it; blocks until that takes connections.
+  /// Mounts the volume, starts a server on it, and blocks until the server accepts connections.
   ///
-  /// Where it throws, nothing runs and nothing is mounted; the storage is the caller's to close.
+  /// After an error, no server is running and nothing is mounted. The caller must close the storage.
   init(_ order: ServerOrder, _ storage: EngineStorage) throws(EngineError) {
     order.prepareWriter(storage)
     let view: View
@@ -54,16 +57,16 @@ final class ServedDatabase: Sendable {
     do {
       let account = try directories.account(of: order.cluster, order.engine.options, order.engine.mounter)
       let isNew = try view.prepare(account?.named)
-      // Somebody has changed the engine's name: an empty server would start beside the data.
+      // If the configured engine was changed, an empty database must not be created beside the existing one.
       if isNew { try order.engine.checkVolume(view.files, of: order.cluster, isFreeFor: Self.folder) }
       if isNew { try order.engine.checkParametersOfNewDatabase() }
-      // What a reader writes is in its overlay, which has a limit of its own.
+      // A reader needs no growth limit, because it writes to its overlay, which has its own limit.
       let onWait = order.onWait
       let promised = PromisedRoom(pageSize: view.files.pageSize, reserved: view.files.reservedBytes)
       let limit = view.overlay == nil ? GrowthLimit(order.engine.options, promised: promised) { onWait($0 ?? "") } : nil
       if isNew { try order.initialize(view.files, in: path, account, limit) }
-      // A tablespace elsewhere is a link. Readers would follow it, too, and write into the writer's own files. What a
-      // server replays must go on, however, and prefetching must not delay its start.
+      // An external tablespace is a symbolic link, through which readers would overwrite the writer's files. Links are
+      // refused only after startup, because WAL replay must not fail. Prefetching must not delay startup either.
       let (hasStarted, isWriter) = (Flag(), view.overlay == nil)
       let mount = try order.mount(
         view.files, in: path, account.map { $0.mapping(to: $0.user) }, limit,
@@ -88,7 +91,7 @@ final class ServedDatabase: Sendable {
     release = { directories.release(path) }
     upkeep = order.upkeep(storage, view.files, view.overlay, server)
     upkeep?.start()
-    // Clients shall connect again, and come to where the new writer's changes are, and not be told of a broken disk.
+    // Killing the server makes clients reconnect and see the new writer's changes, instead of getting I/O errors.
     let end: @Sendable () -> Void = { [weak server = self.server] in server?.terminate() }
     switch storage {
     case .writer(let volume): volume.whenLost(end)
@@ -97,20 +100,20 @@ final class ServedDatabase: Sendable {
   }
   deinit { terminate() }
 
-  /// Ends it at once, and waits for nothing; the storage stays open.
+  /// Kills the server without waiting for its exit, and leaves the storage open.
   func terminate() {
     guard !isEnded.exchange(true, ordering: .acquiringAndReleasing) else { return }
     upkeep?.end()
     server.terminate()
     let (server, mount, release) = (server, mount, release)
     _ = WorkerThread {
-      // Processes that wait for the mount end when it does.
+      // Aborting the mount lets processes exit that are blocked on it.
       mount.abort()
       server.waitForEnd(milliseconds: 10_000)
       release()
     }
   }
-  /// Ends it at once, and blocks until its port and its mount are free.
+  /// Kills the server, and waits up to 10 seconds for it to exit and release its port.
   func terminateAndWait() {
     terminate()
     server.waitForEnd(milliseconds: 10_000)
@@ -130,14 +133,14 @@ final class ServedDatabase: Sendable {
   }
 }
 
-/// Raised once.
+/// An atomic flag that cannot be cleared.
 private final class Flag: Sendable {
   private let value = Atomic(false)
   var isRaised: Bool { value.load(ordering: .acquiring) }
   func raise() { value.store(true, ordering: .releasing) }
 }
 
-/// The files that a server is to see.
+/// The file system of a server, which is on the volume for a writer and on an overlay for a reader.
 private struct View {
   let files: VolumeFileSystem
   var overlay: OverlaySpace?
@@ -163,7 +166,7 @@ private struct View {
     }
   }
 
-  /// Makes the data directory what the role needs; whether there is none yet.
+  /// Prepares the data directory for the instance's role, and returns true if it does not exist yet.
   func prepare(_ owner: ServiceUser?) throws -> Bool {
     let data: InodeNumber
     do throws(FileSystemError) { data = try files.lookup(ServedDatabase.folder, in: .root).inode } catch {
@@ -178,13 +181,13 @@ private struct View {
       return true
     }
     if overlay == nil { try MajorUpgrade.cleanUp(files) }
-    // Of a server that is no more, or cannot reach the volume any more: the epoch sees to that. Its number may be
-    // another process's now, which would keep this one from starting.
+    // The lock file belongs to a server that has exited or is fenced by the volume epoch. Its PID may have been reused,
+    // which would prevent this server from starting.
     var names: [FileName] = ["postmaster.pid"]
     // A volume that was made of a reader's view, a clone for instance, must come up as a primary.
     if overlay == nil { names += ["standby.signal", "recovery.signal"] }
-    // Of a backup that versions 13 and 14 were making: the writer went on, and a reader begins where it is, not where
-    // the backup did.
+    // Versions 13 and 14 have this file during an exclusive backup. A reader must start from the writer's current
+    // state, not from the start of that backup.
     if overlay != nil { names.append("backup_label") }
     for name in names {
       do throws(FileSystemError) { try files.unlink(name, in: data) } catch {
@@ -204,7 +207,7 @@ private struct View {
     }
     return false
   }
-  /// The writer's replication slots are none of a reader's: it would keep log for them for as long as it runs.
+  /// Removes the writer's replication slots from a reader's view, where they would retain WAL indefinitely.
   private func removeSlots(in data: InodeNumber) throws(FileSystemError) {
     let slots: InodeNumber
     do throws(FileSystemError) { slots = try files.lookup("pg_replslot", in: data).inode } catch {
@@ -212,7 +215,7 @@ private struct View {
       return
     }
     for slot in try files.list(slots, limit: 4096) where slot.type == .directory {
-      // Decoding a long transaction makes thousands.
+      // Decoding a long transaction creates thousands of spill files.
       while case let some = try files.list(slot.inode, limit: 4096), !some.isEmpty {
         for file in some { try files.unlink(file.name, in: slot.inode) }
       }

@@ -6,7 +6,7 @@ import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost
 
-/// A server to start for an instance.
+/// The inputs and the steps for starting the server of an instance.
 struct ServerOrder: Sendable {
   let engine: PostgreSQLEngine
   let cluster: String
@@ -19,13 +19,13 @@ struct ServerOrder: Sendable {
 
   /// How long a reader waits for a checkpoint before it starts from the last one, in milliseconds.
   private static let checkpointMilliseconds: UInt64 = 8000
-  /// How far behind its writer a reader of the volume may be, in milliseconds.
+  /// The time that is allowed for the checkpoint to reach the volume reader, in milliseconds.
   private static let lagMilliseconds: UInt64 = 20
 
-  /// Has the writer write a checkpoint, so that a reader whose view is taken now has next to nothing to replay, and
-  /// reads next to nothing.
+  /// Requests a checkpoint on the writer, so that a reader that starts now has little to read and replay.
   ///
-  /// Only time is lost where it fails, or is not in the view yet: the reader then starts from the one before.
+  /// This is only an optimization. If the checkpoint fails or is not yet in the view, the reader starts from the
+  /// previous one.
   func prepareWriter(_ storage: EngineStorage) {
     guard case .reader(_, .some(let writer)) = storage,
       let password = try? engine.directories.clusterPassword(of: cluster)
@@ -44,7 +44,7 @@ struct ServerOrder: Sendable {
       application: use.rawValue
     ).orElse(engine.notes.databases(of: cluster), version: engine.notes.version(of: cluster))
   }
-  /// What moves a reader's view; nil for a writer.
+  /// Creates the worker that advances a reader's view, or returns nil for a writer.
   func upkeep(
     _ storage: EngineStorage, _ files: VolumeFileSystem, _ overlay: OverlaySpace?, _ server: PostgreSQLServer
   ) -> ViewUpkeep? {
@@ -98,7 +98,7 @@ struct ServerOrder: Sendable {
     try body(mount.path)
   }
 
-  /// Mounts the files in the directory of a life of the instance.
+  /// Mounts the files in the directory of one run of the instance.
   func mount(
     _ files: VolumeFileSystem, in directory: String, _ owners: OwnerMapping?, _ limit: GrowthLimit?,
     refusesLinks: @escaping @Sendable () -> Bool, prefetches: @escaping @Sendable () -> Bool = { false }
@@ -106,7 +106,7 @@ struct ServerOrder: Sendable {
     try engine.mount(files, of: cluster, in: directory, owners, limit) { options in
       options.wholeBlocks = DataLayout.wholeBlocks
       (options.refusesLinks, options.prefetches) = (refusesLinks, prefetches)
-      // A reader's, too: they need no room in its overlay.
+      // Readers also keep temporary files on the local disk, so that they take no space in the overlay.
       var scratch = ScratchFiles(on: directory, limit: engine.options.temporaryLimit, DataLayout.scratch)
       if let room = GrowthLimit(engine.options, promised: limit?.promised) {
         room.begin()
@@ -167,7 +167,7 @@ struct ServerOrder: Sendable {
       return try PostgreSQLServer(raised, startMilliseconds: timeout) { !storage.hasEnded }
     }
   }
-  /// Fills in what the options, the volume's files and the instance's role say of a server.
+  /// Fills in the configuration from the options, the volume's files and the instance's role.
   private func complete(
     _ configuration: inout ServerConfiguration, _ storage: EngineStorage, _ files: VolumeFileSystem,
     on mount: any MountedFileSystem, isNew: Bool
@@ -198,17 +198,16 @@ struct ServerOrder: Sendable {
           .notStarted, "reader \(instance)", "the writer has not reported an address for streaming replication")
       }
       configuration.role = .standby(of: writer, authority: configuration.certificates?.authority)
-      // All that it writes is in its overlay.
+      // A reader writes only to its overlay.
       configuration.isTransient = true
     }
   }
-  /// What one copy of a new database takes, with its log and what the storage nodes reserve, in MiB.
+  /// The space for one copy of a new database, including its WAL and the storage nodes' reserve, in MiB.
   private static let newDatabaseMebibytes: UInt64 = 128
 
-  /// Makes the cluster's own role in a new database, before there are readers.
+  /// Creates `ClusterRole` and sets the passwords of a new or restored database, before readers start.
   ///
-  /// - Parameter superuser: the superuser's password, where the database came from elsewhere and has another one; else
-  ///   nil.
+  /// - Parameter superuser: The password to set if the database came from elsewhere and has another one, or nil.
   private func setPasswords(_ server: PostgreSQLServer, superuser: String?) throws(PostgreSQLError) {
     let kept = try engine.directories.keptLogins(of: cluster)
     do throws(SQLError) {

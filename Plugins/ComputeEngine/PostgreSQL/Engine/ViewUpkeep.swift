@@ -7,47 +7,47 @@ import BorealisVolume
 import BorealisVolumeHost
 import Synchronization
 
-/// What was done to keep a reader's view near its writer.
+/// Counters for the work that keeps a reader's view of the volume close to the writer's state.
 public struct ViewStatistics: Sendable, Hashable {
-  /// Times that the view was moved to a newer read point.
+  /// The number of times that the view advanced to a newer read point.
   public var moves: UInt64 = 0
   /// Pages of the overlay that were compared with the shared volume's.
   public var pagesCompared: UInt64 = 0
-  /// Pages of those that were given back: the shared volume has them.
+  /// The number of compared pages that were dropped from the overlay because the shared volume has them.
   public var pagesGivenBack: UInt64 = 0
-  /// Files of replayed log that were emptied.
+  /// The number of replayed WAL files that were emptied.
   public var logFilesEmptied: UInt64 = 0
   /// The moves ahead of replay, for which old page versions were copied into the overlay.
   package var movesAheadOfReplay: UInt64 = 0
-  /// What went wrong the last time that something did.
+  /// The most recent error, if any.
   public var lastProblem: String?
 }
 
-/// Keeps a reader's view near its writer, on a thread of its own.
+/// Maintains a reader's view, which is a private overlay on a read point of the volume, on a dedicated thread.
 ///
-/// It moves the view to newer read points, gives back pages of the overlay, and empties log that was replayed. Why this
-/// is safe: Documentation/Internals/PostgreSQL.md.
+/// It advances the read point, drops redundant pages from the overlay, and empties replayed WAL files.
+/// Documentation/Internals/PostgreSQL.md explains why this is safe.
 final class ViewUpkeep: Sendable {
   /// A read point that the view may move to when the standby has replayed up to a position of the writer's log.
   private struct Candidate {
     let space: ReadPointSpace
-    /// Nil if the writer has not answered.
+    /// The WAL position that replay must reach, or nil if the writer has not answered.
     var position: SQLValue?
-    /// Bytes of records that the reader had been sent before.
+    /// The bytes of the volume's stream that the reader had received when the read point was opened.
     let streamed: UInt64
   }
-  /// How far the standby has come.
+  /// The standby's replay progress.
   private struct Progress {
     var hasPassed = false
-    /// The number of the log's segment that it replays.
+    /// The number of the WAL segment that is being replayed.
     var segment: UInt64 = 0
     var segmentSize: UInt64 = 0
-    /// Somebody reads its log: then that stays.
+    /// Whether a slot, a WAL sender or the archiver uses the standby's WAL, which must then be kept.
     var isLogRead = true
-    /// A writer sends it log.
+    /// Whether the WAL receiver is streaming.
     var isStreaming = false
   }
-  /// What the thread remembers between its rounds.
+  /// The thread's state between rounds.
   private struct Work {
     let follower: ViewFollower
     let log: LogEmptier
@@ -60,11 +60,11 @@ final class ViewUpkeep: Sendable {
     /// The number of moves when new relations were last looked for.
     var followedAt: UInt64 = 0
   }
-  /// How often it is looked whether there is anything to do, in milliseconds.
+  /// The polling interval in milliseconds.
   private static let tickMilliseconds: UInt64 = 100
   /// How long a round waits for the standby, in milliseconds; the next one goes on with the same read point.
   private static let waitMilliseconds: UInt64 = 2000
-  /// Pages compared in one round.
+  /// The maximum number of pages that one round compares.
   private static let pagesMax = 8192
 
   private let reader: VolumeReaderHost
@@ -78,7 +78,7 @@ final class ViewUpkeep: Sendable {
   private let signal = ThreadSignal()
   private let counters = Mutex(ViewStatistics())
   private let movedAt = Mutex(SystemClock.now)
-  /// Bytes of records that the reader had been sent when the view was as new as that.
+  /// The bytes of the volume's stream that the reader had received at the view's read point.
   private let streamed = Atomic<UInt64>(0)
 
   init(
@@ -94,13 +94,13 @@ final class ViewUpkeep: Sendable {
     self.options = options
   }
   func start() { _ = WorkerThread { self.run() } }
-  /// Does not wait: a round under way ends by itself, and harms nobody.
+  /// Stops the thread without waiting, because a round that is in progress can safely finish.
   func end() {
     isEnded.store(true, ordering: .releasing)
     signal.raise()
   }
   var statistics: ViewStatistics { counters.withLock { $0 } }
-  /// For how long the view has not come nearer to a writer that went on.
+  /// The time for which the view has made no progress although the writer has advanced.
   var heldMilliseconds: UInt64 {
     let moved = movedAt.withLock { $0 }
     return (SystemClock.now.nanoseconds - min(moved.nanoseconds, SystemClock.now.nanoseconds)) / 1_000_000
@@ -116,7 +116,7 @@ final class ViewUpkeep: Sendable {
     guard isShort || overlay.spill.map({ $0.room.bytes < $0.room.reserve / 4 }) == true else { return nil }
     return "the local disk is running out of space for the \(ByteCount(bytes)) by which the reader is behind"
   }
-  /// The records after which the view moves as soon as replay allows.
+  /// The bytes of log records after which the view moves as soon as replay allows.
   ///
   /// After three times as many, it moves regardless.
   private var stepBytes: UInt64 { min(32 << 20, reader.readPointBytes / 16) }
@@ -165,8 +165,8 @@ final class ViewUpkeep: Sendable {
       work.progress = progress
     } catch { failure = failure ?? error }
     if !progress.isStreaming {
-      // Without a writer there is nothing that the view could be behind, and nobody by whom to begin at a fresh read
-      // point.
+      // Without a writer, the view does not count as stalled: it cannot fall behind, and the reader could not restart
+      // at a new read point.
       let silence = (failure as? SQLError)?.code
       if work.candidate?.position == nil, silence == .unavailable || silence == .connectionLost { noteProgress() }
     }
@@ -175,11 +175,11 @@ final class ViewUpkeep: Sendable {
       counters.withLock { $0.logFilesEmptied += UInt64(emptied) }
     }
     if let next = work.candidate, progress.hasPassed || isOverdue {
-      // Whatever comes of it, another try is made with a newer one.
+      // The next attempt uses a newer read point, whether or not this one succeeds.
       work.candidate = nil
       try move(to: next, hasPassed: progress.hasPassed, &work)
     } else if !progress.isStreaming || work.candidate?.position == nil {
-      // That position may never come: whether there is a writer shows when it is asked for the next one.
+      // Replay may never reach this position. The query for the next candidate shows whether there is a writer.
       work.candidate = nil
     }
     if let failure { throw failure }
@@ -228,7 +228,7 @@ final class ViewUpkeep: Sendable {
     guard follower.isFollowing, work.aheadAt == nil, overlay.statistics.bytes > options.overlayLimit.value / 8,
       files.pageSize % Block.size == 0
     else { return }
-    // Tables and indexes that both have made since.
+    // This adds the relations that were since created in both the overlay and the shared volume.
     if !wasTrimming || work.followedAt != counters.withLock({ $0.moves }) {
       try follower.follow(try DataLayout(of: files).pairs(with: DataLayout(of: .readOnly(on: overlay.base))))
       work.followedAt = counters.withLock { $0.moves }
@@ -241,7 +241,7 @@ final class ViewUpkeep: Sendable {
     }
   }
 
-  /// A new read point; nil where nothing has happened since the view's, and replay has passed that one.
+  /// Opens a new read point, or returns nil if the view's read point is current and replay has passed it.
   private func nextCandidate(isAhead: Bool) -> Candidate? {
     let streamed = reader.statistics.streamBytes
     let space = ReadPointSpace(reader)
@@ -252,10 +252,10 @@ final class ViewUpkeep: Sendable {
     noteProgress()
     return nil
   }
-  /// What the writer has logged by now.
+  /// Returns the end of the last record that the writer has inserted into its WAL.
   private func writerPosition() throws -> SQLValue? {
-    // The position is asked for when the read point is open: all that its pages say was logged before. What was
-    // inserted counts, not what was flushed: a file may be gone before the log that says so is durable.
+    // The query runs after the read point is opened, so the position covers every change in its pages. The flush
+    // position would not suffice, because a file can be removed before the WAL record of its removal is durable.
     let session = try PQSession(writer, instance: instance.name, timeoutMilliseconds: Self.waitMilliseconds)
     defer { session.close() }
     let rows = try session.query(
@@ -264,10 +264,10 @@ final class ViewUpkeep: Sendable {
     guard let row = rows.first, let text: String = try? row.get(0), let size: Int = try? row.get(1) else { return nil }
     return .text(Self.endOfRecord(text, segmentSize: UInt64(size)))
   }
-  /// Where the last record ends that a position is behind.
+  /// Converts a WAL insert position to the end of the last record.
   ///
-  /// After one that fills its page the server names the place behind the next page's header. A standby has replayed all
-  /// then, and says the beginning of that page, for as long as nothing follows.
+  /// If that record fills its page, the insert position is after the next page's header, whereas a standby that has
+  /// replayed everything reports the start of that page until another record follows.
   static func endOfRecord(_ position: String, segmentSize: UInt64) -> String {
     let parts = position.split(separator: "/").compactMap { UInt64($0, radix: 16) }
     guard parts.count == 2, segmentSize > 0 else { return position }
@@ -278,7 +278,8 @@ final class ViewUpkeep: Sendable {
   }
   /// Bytes of a page of the write-ahead log.
   private static let pageSize: UInt64 = 8192
-  /// Functions instead of their views: those need catalogs that users of the writer can lock, here too.
+  /// Queries replay progress through functions, because their views need catalogs whose locks replicate from the
+  /// writer.
   private static let progressQuery = """
     select (pg_last_wal_replay_lsn() >= $1::pg_lsn)::int,
       trunc((pg_last_wal_replay_lsn() - '0/0'::pg_lsn) / setting::numeric)::int8, setting::int8,
@@ -287,7 +288,7 @@ final class ViewUpkeep: Sendable {
       (select count(*) from pg_stat_wal_receiver where status = 'streaming')
     from pg_settings where name = 'wal_segment_size'
     """
-  /// Asks whether the standby has replayed up to `position`; with `waits`, for as long as the view can afford.
+  /// Returns whether replay has reached `position`; with `waits`, polls until it has, times out or the view is overdue.
   private func progress(_ position: SQLValue?, waits: Bool) throws -> Progress {
     let session = try PQSession(
       server.ownTarget(for: .view), instance: instance.name,
@@ -313,14 +314,13 @@ final class ViewUpkeep: Sendable {
   }
 }
 
-/// A block of a relation, as every access method has it.
+/// Reads the page header that all of PostgreSQL's access methods share.
 private enum Block {
   static let size = 8192
-  /// Size and version of the layout, at offset 18: 8 KiB, version 4, of all servers since 8.3.
+  /// The `pd_pagesize_version` at offset 18, which has been 8 KiB and version 4 since PostgreSQL 8.3.
   private static let layout: UInt16 = 8192 | 4
 
-  /// Whether each block of a page of the volume is at or beyond the own one: the same record, or a later one, changed
-  /// it last.
+  /// Returns whether each block of the shared page is valid and has an LSN at least as high as the overlay's block.
   static func areReplaced(_ own: UnsafeRawBufferPointer, by shared: UnsafeRawBufferPointer) -> Bool {
     stride(from: 0, to: own.count, by: size).allSatisfy { at in
       let (mine, there) = (lsn(own, at), lsn(shared, at))
