@@ -30,7 +30,9 @@ extension BackupDestination {
       directory + "/backup", capacity: DirectoryBackupSink.bytesOfDisk(at: directory).map { ByteCount($0 / 10) },
       ofClusterIn: directory)
   }
-  /// The path from the root, without links as far as it exists: others find the place by it.
+  /// Returns the absolute path, with symbolic links resolved in the part that exists.
+  ///
+  /// Other clusters and processes use this path to find the destination.
   private static func absolute(_ path: String) -> String {
     if Files.exists(path) || path.isEmpty { return FleetIdentity.whole(path) }
     let name = path.split(separator: "/").last ?? ""

@@ -6,17 +6,18 @@ import BorealisStorageFleet
 import BorealisSystem
 
 extension FleetIdentity {
-  /// A directory's path from the root: a process may change the directory that it works in.
+  /// Returns the absolute path of a directory, which stays valid if the working directory changes.
   static func whole(_ directory: String) -> String {
     guard let path = realpath(directory, nil) else { return directory }
     defer { free(path) }
     return String(cString: path)
   }
 
-  /// Writes anew what was deleted of the files beside the nodes' directories while those nodes run, and says so.
+  /// Restores the identity, metadata and node marker files if they are deleted while the nodes run.
   ///
-  /// Without them the next start would take the volume for another one, or for a new one, and nodes that have lost
-  /// their disks for new nodes. Where the directory itself is gone, nothing is made: it may have been moved.
+  /// Without them, the next start would mistake the volume for a different or new one, and nodes that have lost their
+  /// disks for new nodes. Nothing is created if the directory itself is missing, because it may have been moved. The
+  /// returned events report each restored or lost file.
   static func keep(
     _ volume: VolumeID, _ nodes: [NodeID], _ metadataStore: FileMetadataStore, in directory: String
   ) -> [StorageFleetEvent] {

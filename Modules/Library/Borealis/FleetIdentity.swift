@@ -4,8 +4,10 @@ import BorealisSystem
 
 /// The volume's identity in `volume.id`: sixteen hexadecimal digits, written once.
 enum FleetIdentity {
-  /// - Parameter known: the volume that there is, where its metadata says so: with another identity its nodes would
-  ///   refuse to start.
+  /// Reads the volume's identity, and creates the file if it is missing.
+  ///
+  /// `known` returns the identity in the metadata of an existing volume. That identity is reused, because the nodes
+  /// would refuse to start with a different one.
   static func loadOrCreate(
     in directory: String, known: () -> VolumeID? = { nil }
   ) throws(StorageBackendError) -> VolumeID {
@@ -22,17 +24,17 @@ enum FleetIdentity {
     guard let identity = try read(path) else { throw failure("read \(path)") }
     return identity
   }
-  /// Durable on return; nothing changes where the file is there.
+  /// Writes the identity durably, unless the file already exists.
   static func write(_ value: UInt64, to path: String) throws(StorageBackendError) {
     try NodeFiles.writeOnce(hexadecimal(value, digits: 16) + "\n", to: path, mode: 0o644)
   }
 
-  /// Whether the node has ever had a directory here: a mark outside of it says so.
+  /// Returns whether the node has ever had a directory here, according to a marker file outside that directory.
   static func isFormatted(_ node: NodeID, in directory: String) -> Bool {
     access("\(directory)/nodes/\(node.value)", F_OK) == 0
   }
 
-  /// Marks that the node has a directory; durable on return.
+  /// Records durably that the node has a directory.
   static func setFormatted(_ node: NodeID, in directory: String) throws(StorageBackendError) {
     try makeDirectories(directory + "/nodes")
     let path = "\(directory)/nodes/\(node.value)"

@@ -3,9 +3,9 @@
 /// The results stay exactly the same. With PostgreSQL, the number of parallel workers follows the size of the instance
 /// instead. MySQL and MariaDB are refused.
 public struct ParallelQuery: ClusterPart {
-  /// Describes the feature.
+  /// Creates the configuration part.
   public init() {}
-  /// Enables it for all instances.
+  /// Enables Parallel Query for all instances.
   public func add(to configuration: inout ClusterConfiguration) {
     PageFilters.register(LeafFilter.self)
     configuration.features.hasParallelQuery = true

@@ -51,7 +51,7 @@ extension StorageFleet {
       openBackend: openBackend)
     fleet.saveLostCommits(in: directory)
     let place = FleetIdentity.whole(directory)
-    // Those that have run, also where they are down by now.
+    // The nodes that have run at any time, including those that are now down.
     let known = Guarded<[NodeID]>([])
     fleet.keepFiles { [weak fleet] in
       guard let fleet else { return [] }
