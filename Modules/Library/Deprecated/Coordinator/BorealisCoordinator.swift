@@ -1,4 +1,4 @@
-// The names that the metadata's seam was released under. Nothing in the project uses them.
+// The names under which the metadata store protocol was released. Nothing in the project uses them.
 @_exported public import BorealisFileMetadataStore
 @_exported public import BorealisMetadataStore
 
