@@ -11,7 +11,7 @@ struct CSVReader {
   private enum Place { case start, plain, quoted, closed }
   private static let quote = UInt8(ascii: "\"")
   private static let candidates = Array(",;\t".utf8)
-  /// The next part in UTF-8; nil at the end.
+  /// Returns the next part of the input in UTF-8, or nil at the end.
   private var more: () throws -> [UInt8]?
   private var separator: UInt8?
   private var bytes: [UInt8] = []
@@ -70,7 +70,7 @@ struct CSVReader {
   private func isIgnored(_ byte: UInt8) -> Bool { ignoresLeadingSpaces && byte == 32 && separator != 32 }
   private func isLineEnd(_ byte: UInt8) -> Bool { byte == 10 || byte == 13 }
 
-  /// The next record; nil at the end.
+  /// Returns the next record, or nil at the end.
   ///
   /// - Throws: `ShellError` with the line number, for an unclosed quote or invalid UTF-8.
   mutating func next() throws -> Record? {
@@ -93,7 +93,6 @@ struct CSVReader {
     if at < bytes.count { try skipLineEnd() }
     return record
   }
-  /// Skips empty lines.
   private mutating func skipEmptyLines() throws {
     while at < bytes.count || !isOver {
       if at == bytes.count {

@@ -5,7 +5,7 @@ final class FileParts {
   private static let partBytes = 1 << 18
   private let handle: FileHandle
   private let path: String
-  /// Bytes that were read, and bytes of the file.
+  /// The number of bytes read so far, and the size of the file.
   private(set) var (done, size) = (0, 0)
 
   init(_ path: String) throws {
@@ -23,7 +23,7 @@ final class FileParts {
   }
   deinit { try? handle.close() }
 
-  /// The next part; nil at the end.
+  /// Returns the next part, or nil at the end of the file.
   func next() throws -> [UInt8]? {
     do {
       guard let part = try handle.read(upToCount: Self.partBytes), !part.isEmpty else { return nil }

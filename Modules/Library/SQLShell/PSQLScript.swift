@@ -3,7 +3,7 @@
 /// All other bytes are unchanged, because they may have another encoding or be data for `COPY … FROM stdin`.
 public struct PSQLScript {
   private var reader = StatementReader(.postgresql)
-  /// Lines of data follow, up to `\.`.
+  /// Whether the following lines are COPY data, which ends with `\.`.
   private var isInData = false
   private var number = 0
 
@@ -42,11 +42,13 @@ public struct PSQLScript {
     if reader.hasBackslash, !reader.isQuoted { reader.discard() }
     return reader.isQuoted ? line : Self.withFeed(line)
   }
-  /// How a script of `pg_dumpall` begins, which has each statement about a role on a line of its own.
+  /// The header of a `pg_dumpall` script, in which each statement about a role has its own line.
   private static let mark = Array("-- PostgreSQL database cluster dump".utf8)
-  /// The role as which readers stream from their writer; a dump of another cluster has it, too.
+  /// The role that readers use for streaming replication, which a dump of another cluster also contains.
   private static let clusterRole = "borealisadmin"
-  /// Whether a line makes, changes or drops the owner or the cluster's role; the owner takes the dump's settings.
+  /// Returns whether a line creates, alters or drops the owner or the cluster's replication role.
+  ///
+  /// `ALTER ROLE … SET` for the owner does not count, so that the owner receives the settings of the dump.
   private func changesOwnRole(_ line: ArraySlice<UInt8>) -> Bool {
     guard let owner, ["CREATE ROLE ", "ALTER ROLE ", "DROP ROLE "].contains(where: { line.starts(with: $0.utf8) }),
       line.last(where: { $0 > 32 }) == UInt8(ascii: ";")
@@ -70,7 +72,7 @@ public struct PSQLScript {
     else { return nil }
     return Array("\(order.output.1) WITH (FORCE);\n".utf8)[...]
   }
-  /// psql accepts no other line end.
+  /// Replaces a final CR with LF, because psql accepts no other line end.
   private static func withFeed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     line.last == 13 ? line.dropLast() + [10] : line
   }
@@ -83,7 +85,7 @@ public struct PSQLScript {
 
   // MARK: Commands
 
-  /// Returns nil for a line that is SQL after all.
+  /// Returns the psql equivalent of a dot command, or nil if the line is SQL.
   private func translated(command line: String) -> String? {
     guard let words = try? SQLShell.words(line), let name = words.first, name.dropFirst().allSatisfy(\.isLetter),
       name.count > 1

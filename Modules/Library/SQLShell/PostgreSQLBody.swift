@@ -3,7 +3,7 @@ struct PostgreSQLBody {
   private var parentheses = 0
   /// The nesting depth of `BEGIN` and `CASE`, which both end with `END`.
   private var blocks = 0
-  /// The first words, which say whether it can have a body.
+  /// The first words of the statement, which determine whether it can have a body.
   private var head: [String] = []
   private var makesRoutine = false
 

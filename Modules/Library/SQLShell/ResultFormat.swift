@@ -14,9 +14,9 @@ public enum ResultFormat: String, CaseIterable, Sendable {
   case list
 }
 
-/// Writes one result; `end` comes after its last row.
+/// Formats one result set; the caller must call `end` after the last row.
 struct ResultWriter {
-  /// Rows that are held back to find out how wide the columns of a table are.
+  /// The number of rows that are buffered to determine the column widths of a table.
   static let measuredRows = 500
 
   let format: ResultFormat
@@ -87,7 +87,7 @@ struct ResultWriter {
   // MARK: Tables
 
   private func cell(_ value: SQLiteValue) -> String { ShownText.oneLine(plain(value)) }
-  /// The held rows determine the widths, and are written now.
+  /// Computes the column widths from the buffered rows, and writes the header and those rows.
   private mutating func measure() {
     guard widths == nil else { return }
     var found = columns.map { hasHeaders ? ShownText.width(ShownText.oneLine($0)) : 0 }

@@ -84,7 +84,7 @@ struct SQLDump {
     guard case .text(let value)? = try executor.rows(sql).first?.first else { return "" }
     return value
   }
-  /// A comment at the end of a statement must not take the semicolon with it.
+  /// Appends a semicolon, on a new line if it could otherwise become part of a trailing comment.
   private static func ended(_ sql: String) -> String { sql + (sql.contains("--") ? "\n;\n" : ";\n") }
 
   private func dumpRows(_ table: String, isUTF8: Bool) throws {

@@ -9,13 +9,13 @@ public protocol SQLExecutor: AnyObject {
   /// An error from `sink` ends the statement and is rethrown.
   /// - Throws: `SQLiteError` with SQLite's code.
   func run(_ sql: String, _ sink: (SQLResultPart) throws -> Void) throws -> SQLSummary
-  /// Runs statements whose rows are of no interest, one after the other, until one fails.
+  /// Runs statements in order until one fails, and discards their rows.
   ///
   /// - Returns: The number of statements that have succeeded, and the error of the next one.
   func run(batch: [String]) -> (done: Int, failure: (any Error)?)
   /// Whether a transaction is open.
   var isInTransaction: Bool { get }
-  /// Ends the statement that runs, with `SQLITE_INTERRUPT`; may be called from a signal handler.
+  /// Cancels the running statement with `SQLITE_INTERRUPT`; it is safe to call from a signal handler.
   func interrupt()
   /// Imports a whole SQLite database from a local file into the open one.
   ///
@@ -33,15 +33,15 @@ public enum SQLResultPart {
   case row([SQLiteValue])
 }
 
-/// What a statement has done.
+/// The row count and duration of a completed statement.
 public struct SQLSummary: Sendable {
   /// The number of rows that it has inserted, updated or deleted, or nil for a read.
   public var changes: Int?
-  /// From the call to the last row, and for a commit until it is durable.
+  /// The time from the call until the last row, or for a commit until it is durable.
   public var elapsed: Duration
   /// A line about how the statement ran, such as what Parallel Query has saved, or an empty string.
   package var note = ""
-  /// Makes one.
+  /// Creates a summary.
   public init(changes: Int?, elapsed: Duration) {
     self.changes = changes
     self.elapsed = elapsed
@@ -50,13 +50,13 @@ public struct SQLSummary: Sendable {
 
 /// What an import has copied.
 public struct SQLImportReport: Sendable, Equatable {
-  /// Tables, without SQLite's own.
+  /// The number of tables, excluding SQLite's internal tables.
   public var tables: Int
   /// The number of rows in all tables.
   public var rows: Int
-  /// Size of the database afterwards.
+  /// The size of the database after the import.
   public var bytes: Int
-  /// Makes one.
+  /// Creates a report.
   public init(tables: Int, rows: Int, bytes: Int) {
     self.tables = tables
     self.rows = rows
@@ -82,6 +82,6 @@ extension SQLExecutor {
     }
     return rows
   }
-  /// Runs a statement whose rows are of no interest.
+  /// Runs a statement and discards its rows.
   public func execute(_ sql: String) throws { _ = try run(sql) { _ in } }
 }

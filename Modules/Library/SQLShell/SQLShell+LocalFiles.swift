@@ -63,7 +63,7 @@ extension SQLShell {
 
 /// How SQLite interprets the name of a database, which is a path or a URI.
 private enum DatabaseName {
-  /// A file of the VFS that the connection has; `options` are those of a URI.
+  /// A file in the connection's VFS, with the query parameters of its URI.
   case file(path: String, options: [String])
   /// A URI that names its own VFS.
   case ofChosenVFS

@@ -13,7 +13,7 @@ public final class SQLShell {
   public var hasHeaders = true
   /// Whether the duration of each statement is shown.
   public var isTimed = false
-  /// Whether the first error ends a script, as it does unless `.bail off` was said.
+  /// Whether the first error ends a script; `.bail off` disables this.
   public var stopsAtErrors = true
   /// Whether each statement is shown before its result.
   public var isEchoing = false
@@ -27,7 +27,7 @@ public final class SQLShell {
   public var dump: ((_ table: String?, _ hasData: Bool) throws -> Void)?
   /// The interval at which a long statement, import or dump reports its progress.
   public var progressInterval = Duration.seconds(10)
-  /// What stands for NULL in tables and lists.
+  /// The text that is shown for NULL in tables and lists.
   public var nullText = "[null]"
   let executor: any SQLExecutor
   let dialect: StatementReader.Dialect
@@ -36,7 +36,7 @@ public final class SQLShell {
   private let name: String
   /// Whether a person is typing, in which case errors do not end the shell.
   private let isInteractive: Bool
-  /// `.quit` was seen.
+  /// Whether `.quit` has been read.
   var isEnding = false
   /// The nesting depth of `.read`.
   var depth = 0
@@ -74,7 +74,7 @@ public final class SQLShell {
   /// - Returns: False if an error has ended it.
   public func run(_ input: any ShellInput) -> Bool { run(input, isTyped: isInteractive, file: nil) }
 
-  /// `file` is named in errors.
+  /// Runs `input`, and includes the name `file` in error messages.
   func run(_ input: any ShellInput, isTyped: Bool, file: String?) -> Bool {
     var reader = StatementReader(dialect)
     var lineNumber = 0
@@ -98,7 +98,7 @@ public final class SQLShell {
           report(ShellError(failure), line: lineNumber + 1, file: file, text: "")
           return false
         }
-        // The last statement may do without its semicolon.
+        // The last statement does not need a semicolon.
         guard let last = reader.rest() else { return true }
         return run(last, file: file) || goesOn
       case .line(let text):
@@ -256,7 +256,7 @@ public final class SQLShell {
   }
 }
 
-/// Why the shell cannot do what a command says.
+/// An error in a shell command or its input.
 struct ShellError: Error, CustomStringConvertible {
   let description: String
   init(_ description: String) { self.description = description }

@@ -12,7 +12,7 @@ public struct ScriptLines {
   private var (start, scanned) = (0, 0)
   private var isOver = false
 
-  /// Makes one that has read nothing.
+  /// Creates a splitter with no input.
   public init() {}
 
   /// Adds the next bytes of the file.

@@ -9,7 +9,7 @@ public struct ScriptText {
   /// The bytes that cannot be converted yet: the first ones, or part of a character.
   private var rest: [UInt8] = []
 
-  /// Makes one that has read nothing.
+  /// Creates a converter that detects the encoding from the first bytes.
   public init() {}
 
   /// Returns the text of `data`, or nil if it is not valid in a supported encoding.

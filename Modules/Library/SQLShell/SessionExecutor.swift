@@ -9,11 +9,11 @@ public final class SessionExecutor: SQLExecutor {
   /// Creates an executor, which must be the only user of the session.
   public init(_ session: SQLiteSession) { self.session = session }
 
-  /// Whether a transaction is under way.
+  /// Whether a transaction is in progress.
   public var isInTransaction: Bool { !session.isAutocommit }
-  /// Ends the statement that runs.
+  /// Cancels the running statement.
   public func interrupt() { sqlite3_interrupt(session.handle) }
-  /// Has `report` told how far a long statement is.
+  /// Sets the callback that receives the progress of long statements.
   public func onProgress(_ report: ((String) -> Void)?) { session.onProgress(report) }
 
   /// Runs one statement; the rows of a write are returned when it is durable.
@@ -91,7 +91,8 @@ public final class SessionExecutor: SQLExecutor {
     _ = sqlite3_file_control(session.handle, "main", SQLITE_FCNTL_DATA_VERSION, &version)
     return version
   }
-  /// The number is 0 for a database that was never written, even if a failed first commit has changed its version.
+  /// The file size, which is 0 for a database that was never written, even if a failed first commit has changed its
+  /// data version.
   private var fileSize: Int64 {
     var file: UnsafeMutablePointer<sqlite3_file>?
     var size: Int64 = 0
@@ -116,7 +117,7 @@ public final class SessionExecutor: SQLExecutor {
     defer { whole.close() }
     try copy(whole, over: version)
   }
-  /// SQLite's backup, from beginning to end.
+  /// Copies all of `source` with SQLite's online backup API.
   ///
   /// - Parameter version: The data version that may be replaced, or nil for any.
   private func copy(_ source: SQLiteSession, over version: UInt32?) throws {

@@ -1,4 +1,4 @@
-/// Where a shell's lines come from.
+/// A source of input lines for a shell.
 public protocol ShellInput: AnyObject {
   /// Returns the next line with its line feed, and shows `prompt` if the input is interactive.
   func next(prompt: String) -> ShellLine
@@ -8,9 +8,9 @@ public protocol ShellInput: AnyObject {
   var failure: String? { get }
 }
 extension ShellInput {
-  /// False: nothing is held back.
+  /// The default is false, so each statement runs as soon as its line is read.
   public var hasLine: Bool { false }
-  /// nil: what has ended was whole.
+  /// The default is nil, for input that cannot end prematurely.
   public var failure: String? { nil }
 }
 
@@ -26,15 +26,15 @@ public enum ShellLine: Equatable, Sendable {
   case end
 }
 
-/// Lines of a text.
+/// Shell input that reads its lines from a string.
 public final class TextInput: ShellInput {
   private var rest: Substring.UTF8View
 
-  /// Lines of `text`.
+  /// Creates an input that returns the lines of `text`.
   public init(_ text: String) { rest = text[...].utf8 }
-  /// Whether there is more.
+  /// Whether any text remains.
   public var hasLine: Bool { !rest.isEmpty }
-  /// The next line; there is no prompt.
+  /// Returns the next line, and ignores the prompt.
   public func next(prompt: String) -> ShellLine {
     guard !rest.isEmpty else { return .end }
     let end = rest.firstIndex(of: 10).map { rest.index(after: $0) } ?? rest.endIndex

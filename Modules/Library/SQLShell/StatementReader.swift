@@ -4,13 +4,13 @@
 public struct StatementReader {
   /// The grammar of the statements.
   public enum Dialect: Sendable {
-    /// That of `sqlite3_complete`: triggers have bodies, `[name]` and `` `name` `` are quoted.
+    /// The grammar of `sqlite3_complete`: triggers have bodies, and `[name]` and `` `name` `` are quoted.
     case sqlite
-    /// That of psql: `E'…'` has escapes, comments nest, and a semicolon within parentheses or `BEGIN ATOMIC … END` ends
-    /// nothing.
+    /// The grammar of psql: `E'…'` has escapes, comments nest, and a semicolon within parentheses or `BEGIN ATOMIC …
+    /// END` does not end the statement.
     case postgresql
-    /// That of the mysql client: strings have escapes, `#` begins a comment, `/*! … */` is code, and `DELIMITER` sets
-    /// the text that ends a statement.
+    /// The grammar of the mysql client: strings have escapes, `#` begins a comment, `/*! … */` is code, and `DELIMITER`
+    /// sets the text that ends a statement.
     case mysql
   }
   /// A statement as it was written.
@@ -21,7 +21,7 @@ public struct StatementReader {
     public var line: Int
     /// Whether it only inserts, so that it returns no rows and does not affect the transaction.
     var isPlainInsert = false
-    /// Whether a backslash stands outside of quotes, as before psql's commands.
+    /// Whether it contains a backslash outside quotes, which indicates a psql command.
     var hasBackslash = false
   }
   private enum Token: Int {
@@ -50,11 +50,11 @@ public struct StatementReader {
   private var at = 0
   private var state = 1
   private var quote = Quote.none
-  /// What ends a tagged quote.
+  /// The `$tag$` that ends the current dollar-quoted string.
   private var tag: [UInt8] = []
   /// Whether the body of the current trigger has begun.
   private var hasBody = false
-  /// Whether the statement begins with INSERT or REPLACE, and whether it asks for rows.
+  /// Whether the statement begins with INSERT or REPLACE, and whether it has a RETURNING clause.
   private var (inserts, returns) = (false, false)
   /// The position of the current statement's first token, or nil before it.
   private var start: Int?
@@ -65,7 +65,7 @@ public struct StatementReader {
 
   /// Whether the incomplete statement has a backslash outside quotes, because a psql command such as `\gx` can end it.
   private(set) var hasBackslash = false
-  /// Whether what comes next belongs to a text, a name or a comment that has begun.
+  /// Whether the current position is inside a string, a quoted identifier or a block comment.
   var isQuoted: Bool { quote != .none && quote != .lineComment }
 
   /// The text that ends a MySQL statement.
@@ -73,7 +73,7 @@ public struct StatementReader {
   /// Whether a backslash escapes the next byte of a MySQL string, which depends on `sql_mode`.
   private var hasEscapes = true
 
-  /// Makes one that has read nothing.
+  /// Creates a reader with no input.
   public init(_ dialect: Dialect = .sqlite) { self.dialect = dialect }
 
   /// Adds text, which must end at a line end unless it is the last.
@@ -81,7 +81,7 @@ public struct StatementReader {
     var text = text
     text.withUTF8 { add(bytes: $0) }
   }
-  /// `add`, for text that may have another encoding than UTF-8.
+  /// Adds text whose encoding need not be UTF-8.
   mutating func add(bytes more: some Collection<UInt8>) {
     let used = start ?? at
     bytes.removeFirst(used)
@@ -94,7 +94,7 @@ public struct StatementReader {
   /// Counts a line that was not SQL.
   public mutating func skipLine() { line += 1 }
 
-  /// The next complete statement.
+  /// Returns the next complete statement, or nil if more input is needed.
   public mutating func next() -> Statement? {
     guard dialect != .mysql else {
       return nextMySQL().map { Statement(text: String(decoding: $0.bytes, as: UTF8.self), line: $0.line) }
@@ -112,7 +112,7 @@ public struct StatementReader {
     discard()
     return rest
   }
-  /// Whether a statement or a comment has begun and is not complete, when `next` has no more to give.
+  /// Whether a statement or a comment is incomplete, which is meaningful after `next` has returned nil.
   public var isInside: Bool {
     if start != nil { return true }
     if case .blockComment = quote { return true }
@@ -270,7 +270,7 @@ public struct StatementReader {
     byte == 95 || byte == 36 || byte >= 128 || (48...57).contains(byte) || (65...90).contains(byte)
       || (97...122).contains(byte)
   }
-  /// Returns the keyword at this position, if it affects where the statement ends.
+  /// Returns the word in lowercase, or an empty string if it is longer than any relevant keyword.
   private static func keyword(_ word: ArraySlice<UInt8>) -> String {
     word.count <= 9 ? String(decoding: word, as: UTF8.self).lowercased() : ""
   }
