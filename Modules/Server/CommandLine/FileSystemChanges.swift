@@ -20,7 +20,7 @@ struct PutCommand: ParsableCommand {
       let isFolder = (try? files.attributes(at: path))?.type == .directory
       let path = isFolder ? "\(path)/\(URL(fileURLWithPath: source).lastPathComponent)" : path
       try checkReplaced(path, first, files)
-      // Under another name first, so that nobody sees half of it.
+      // The file is written under a temporary name first, so that it is never visible in part.
       let (parent, name) = try files.parent(of: path)
       let temporary = FileName(bytes: Array(".put.".utf8) + name.bytes.prefix(200))
       let owner = try owner(in: files, path)
@@ -117,7 +117,7 @@ struct PutCommand: ParsableCommand {
 }
 
 extension PutCommand {
-  /// Those of the file that is replaced; else the source's mode, and whoever runs this.
+  /// Returns the mode and owner of the file to be replaced, or else the source's mode and the current user.
   private func owner(in files: VolumeFileSystem, _ path: String) throws -> FileOwner {
     if let old = try? files.attributes(at: path), old.type == .file {
       return FileOwner(mode: old.mode, uid: old.uid, gid: old.gid)

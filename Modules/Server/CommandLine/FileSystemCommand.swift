@@ -32,7 +32,7 @@ struct FormatCommand: ParsableCommand {
     let mounted = try MountedDirectory(directory, format: true)
     defer { mounted.close() }
     if getuid() != 0 {
-      // Whoever made it works in it.
+      // The user who creates the file system must be able to write to it.
       var owner = AttributeChange()
       owner.uid = getuid()
       owner.gid = getgid()
@@ -43,10 +43,10 @@ struct FormatCommand: ParsableCommand {
   }
 }
 
-/// A volume's directory with its nodes running, and its file system mounted.
+/// A volume's directory with its nodes running and its file system mounted.
 ///
-/// Whoever opens a volume becomes its writer: the directory must not be in use by another process. It may be a
-/// cluster's that does not run.
+/// The process that opens a volume becomes its writer, so no other process may be using the directory. The directory
+/// may belong to a stopped cluster.
 struct MountedDirectory {
   let fleet: StorageFleet
   let volume: Volume

@@ -22,7 +22,7 @@ struct MountCommand: AsyncParsableCommand {
       Example:
         borealis mount /srv/volume /mnt/data
       """)
-  /// How often it looks whether somebody unmounted.
+  /// The interval between checks for an unmount by another process.
   private static let lookMilliseconds = 200
 
   @Argument(help: "The volume directory.") var directory: String
@@ -79,7 +79,7 @@ struct MountCommand: AsyncParsableCommand {
       room.free = ByteCount(room.free.value - min(room.free.value, reserved()))
       return room
     }
-    // Whoever mounts blocks for a moment; nothing else runs in this process yet.
+    // Mounting blocks briefly, which is acceptable because nothing else runs in this process yet.
     let mount = try FUSEMounter().mount(mounted.files, at: point, options: options)
     var mounts = [mount]
     if let view {
@@ -129,16 +129,16 @@ struct MountCommand: AsyncParsableCommand {
   ) {
     volume.onEvent { event in
       guard case .readPointsExpired = event, isShown() else { return }
-      // The volume's thread must not wait for whoever reads what is said.
+      // The volume's thread must not block on a slow consumer of the output.
       Task { body() }
     }
   }
 }
 
 extension MountOptions {
-  /// Tells programs of the room that there is above a reserve, and refuses growth where only that is left.
+  /// Reports only the free space above a reserve, and refuses growth when only the reserve is left.
   ///
-  /// On full disks every change waits, those that would make room, too.
+  /// On full disks every change waits, including those that would free some space.
   mutating func leaveRoom(of room: @escaping @Sendable () -> MountCapacity) {
     growingFreely = MountOptions.logSegment
     capacity = {

@@ -251,7 +251,7 @@ struct DownCommand: ParsableCommand {
         """)
     }
   }
-  /// Nobody runs it, and its process had no time to.
+  /// Cleans up after a cluster whose process exited without doing so.
   private func clearUp() throws {
     guard let lease = try ClusterLease.take(directory) else {
       throw ControlError(

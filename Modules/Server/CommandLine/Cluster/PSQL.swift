@@ -82,7 +82,7 @@ struct PSQL: DatabaseClient {
     // Of two values libpq takes the later one.
     return "\(endpointTarget) host=\(ConnectionTarget.quoted(folder)) port=\(port)"
   }
-  /// The endpoint itself where a password is known that it takes, since psql then connects anew after a failover.
+  /// Returns the endpoint if it accepts a known password, because psql can then reconnect after a failover.
   private func promptTarget(_ psql: String) throws -> String {
     let given = ProcessInfo.processInfo.environment["PGPASSWORD"]
     for password in [try? engine.password(), given].compactMap({ $0 }) {
