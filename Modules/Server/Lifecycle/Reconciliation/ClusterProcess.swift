@@ -14,7 +14,7 @@ func waitUntil(seconds: Int, _ isDone: () -> Bool) -> Bool {
   return true
 }
 
-/// The `borealis up` process of a cluster's directory, whoever has started it; all calls block.
+/// The `borealis up` process of a cluster directory, which any process may have started; all calls block.
 package struct ClusterProcess: Sendable {
   /// The time after which a process that does not reply counts as unresponsive.
   private static let replySeconds = 15
