@@ -2,19 +2,21 @@ import Borealis
 import Foundation
 import BorealisSystem
 
-/// A cluster on files, under load, through all that it is made for: readers added, a node, a zone and the writer lost.
+/// A demo that runs a cluster on files under load, adds readers, and fails a storage node, a zone and the writer.
 public struct ClusterDemo {
   private let directory: String
   private let act: Double
 
+  /// Creates a demo.
+  ///
   /// - Parameters:
-  ///   - directory: where to put the files; a new directory in it is used and removed.
-  ///   - act: seconds for each act.
+  ///   - directory: The parent of a temporary directory, which is removed afterwards.
+  ///   - act: The duration of each stage, in seconds.
   public init(directory: String = "/tmp", act: Double = 2) {
     self.directory = directory
     self.act = act
   }
-  /// Plays it; whether every acknowledged order was there at the end.
+  /// Runs the demo, and returns whether the final verification found no problems.
   public func run() async throws -> Bool {
     let work = try makeWorkDirectory(in: directory, "borealis-demo")
     defer { try? FileManager.default.removeItem(atPath: work) }
@@ -87,7 +89,7 @@ public struct ClusterDemo {
     return try await report(cluster, load, picture)
   }
 
-  /// Tells how it went; gives what is wrong.
+  /// Verifies the database, prints a summary, and returns the problems found.
   private func report(_ cluster: Cluster, _ load: OrderLoad, _ picture: DemoPicture) async throws -> [String] {
     let problems = try await load.verify()
     let seen = load.now

@@ -2,7 +2,7 @@ import Borealis
 import BorealisSystem
 import Foundation
 
-/// The live picture of the demo, and the two at its end: latency over time, and what happened when.
+/// Draws the live status of the demo, and the final chart of latency and events over time.
 final class DemoPicture {
   private static let marks = Array(" ▁▂▃▄▅▆▇█")
   private let load: OrderLoad
@@ -19,7 +19,7 @@ final class DemoPicture {
     self.load = load
   }
 
-  /// Something begins: noted for the picture of latencies.
+  /// Records the start of a stage for the latency chart.
   func begin(_ title: String) { acts.append((SystemClock.now.nanoseconds, title)) }
 
   /// Shows the cluster for some seconds.
@@ -87,7 +87,7 @@ final class DemoPicture {
     return String(shown.map { DemoPicture.marks[Int(($0 / top * 8).rounded())] })
   }
 
-  /// The slowest commit of each moment, on a logarithmic scale, with what happened below.
+  /// A chart of the maximum commit latency in each interval, on a logarithmic scale, with the stages listed below.
   var latencies: String {
     let writes = load.now.writes
     let end = SystemClock.now.nanoseconds
@@ -95,13 +95,12 @@ final class DemoPicture {
     let width = max(1, (end - start) / UInt64(columns) + 1)
     var slowest = [UInt64](repeating: 0, count: columns)
     for write in writes {
-      // A commit covers the time from its begin to its end: an outage shows where it was, not only where it ended.
+      // A commit is drawn over its whole duration, so that the chart shows when an outage began as well as its end.
       let (first, last) = (max(start, write.at - min(write.at, write.took)), write.at)
       for column in Int((first - start) / width)...Int((last - start) / width) where column < columns {
         slowest[column] = max(slowest[column], write.took)
       }
     }
-    // Rows: powers of about 3 from 1 ms to 1 s.
     let levels: [(name: String, least: UInt64)] = [
       ("1 s", 1_000_000_000), ("300 ms", 300_000_000), ("100 ms", 100_000_000), ("30 ms", 30_000_000),
       ("10 ms", 10_000_000), ("3 ms", 3_000_000), ("1 ms", 1_000_000),

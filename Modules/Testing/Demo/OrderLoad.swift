@@ -2,44 +2,45 @@ public import Borealis
 import BorealisSystem
 import Synchronization
 
-/// An application that takes orders: clients that write through the cluster endpoint, and others that read through the
-/// reader endpoint; it remembers what was acknowledged, and how long each took.
+/// A workload that places orders through the writer endpoint and checks totals through the reader endpoint.
+///
+/// It records each acknowledged order and its latency, so that `verify` can detect lost commits.
 public final class OrderLoad: Sendable {
-  /// What clients have seen.
+  /// The results that the clients have observed.
   public struct Seen: Sendable {
-    /// Orders acknowledged, by client: 0, 1, 2, … without gap.
+    /// The number of acknowledged orders of each client, whose orders are numbered consecutively from 0.
     public var acknowledged: [Int64]
-    /// When each was acknowledged and how long it took, in nanoseconds.
+    /// The acknowledgement time and the latency of each order, in nanoseconds.
     public var writes: [(at: UInt64, took: UInt64)] = []
-    /// Answers that readers got.
+    /// The number of successful reads.
     public var reads: UInt64 = 0
-    /// Commits whose outcome was not known, and that the client has looked up.
+    /// The number of commits with an unknown outcome that a client resolved with a query.
     public var lookedUp = 0
-    /// Commits that were found not to have happened, or refused, and were made again.
+    /// The number of transactions that were retried because they were rejected or had not committed.
     public var repeated = 0
-    /// What must not happen: readers that saw a half transaction, or one disappear.
+    /// Descriptions of inconsistent reads and of errors that stopped a client.
     public var wrong: [String] = []
   }
-  /// Clients that order.
+  /// The number of clients that place orders.
   public static let clients = 4
   private static let itemCount: Int64 = 50
   private let cluster: Cluster
   private let seen: Mutex<Seen>
   private let isRunning = Atomic<Bool>(true)
 
-  /// Makes an application on a cluster.
+  /// Creates a workload for a cluster.
   public init(_ cluster: Cluster) {
     self.cluster = cluster
     seen = Mutex(Seen(acknowledged: Array(repeating: 0, count: OrderLoad.clients)))
   }
-  /// What clients have seen so far.
+  /// A snapshot of the results so far.
   public var now: Seen { seen.withLock { $0 } }
-  /// Orders acknowledged by now, of all clients.
+  /// The total number of acknowledged orders.
   public var acknowledged: Int64 { seen.withLock { $0.acknowledged.reduce(0, +) } }
-  /// Has `run` end.
+  /// Makes `run` return after the current transactions have finished.
   public func stop() { isRunning.store(false, ordering: .releasing) }
 
-  /// Makes the tables.
+  /// Creates the tables and inserts the items.
   public func prepare() async throws {
     try await cluster.writer.execute(
       """
@@ -73,7 +74,7 @@ public final class OrderLoad: Sendable {
           }
           break
         } catch let error as SQLError where error.isOutcomeUnknown {
-          // The application does what each one must: it looks whether the order is there.
+          // The order may have committed, so the client must check for it before a retry.
           seen.withLock { $0.lookedUp += 1 }
           if await isThere(client, next) { break }
           seen.withLock { $0.repeated += 1 }
@@ -115,15 +116,15 @@ public final class OrderLoad: Sendable {
           if orders != sold { seen.wrong.append("a reader saw \(orders) orders and \(sold) items sold") }
         }
       } catch {
-        // The instance has ended: the next call goes to another.
+        // The instance has stopped, and the next call is routed to another one.
         try? await Task.sleep(for: .milliseconds(2))
       }
-      // The readers share two cores with everybody else here.
+      // The pause leaves CPU time for the rest of the demo, which may have only two cores.
       try? await Task.sleep(for: .milliseconds(10))
     }
   }
 
-  /// What is missing of what was acknowledged, and whether the database is whole; nothing: all is well.
+  /// Checks that all acknowledged orders exist and the database is consistent, and returns the problems found.
   public func verify() async throws -> [String] {
     var problems = now.wrong
     for (client, count) in now.acknowledged.enumerated() {

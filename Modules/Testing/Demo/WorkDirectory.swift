@@ -1,9 +1,10 @@
 import Foundation
 
-/// Makes a directory of a name that nobody knows beforehand, which only this user can change.
+/// Creates a directory with an unpredictable name that only the current user can modify.
 ///
-/// In `/tmp` others could make one of a known name first, with links in it to files that they want overwritten.
-/// - Throws: `WorkDirectoryError`, with the parent and what the system said.
+/// In `/tmp`, another user could create a directory with a predictable name first, and fill it with links to files that
+/// would then be overwritten.
+/// - Throws: `WorkDirectoryError`, with the parent path and the system error.
 package func makeWorkDirectory(in parent: String, _ name: String) throws -> String {
   let path = URL(fileURLWithPath: parent).standardizedFileURL.path
   try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
@@ -12,7 +13,7 @@ package func makeWorkDirectory(in parent: String, _ name: String) throws -> Stri
     guard let start = buffer.baseAddress, let made = mkdtemp(start) else { return nil }
     return String(cString: made)
   }
-  // Servers of another user have to get through.
+  // Database servers that run as another user must be able to traverse the directory.
   guard let made, chmod(made, 0o711) == 0 else {
     throw WorkDirectoryError(
       description: "cannot create a directory in \(path): \(String(cString: strerror(errno)))")
@@ -20,8 +21,8 @@ package func makeWorkDirectory(in parent: String, _ name: String) throws -> Stri
   return made
 }
 
-/// Why there is no directory to work in.
+/// A failure to create a work directory.
 package struct WorkDirectoryError: Error, CustomStringConvertible {
-  /// One line for people.
+  /// A one-line message for the user.
   package let description: String
 }
