@@ -2,7 +2,7 @@ import ArgumentParser
 import Borealis
 import Foundation
 
-/// `borealis child`: what benchmarks and the crash harness run in a process of its own, to be killed.
+/// `borealis child`: the workloads that benchmarks and crash harnesses run in a separate process that they can kill.
 struct ChildCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "child", shouldDisplay: false,

@@ -15,7 +15,7 @@ final class ChildOfTool {
     try output.fileHandleForWriting.close()
   }
 
-  /// The next line that the child printed; nil at its end.
+  /// Returns the next line of the child's output, or nil at its end.
   func readLine() -> String? {
     while true {
       if let line = takeLine() { return line }
@@ -24,7 +24,7 @@ final class ChildOfTool {
       pending.append(more)
     }
   }
-  /// The next line that the child printed; nil at its end, and where none has come by `deadline`.
+  /// Returns the next line of the child's output, or nil at its end or after `deadline`.
   func readLine(until deadline: ContinuousClock.Instant) -> String? {
     while ContinuousClock.now < deadline {
       if let line = takeLine() { return line }
@@ -36,7 +36,7 @@ final class ChildOfTool {
     }
     return nil
   }
-  /// Takes in what the child prints during that time, so that a full pipe does not hold it up.
+  /// Buffers the child's output for the given time, so that the child does not block on a full pipe.
   func listen(microseconds: UInt64) {
     let end = ContinuousClock.now + .microseconds(Int64(microseconds))
     while true {

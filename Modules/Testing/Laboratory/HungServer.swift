@@ -2,12 +2,12 @@ import Borealis
 import BorealisSystem
 import Foundation
 
-/// The first process of an instance's PostgreSQL server, stopped by a signal.
+/// The postmaster of an instance, suspended with SIGSTOP.
 struct HungServer: Sendable {
   private let instance: InstanceIdentifier
   private let process: pid_t
 
-  /// Stops the server of an instance of a cluster in this process.
+  /// Suspends the postmaster of an instance whose cluster runs in this process.
   @discardableResult init(_ instance: InstanceIdentifier) async throws {
     guard let process = await onThread({ Self.process(of: instance) }), kill(process, SIGSTOP) == 0 else {
       throw BenchError("could not find the server process of \(instance)")
@@ -16,12 +16,12 @@ struct HungServer: Sendable {
     self.process = process
   }
 
-  /// Lets the server go on, unless its cluster has ended it.
+  /// Resumes the postmaster, unless the cluster has killed it.
   func wake() async {
     if await onThread({ Self.process(of: instance) }) == process { kill(process, SIGCONT) }
   }
 
-  /// The descendant that has the instance's name among its arguments: other clusters may use that name, too.
+  /// Finds the postmaster among this process's descendants only, because other clusters may use the same name.
   private static func process(of instance: InstanceIdentifier) -> pid_t? {
     ProcessTree.descendants(of: getpid()).first { process in
       guard let line = FileManager.default.contents(atPath: "/proc/\(process)/cmdline") else { return false }

@@ -1,7 +1,7 @@
 import Borealis
 import Foundation
 
-/// Records a second through all six copies, with backends in memory: what the code itself costs.
+/// Measures records per second through six in-memory copies, which shows the CPU cost of the write path.
 enum AppendBenchmark {
   static func run(_ effort: Effort) throws -> [Measurement] {
     var nodes = StorageNodeConfiguration()
@@ -22,7 +22,7 @@ enum AppendBenchmark {
     ]
   }
 
-  /// Appends `count` records of 200 bytes and waits until the last is durable; how often it waited in between.
+  /// Appends `count` records of 200 bytes durably, and returns the number of intermediate waits for durability.
   @discardableResult
   static func append(_ count: Int, to volume: Volume, seed: UInt64) throws -> Int {
     var generator = DeterministicGenerator(seed: seed)
@@ -33,7 +33,7 @@ enum AppendBenchmark {
     for i in 0..<(count / 16) {
       transaction.removeAll()
       for _ in 0..<16 {
-        // 200 fresh bytes each time: identical bytes would be recognised and not written.
+        // Each record has new random bytes, because unchanged bytes would not be logged.
         for k in stride(from: 0, to: 200, by: 8) { payload.storeInteger(generator.next(), at: k) }
         transaction.write(
           PageID(object: ObjectID(1), index: generator.below(4096)), at: Int(generator.below(39)) * 200, payload)

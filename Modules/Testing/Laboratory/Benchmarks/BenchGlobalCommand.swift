@@ -38,7 +38,7 @@ private enum GlobalBenchmarks {
   private static let roundTrip = 80.0
   private static let table = "CREATE TABLE t (id INTEGER PRIMARY KEY, v)"
 
-  /// Two Regions with six copies each, on files, unless the second one's storage is given.
+  /// Starts two Regions with six copies each on files, unless `far` specifies the secondary's storage.
   private static func start(in directory: String, far: Storage? = nil) async throws -> GlobalDatabase {
     let database = try await GlobalDatabase.start(
       ClusterConfiguration("bench") {
@@ -53,7 +53,7 @@ private enum GlobalBenchmarks {
     return database
   }
 
-  /// From when a commit is begun until a reader of the other Region shows it, beside 1,000 commits a second.
+  /// Measures the time from the start of a commit until it is visible in the secondary, at 1,000 commits per second.
   static func lag(in directory: String, _ effort: Effort) async throws -> [Measurement] {
     let database = try await start(in: directory)
     let (writer, reader) = (try database.region("near").writer, try database.region("far").reader)
@@ -85,9 +85,9 @@ private enum GlobalBenchmarks {
     ]
   }
 
-  /// One-row commits of one client, with a secondary and without one, in turns.
+  /// Measures one client's single-row commits, alternately with and without a secondary Region.
   ///
-  /// The secondary has one copy in memory: a real one does not share the primary's disk.
+  /// The secondary has one copy in memory, because a real one does not share the primary's disk.
   static func cost(in directory: String, _ effort: Effort) async throws -> [Measurement] {
     let database = try await start(in: directory, far: Storage(.inMemory, replication: .single))
     let alone = try await Cluster.start(ClusterConfiguration("alone") { Storage(.files(at: directory + "/alone")) })
@@ -111,7 +111,7 @@ private enum GlobalBenchmarks {
     ]
   }
 
-  /// A new Region's copy, a switchover, a failover, and the old primary's return after both have written.
+  /// Times a Region's initial copy, a switchover, a failover, and the old primary's rejoin after both have written.
   static func roles(_ megabytes: Int, in directory: String, _ effort: Effort) async throws -> [Measurement] {
     let database = try await start(in: directory)
     func timed(_ name: String, _ target: String?, _ body: () async throws -> Void) async throws -> Measurement {

@@ -59,7 +59,7 @@ private enum TimeBenchmarks {
     }
   }
 
-  /// One-row commits of one client, with a backup on the same disk and without one, in turns.
+  /// Measures one client's single-row commits, alternately with a backup on the same disk and without one.
   static func cost(in directory: String, _ effort: Effort) async throws -> [Measurement] {
     let clusters = [
       try await Cluster.start(configuration("with", in: directory)),
@@ -79,7 +79,7 @@ private enum TimeBenchmarks {
           behind.append(SystemClock.wallClock - min(latest, SystemClock.wallClock))
         }
       }
-      // What a turn has left to archive is paid for by its own side.
+      // The time to archive the remaining log is charged to the cluster with the backup.
       let begin = SystemClock.now
       if side == 0 {
         try await clusters[0].archive()
@@ -101,7 +101,7 @@ private enum TimeBenchmarks {
     ]
   }
 
-  /// From the call until a query has answered, and until a restore stands on its own.
+  /// Times a snapshot, the first query after a clone, a restore and a backtrack, and the restore's background copy.
   static func travel(_ megabytes: Int, in directory: String) async throws -> [Measurement] {
     let cluster = try await Cluster.start(configuration("source", in: directory))
     try await cluster.writer.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, v BLOB)")
@@ -157,7 +157,7 @@ private enum TimeBenchmarks {
     await cluster.stop()
     return found
   }
-  /// Megabytes a second that six files take, each of which gets them all.
+  /// Returns the rate in MB/s at which data can be written when each byte goes to six plain files.
   private static func diskRate(_ megabytes: Int, in directory: String) throws -> Double {
     let (part, begin) = (Data(repeating: 1, count: 1_000_000), ContinuousClock.now)
     for copy in 0..<6 {

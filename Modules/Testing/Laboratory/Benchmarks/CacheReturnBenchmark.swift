@@ -3,7 +3,7 @@ import BorealisService
 import BorealisSystem
 import Foundation
 
-/// Shrinking a full page cache, while a client commits.
+/// Measures how quickly a full page cache shrinks, and the effect on concurrent commits.
 enum CacheReturnBenchmark {
   static func run(in directory: String, _ effort: Effort) throws -> [Measurement] {
     defer { try? FileManager.default.removeItem(atPath: directory) }
@@ -14,7 +14,7 @@ enum CacheReturnBenchmark {
     let (size, rest) = (ByteCount.mebibytes(UInt64(effort(1024, least: 64))), ByteCount.mebibytes(64))
     let pages = (size.value + rest.value) / UInt64(volume.pageSize)
     func page(_ index: UInt64) -> PageID { PageID(object: ObjectID(1), index: index) }
-    // A few bytes make a page, and each takes a whole frame of the cache.
+    // A small write is enough to create a page, which occupies a whole cache frame.
     for index in 0..<pages {
       let lsn = try volume.write { $0.write(page(index), at: 0, [1, 2, 3]) }
       if index % 1024 == 1023 { try volume.waitUntilDurable(lsn) }
@@ -32,7 +32,7 @@ enum CacheReturnBenchmark {
           && SystemClock.now < begin.advanced(byMilliseconds: 60_000)
       }
       took.append(SystemClock.now.nanoseconds(since: begin))
-      // The last slab is freed a moment after its last page has left.
+      // The last slab is freed shortly after its last page is evicted.
       Thread.sleep(forTimeInterval: 0.05)
       given = min(given, before - min(before, residentBytes()))
       var left = during.count

@@ -5,9 +5,9 @@ import BorealisService
 import BorealisSystem
 import Foundation
 
-/// How fast instances grow and wake, and how still their sizes stand.
+/// Measures how quickly serverless instances scale up and resume, and how stable their capacity is.
 enum CapacityBenchmarks {
-  /// Ten minutes of a load that is constant to a tenth, for each of many loads, in virtual time.
+  /// Counts the capacity changes in ten simulated minutes, for each of many loads that are constant within 10 %.
   static func steady(traces: Int) -> Measurement {
     let changes = (0..<traces).map { seed in
       var random = DeterministicGenerator(seed: UInt64(seed))
@@ -41,15 +41,14 @@ enum CapacityBenchmarks {
     }
   }
 
-  /// From the beginning of a query that takes a whole processor to the greatest size, with a transaction open across
-  /// it.
+  /// Measures the time from the start of a CPU-bound query until the maximum capacity, while a transaction is open.
   private static func scaleUp(_ cluster: Cluster, _ prefix: String, runs: Int) async throws -> Measurement {
     let (writer, most) = (cluster.instances[0], 4.0)
     try await cluster.writer.execute("CREATE TABLE steps (id integer)")
     var (took, lost) = ([UInt64](), 0)
     for run in 0..<runs {
       try await cluster.modify(writer, capacity: .serverless(0.5...0.5))
-      // The load before leaves the measurement, and the step comes at any moment between two of them.
+      // The delay lets the previous load expire from the samples, and varies the start relative to the next sample.
       try await Task.sleep(for: .milliseconds(800 + run * 37 % 250))
       try await cluster.modify(writer, capacity: .serverless(0.5...most))
       let open = try await cluster.writer.connect()
@@ -63,7 +62,7 @@ enum CapacityBenchmarks {
             "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200000) SELECT count(*) FROM n")
         }
       }
-      // On a crowded machine the query may never get a whole processor.
+      // On a busy machine, the query may never get a whole CPU.
       while await cluster.status().instances[0].load?.acu ?? 0 < most,
         SystemClock.now < begin.advanced(byMilliseconds: 5000)
       {
@@ -83,7 +82,7 @@ enum CapacityBenchmarks {
       note: note("0.5 to 4 ACU; p50 %.2f s; none of %d open transactions lost", times.microseconds(0.5) / 1e6, runs))
   }
 
-  /// The time of one measurement of an instance with eight clients, four times a second.
+  /// Measures the CPU cost of sampling an instance with eight clients four times per second.
   private static func measuring(_ cluster: Cluster, _ prefix: String) async throws -> Measurement {
     var clients: [any SQLConnection] = []
     defer { for client in clients { client.close() } }
@@ -96,7 +95,7 @@ enum CapacityBenchmarks {
       note: note("of one CPU per instance; %.0f us per sample", each))
   }
 
-  /// From connecting to a paused cluster to the first answer, for twenty clients at once.
+  /// Measures the time from connecting to a paused cluster until the first result, for twenty concurrent clients.
   private static func wake(_ bench: BenchCluster, runs: Int) async throws -> [Measurement] {
     #if Router
       let cluster = bench.cluster

@@ -4,12 +4,12 @@
   import BorealisSystem
   import Foundation
 
-  /// A volume in Ceph, with six copies on local files as the peer of each figure.
+  /// Measures a volume in Ceph, with six copies on local files as the baseline.
   struct CephBenchmark: Sendable {
     private let options: RADOSOptions
     private let policy: any ReplicationPolicy
 
-    /// Describes the volume, which gets a name of its own unless the address has one.
+    /// Configures the volume, which gets a random name unless the address contains one.
     init(_ address: String, zonePools: String?) throws {
       var options = try RADOSOptions(address: address)
       if !address.contains("/") { options.name = "bench-" + UUID().uuidString.prefix(8).lowercased() }
@@ -26,7 +26,7 @@
       ]
     }
 
-    /// Starts the nodes of a volume, and makes or opens it; the caller closes the one and stops the others.
+    /// Starts the nodes and creates or opens the volume; the caller must close the volume and stop the nodes.
     private typealias Opening = (_ isNew: Bool) throws -> (StorageFleet, Volume)
 
     /// Measures in Ceph, then on files.
@@ -50,7 +50,7 @@
       }
       let place = try RADOSVolume(options)
       try place.check(policy)
-      // Held before it is looked at, so that what is removed in the end is nobody else's.
+      // The lock is taken before the check, so that the final cleanup cannot remove another process's volume.
       try place.hold()
       defer { place.release() }
       guard try place.metadata() == nil else {
@@ -100,7 +100,7 @@
       defer { fleet.stop() }
       defer { volume.close() }
       let seconds = (ContinuousClock.now - start).seconds
-      // So few that hardly two share a block of the node's cache, and more than the volume's own cache holds.
+      // The reads are few enough that they rarely share a block of the node's cache, but exceed the volume's cache.
       let reads = try (0..<2).map { _ in
         try ReadBenchmark.sample(volume, count: effort(1000)) { PageID(object: ObjectID(1), index: $0.below(pages)) }
       }
@@ -115,7 +115,7 @@
         }
     }
 
-    /// Makes a volume of so many random pages; the MiB a second at which they became durable.
+    /// Creates a volume of pages with random contents, and returns the durable write rate in MiB/s.
     private static func fill(_ open: Opening, pages: UInt64) throws -> Double {
       let (fleet, volume) = try open(true)
       defer { fleet.stop() }

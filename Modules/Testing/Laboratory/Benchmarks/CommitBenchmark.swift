@@ -4,7 +4,7 @@ import CBorealisBench
 import Foundation
 import Synchronization
 
-/// Durable commits on files: one client against the physical limit, and 32 clients against one.
+/// Measures durable commits on files, comparing one client with plain quorum writes, and 32 clients with one.
 enum CommitBenchmark {
   static func run(in directory: String, _ effort: Effort) throws -> [Measurement] {
     try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
@@ -14,7 +14,7 @@ enum CommitBenchmark {
     let volume = try Volume.create(on: fleet)
     defer { volume.close() }
     try warmUp(volume)
-    // Rounds of ours and the limit in turn, so that both see the same weather.
+    // The volume and the baseline alternate, so that changes in machine speed affect both equally.
     let commits = effort(1000, least: 20)
     var ours: [UInt64] = []
     var limit: [UInt64] = []
@@ -54,7 +54,7 @@ enum CommitBenchmark {
     ]
   }
 
-  /// Latencies of the limit, in nanoseconds.
+  /// Returns the baseline latencies in nanoseconds, for writing six plain files and waiting for four flushes.
   static func quorumLimit(in directory: String, commits: Int) throws -> [UInt64] {
     var nanoseconds = [UInt64](repeating: 0, count: commits)
     guard borealis_quorum_limit(directory, Int32(commits), &nanoseconds) == 0 else {
@@ -65,7 +65,7 @@ enum CommitBenchmark {
 
   private static func warmUp(_ volume: Volume) throws { _ = try clients(4, commits: 200, of: volume, seed: 7) }
 
-  /// `count` threads, each committing records of 200 bytes one after the other; the latencies of each.
+  /// Runs `count` threads that commit 200-byte records, and returns each thread's latencies in nanoseconds.
   static func clients(_ count: Int, commits: Int, of volume: Volume, seed: Int) throws -> [[UInt64]] {
     let results = Mutex<[[UInt64]]>([])
     let failure = Mutex<VolumeError?>(nil)
@@ -103,9 +103,7 @@ struct BenchError: Error, CustomStringConvertible {
 }
 
 extension Duration {
-  /// The duration in seconds.
   var seconds: Double { Double(components.seconds) + Double(components.attoseconds) * 1e-18 }
 }
 
-/// A formatted note.
 func note(_ format: String, _ arguments: any CVarArg...) -> String { String(format: format, arguments: arguments) }

@@ -1,13 +1,13 @@
-/// How much a benchmark does: everything, for figures, or a small part, to see that it still runs.
+/// Scales the work of a benchmark, for either a full measurement or a quick check that it runs.
 struct Effort: Sendable {
-  /// What the figures of the documentation are measured with.
+  /// The amount of work with which the documented results are measured.
   static let full = Effort(divisor: 1)
-  /// A hundredth: each benchmark ends within seconds, and its figures mean nothing.
+  /// One hundredth of the work, which takes seconds and gives no meaningful results.
   static let trial = Effort(divisor: 100)
 
   private let divisor: Int
   var isTrial: Bool { divisor > 1 }
 
-  /// `count` where everything is done, else its part, `least` or more.
+  /// Scales `count` down for a trial, but not below the smaller of `least` and `count`.
   func callAsFunction(_ count: Int, least: Int = 1) -> Int { max(min(count, least), count / divisor) }
 }

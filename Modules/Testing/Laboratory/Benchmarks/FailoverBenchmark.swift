@@ -6,7 +6,7 @@ import Foundation
 import Synchronization
 
 extension SQLiteBenchmarks {
-  /// The writer of a cluster on files is killed under load, again and again: how long clients are without it.
+  /// Repeatedly kills the writer of a cluster under load, and measures the outage that clients observe.
   static func failover(in directory: String, _ effort: Effort) throws -> [Measurement] {
     try wait { try await failovers(effort(50, least: 2), in: directory) }
   }
@@ -21,7 +21,7 @@ extension SQLiteBenchmarks {
       try await settle(cluster)
       let before = load.now
       try await Task.sleep(for: .milliseconds(100))
-      // In turn between commits, and within one.
+      // The writer is killed alternately between commits and during one.
       if outages.count.isMultiple(of: 2) {
         try await cluster.chaos.killWriter()
       } else {
@@ -40,7 +40,7 @@ extension SQLiteBenchmarks {
       {
         try await Task.sleep(for: .milliseconds(1))
       }
-      // A commit that was begun before, and repeated until it was acknowledged, is as long as the client was without.
+      // The latency of a commit includes its retries, so the slowest commit spans the outage.
       let slowest = load.now.writes[before.writes.count...].map(\.took).max() ?? 0
       outages.append(Double(slowest) / 1e6)
       tell("failover \(outages.count) of \(runs): \(Int(outages[outages.count - 1])) ms")
@@ -63,7 +63,7 @@ extension SQLiteBenchmarks {
           Int(load.acknowledged), seen.lookedUp))
     ]
   }
-  /// Waits until there is a writer and all instances work again.
+  /// Waits until there is a writer and all instances are available.
   private static func settle(_ cluster: Cluster) async throws {
     let deadline = ContinuousClock.now + .seconds(60)
     while ContinuousClock.now < deadline {

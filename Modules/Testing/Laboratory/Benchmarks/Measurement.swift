@@ -1,23 +1,22 @@
 import BorealisService
 import Foundation
 
-/// One measured figure: a line of `--json`, or a row for people.
+/// One benchmark result, which is printed as a line of JSON or text.
 struct Measurement: Codable {
   /// The name that the documentation uses: `commit-1`.
   var name: String
-  /// The figure.
   var value: Double
-  /// Its unit: `us`, `1/s`, `s`, `MiB`.
+  /// The unit of `value`, such as `us`, `1/s`, `s` or `MiB`.
   var unit: String
-  /// The peer's figure from the same run, in the same unit.
+  /// The baseline's result from the same run, in the same unit.
   var peer: Double?
-  /// Ours to the peer's: worse above 1 for times, better above 1 for rates.
+  /// Usually `value` divided by `peer`, so that a ratio above 1 is worse for times and better for rates.
   var ratio: Double?
   /// The target, in words.
   var target: String?
-  /// More for people: p99, sizes, the peer's name.
+  /// Details such as the p99 latency, sizes, or the name of the baseline.
   var note: String?
-  /// pgbench's scale, 15 MB each: the same name stands for another figure at another one.
+  /// The pgbench scale factor, in units of 15 MB; results are comparable only at the same scale.
   var scale: Int?
   /// What the whole machine used for each transaction, or for each megabyte of a load.
   var usage: MachineUsage?
@@ -54,9 +53,9 @@ struct Latencies {
   }
 }
 
-/// The time after a load in which the storage nodes of this process fold it into pages.
+/// Waits for the storage nodes of this process to coalesce a bulk load, which would distort the next measurement.
 enum Settling {
-  /// Waits until this process has next to nothing to do, a minute at most: what comes next would pay for the load.
+  /// Waits until this process uses less than a tenth of a CPU, for at most one minute.
   static func wait(while goesOn: () -> Bool = { true }) {
     var before = processorSeconds
     for _ in 0..<60 where goesOn() {
@@ -67,6 +66,6 @@ enum Settling {
     }
     if goesOn() { tell("note: the storage nodes are still processing the loaded data") }
   }
-  /// POSIX has a million ticks a second, on every system.
+  /// The CPU time of this process; POSIX fixes `CLOCKS_PER_SEC` at one million.
   private static var processorSeconds: Double { Double(clock()) / 1_000_000 }
 }

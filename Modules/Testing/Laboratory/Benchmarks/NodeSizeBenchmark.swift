@@ -11,7 +11,7 @@ import Foundation
 enum NodeSizeBenchmark {
   static let names = ["node-256g-memory", "node-256g-start", "node-256g-lock", "node-256g-lock-repair"]
 
-  /// Hides the free space, because a node would otherwise keep room for its pages to become incompressible.
+  /// Hides the free space, because a node would otherwise reserve space in case its pages become incompressible.
   private struct UnlimitedBackend: WrappingStorageBackend {
     let base: any StorageBackend
     var freeBytes: ByteCount? { nil }

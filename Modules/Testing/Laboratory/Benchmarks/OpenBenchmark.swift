@@ -1,7 +1,7 @@
 import Borealis
 import Foundation
 
-/// Opening after kill -9, with many records that no node has coalesced: must not depend on their number.
+/// Measures recovery after SIGKILL, whose duration must not depend on the number of uncoalesced records.
 enum OpenBenchmark {
   static func run(_ name: String, records: Int, in directory: String, _ effort: Effort) throws -> [Measurement] {
     defer { try? FileManager.default.removeItem(atPath: directory) }

@@ -2,7 +2,7 @@ import Borealis
 import BorealisSystem
 import Foundation
 
-/// Page reads: from one segment, through the whole message path, and from the writer's cache.
+/// Measures page reads from a segment, through the whole message path, and from the writer's cache.
 enum ReadBenchmark {
   static func run(in directory: String, _ effort: Effort) throws -> [Measurement] {
     defer { try? FileManager.default.removeItem(atPath: directory) }
@@ -28,7 +28,7 @@ enum ReadBenchmark {
     ]
   }
 
-  /// Writes so many pages of object 1, whole and at random; they are durable on return.
+  /// Fills the first `pages` pages of object 1 with random bytes, and waits until they are durable.
   static func fill(_ volume: Volume, pages: UInt64) throws {
     var generator = DeterministicGenerator(seed: 3)
     var image = [UInt8](repeating: 0, count: volume.metadata.pageSize)

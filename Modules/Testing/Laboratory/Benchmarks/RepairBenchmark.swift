@@ -2,7 +2,7 @@ import Borealis
 import Foundation
 import Synchronization
 
-/// Repair of a lost 256 MiB segment under load: a node's disk is lost, a spare takes its place.
+/// Measures the repair of a lost 256 MiB segment onto a spare, under load.
 enum RepairBenchmark {
   static func run(in directory: String, _ effort: Effort) throws -> [Measurement] {
     defer { try? FileManager.default.removeItem(atPath: directory) }
@@ -50,7 +50,7 @@ enum RepairBenchmark {
     ]
   }
 
-  /// Four clients commit until `isDone` or the time is over.
+  /// Runs four committing clients until `isDone` or the timeout, and returns their latencies.
   private static func load(_ volume: Volume, seconds: Double, until isDone: @escaping @Sendable () -> Bool) throws
     -> Latencies
   {

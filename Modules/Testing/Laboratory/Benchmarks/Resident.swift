@@ -1,9 +1,9 @@
 import Foundation
 
-/// The text of a file in `/proc`; empty where it cannot be read.
+/// Returns the text of a file in `/proc`, or an empty string if it cannot be read.
 ///
-/// Not by way of Foundation: it loses 4 KiB for each that is empty (Swift 6.3.1), and most threads have no children.
-/// Hours of looking at the memory made it grow.
+/// Foundation is avoided because it leaks 4 KiB for each empty file (Swift 6.3.1). The `children` file of most threads
+/// is empty, so hours of sampling would increase the measured memory.
 private func text(of path: String) -> String {
   let file = open(path, O_RDONLY | O_CLOEXEC)
   guard file >= 0 else { return "" }
@@ -19,13 +19,10 @@ func residentBytes() -> UInt64 {
   return fields.count > 1 ? (UInt64(fields[1]) ?? 0) * UInt64(sysconf(Int32(_SC_PAGESIZE))) : 0
 }
 
-/// Bytes of memory that the processes below this one have, its servers: what several have mapped is shared out among
-/// them.
-///
-/// 0 where the system does not tell.
+/// Returns the total proportional set size of this process's descendants, or 0 if it is unavailable.
 func residentBytesOfChildren() -> UInt64 { processes(below: getpid()).reduce(0) { $0 + proportionalBytes(of: $1) } }
 
-/// The children of a process, and theirs; none where the system has no `/proc`.
+/// Returns the descendants of a process, or none if the system has no `/proc`.
 func processes(below process: pid_t) -> [pid_t] {
   let tasks = "/proc/\(process)/task"
   let threads = (try? FileManager.default.contentsOfDirectory(atPath: tasks)) ?? []
@@ -34,7 +31,7 @@ func processes(below process: pid_t) -> [pid_t] {
   }
   return children + children.flatMap { processes(below: $0) }
 }
-/// The sum that Linux calls PSS: of a page that n processes have mapped, each has an nth.
+/// Returns the proportional set size (PSS), which divides each shared page among the processes that map it.
 private func proportionalBytes(of process: pid_t) -> UInt64 {
   let line = text(of: "/proc/\(process)/smaps_rollup").split(separator: "\n").first { $0.hasPrefix("Pss:") }
   return (line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) } ?? 0) << 10

@@ -1,7 +1,7 @@
 import Borealis
 import Foundation
 
-/// Memory: 4 GiB written through a 64 MiB cache, all six nodes in the process.
+/// Measures peak memory while 4 GiB are written through a 64 MiB cache, with all six nodes in one process.
 enum ResidentBenchmark {
   static func run(in directory: String, _ effort: Effort) throws -> [Measurement] {
     defer { try? FileManager.default.removeItem(atPath: directory) }

@@ -4,7 +4,7 @@ import BorealisSystem
 import Foundation
 import Synchronization
 
-// Transactions of gigabytes.
+// Benchmarks of transactions that write several gigabytes.
 extension SQLiteBenchmarks {
   private static let largeStatements = [
     (name: "update-4g", sql: "UPDATE t SET k = k + 1"),
@@ -12,7 +12,7 @@ extension SQLiteBenchmarks {
     (name: "vacuum-4g", sql: "VACUUM"),
   ]
 
-  /// Changes every row of one table, indexes it and rewrites it; meanwhile a client commits rows to another database.
+  /// Loads, updates, indexes and vacuums a large table, and measures commits to another database during an update.
   static func large(in directory: String, mebibytes: Int, _ effort: Effort) throws -> [Measurement] {
     let bench = try SQLiteBench(in: directory)
     defer { bench.remove() }

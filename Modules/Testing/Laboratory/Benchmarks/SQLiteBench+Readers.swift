@@ -5,7 +5,7 @@ import Foundation
 import Synchronization
 
 extension SQLiteBenchmarks {
-  /// A full scan of a table of 1 GiB through caches of 64 MiB, then a new reader on that database.
+  /// Measures a full scan of a 1 GiB table through 64 MiB caches, and then the addition of a reader.
   static func scan(in directory: String, _ effort: Effort) throws -> [Measurement] {
     let bench = try SQLiteBench(in: directory)
     defer { bench.remove() }
@@ -22,11 +22,11 @@ extension SQLiteBenchmarks {
     if !effort.isTrial { Settling.wait() }
     let size = try bench.files.attributes(at: "/scan.db").size
     var best = [Double.infinity, Double.infinity]
-    // In turn, and often: each has its best moment on a machine with others.
+    // The best of several alternating runs is used, to exclude interference from other work on the machine.
     for _ in 0..<8 {
       for i in 0..<2 {
         let session = i == 0 ? try bench.ours("scan.db") : try bench.local("scan.db", "WAL")
-        // Local: 64 MiB of SQLite's cache, and the operating system's on top. Ours: 64 MiB of the volume's.
+        // The local file gets 64 MiB of SQLite's cache to match the volume's cache, and also uses the kernel's cache.
         if i == 1 { try session.execute("PRAGMA cache_size = -65536") }
         best[i] = min(
           best[i], try SQLiteBench.seconds { _ = try session.query("SELECT count(*), sum(length(v)) FROM t") })
@@ -80,7 +80,7 @@ extension SQLiteBenchmarks {
         Double(bytes) / 1024))
   }
 
-  /// How long after a commit is acknowledged a reader shows it, at 1,000 commits a second.
+  /// Measures the time from the start of a statement until a reader shows it, at 1,000 commits per second.
   static func readerLag(in directory: String, _ effort: Effort) throws -> [Measurement] {
     let bench = try SQLiteBench(in: directory)
     defer { bench.remove() }

@@ -4,7 +4,7 @@ import BorealisSystem
 import Foundation
 import Synchronization
 
-/// SQLite on a volume of six nodes on files beside SQLite on a local file: the same library, directory and SQL.
+/// A fixture that compares SQLite on a six-node volume and on a local file, with the same library, directory and SQL.
 final class SQLiteBench {
   let directory: String
   let fleet: StorageFleet
@@ -28,9 +28,9 @@ final class SQLiteBench {
     try? FileManager.default.removeItem(atPath: directory)
   }
 
-  /// A session on the volume.
+  /// Opens a session on the volume.
   func ours(_ name: String) throws -> SQLiteSession { try SQLiteSession(vfs, "/" + name) }
-  /// A session on a local file, as durable as SQLite can be.
+  /// Opens a session on a local file, with `synchronous = FULL`.
   func local(_ name: String, _ journal: String) throws -> SQLiteSession {
     let session = try SQLiteSession(localFile: directory + "/" + name, busyTimeoutMilliseconds: 60_000)
     try session.execute("PRAGMA page_size = 8192")
@@ -43,7 +43,7 @@ final class SQLiteBench {
     try body()
     return (ContinuousClock.now - start).seconds
   }
-  /// Commits of one row each, one after the other: latencies in nanoseconds.
+  /// Runs sequential single-row commits, and returns their latencies in nanoseconds.
   static func commits(_ count: Int, _ session: SQLiteSession) throws -> [UInt64] {
     var latencies: [UInt64] = []
     for i in 0..<count {
@@ -55,7 +55,7 @@ final class SQLiteBench {
   }
   static let table = "CREATE TABLE t (id INTEGER PRIMARY KEY, k INTEGER, v TEXT)"
 
-  /// `clients` threads, each with a session of its own, for `commits` commits each: commits a second.
+  /// Runs `commits` commits in each of `clients` concurrent sessions, and returns the commits per second.
   static func concurrent(
     _ clients: Int, _ commits: Int, _ open: @escaping @Sendable () throws -> SQLiteSession
   ) throws -> Double {
@@ -86,13 +86,13 @@ enum SQLiteBenchmarks {
       _ = try SQLiteBench.commits(100, session)
     }
     let turn = effort(250, least: 10)
-    // In turn, so that all see the same weather.
+    // The databases alternate, so that changes in machine speed affect all equally.
     var seconds = [0.0, 0.0, 0.0]
     var latencies: [[UInt64]] = [[], [], []]
     var limit: [UInt64] = []
     for round in 0..<6 {
       limit += try CommitBenchmark.quorumLimit(in: bench.directory, commits: turn)
-      // Each begins as often as the others: what one leaves behind on the device, the next one pays.
+      // The order rotates, because the deferred disk work of one run slows down the next.
       for place in 0..<3 {
         let i = (round + place) % 3
         let session = [ours, delete, wal][i]
@@ -102,7 +102,6 @@ enum SQLiteBenchmarks {
     let rates = seconds.map { Double(6 * turn) / $0 }
     let p50 = latencies.map { Latencies($0).microseconds(0.5) }
     let p99 = latencies.map { Latencies($0).microseconds(0.99) }
-    // Eight clients.
     let vfs = bench.vfs
     let path = bench.directory + "/wal.db"
     let many = try SQLiteBench.concurrent(8, 2 * turn) { try SQLiteSession(vfs, "/one.db") }
@@ -111,7 +110,7 @@ enum SQLiteBenchmarks {
       try session.execute("PRAGMA synchronous = FULL")
       return session
     }
-    // What four of six plain flushes take on this disk: says what the machine allows.
+    // The latency of four out of six plain flushes is the lower bound on this disk.
     let least = Latencies(limit).microseconds(0.5)
     func one(_ name: String, _ peer: Int, _ target: String) -> Measurement {
       Measurement(
@@ -128,7 +127,7 @@ enum SQLiteBenchmarks {
     ]
   }
 
-  /// Point queries, everything in SQLite's cache or the volume's.
+  /// Measures point queries whose pages are all in the cache of SQLite or of the volume.
   static func readWarm(in directory: String, _ effort: Effort) throws -> [Measurement] {
     let bench = try SQLiteBench(in: directory)
     defer { bench.remove() }
@@ -166,7 +165,7 @@ enum SQLiteBenchmarks {
     }
   }
 
-  /// A million rows in one transaction.
+  /// Measures the insertion of a million rows in one transaction.
   static func bulk(in directory: String, _ effort: Effort) throws -> [Measurement] {
     let rows = effort(1_000_000)
     var bench = try SQLiteBench(in: directory)

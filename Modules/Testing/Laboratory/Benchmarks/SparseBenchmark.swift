@@ -2,12 +2,12 @@ import Borealis
 import BorealisService
 import BorealisSystem
 
-/// A snapshot and a clone of a volume that has some bytes in each extent of a terabyte.
+/// Times a snapshot and a clone of a sparse 1 TiB volume, which has one page in each extent.
 enum SparseBenchmark {
-  /// An object that no file system comes to use.
+  /// An object ID that the file system never reaches.
   private static let object = ObjectID(1 << 50)
 
-  /// SQLite, which also hands out the volume of its writer.
+  /// A wrapper of the SQLite engine that exposes the writer's volume.
   private struct RevealingEngine: ComputeEngine {
     let sqlite = SQLiteEngine()
     let volume = Guarded<Volume?>(nil)
@@ -25,7 +25,7 @@ enum SparseBenchmark {
 
   static func run(gibibytes: Int, in directory: String) async throws -> [Measurement] {
     let (engine, cloneEngine) = (RevealingEngine(), RevealingEngine())
-    // Each page takes its whole room on a node, and so there is one node.
+    // A single copy limits disk usage, because each page takes its full size on a node.
     let cluster = try await Cluster.start(
       ClusterConfiguration("sparse") {
         Storage(.files(at: directory + "/sparse"), replication: .single)
@@ -56,7 +56,7 @@ enum SparseBenchmark {
     }
   }
 
-  /// Writes to the first page of each extent; gives the last of them.
+  /// Writes to the first page of each extent, and returns the last page written.
   private static func fill(_ volume: Volume, gibibytes: Int) throws -> PageID {
     let step = VolumeOptions().extentPages
     let pages = stride(from: 0, to: (gibibytes << 30) / volume.pageSize, by: step).map {

@@ -7,16 +7,16 @@ import BorealisService
 import BorealisSystem
 import Foundation
 
-/// `borealis child accident-child`: a cluster on files, under load, that has an accident or is looked at after one.
+/// `borealis child accident-child`: runs a cluster under load, and injects a fault or verifies the data after one.
 ///
-/// It says each step before it takes it, and waits without a limit. The parent decides when that is a standstill.
+/// It prints each step before starting it, and waits without a timeout. The parent process detects stalls.
 struct AccidentChild: ParsableCommand, Sendable {
   enum Life: String, ExpressibleByArgument, Sendable {
-    /// Makes the cluster, has the accident, and works on until it is killed.
+    /// Creates the cluster, injects the fault, and continues the load until it is killed.
     case first
-    /// Starts the cluster again on a full disk, and works until something hinders it.
+    /// Restarts the cluster on a full disk, and runs until the cluster reports a problem.
     case cramped
-    /// Starts the cluster again, says what it finds, commits, and stops.
+    /// Restarts the cluster, prints the recovered state, commits, and stops.
     case last
   }
 
@@ -26,7 +26,7 @@ struct AccidentChild: ParsableCommand, Sendable {
   @Option var changes: Int
   @Option var lie: String?
 
-  /// Far below the default, so that a few seconds of changes make many versions of a page.
+  /// The value is far below the default, so that a few seconds of changes create many versions of a page.
   static let changesPerVersion = 64
 
   func run() throws {
@@ -53,13 +53,13 @@ struct AccidentChild: ParsableCommand, Sendable {
     case .hotPage: try await heatPage(cluster, load)
     case .lostFiles: try await loseFiles(cluster)
     case .hungServer: try await hangServer(cluster, load)
-    case .fullDisk: break  // The parent fills it before the next life.
+    case .fullDisk: break  // The parent fills the disk before the next start.
     }
     try await load.goesOn("after the fault")
     try await awaitKill(saying: "survived")
   }
 
-  /// Works on until the parent has heard the line and kills this process; not for ever, since the parent may have gone.
+  /// Prints a line and waits for the parent to kill this process, with a timeout in case the parent has exited.
   private func awaitKill(saying line: String) async throws {
     say(line)
     try await Task.sleep(for: .seconds(180))
@@ -86,9 +86,9 @@ struct AccidentChild: ParsableCommand, Sendable {
     return configuration
   }
 
-  // MARK: The accidents
+  // MARK: Faults
 
-  /// Only the open transaction may pay for the changes that it holds back: not a new reader, nor a failover.
+  /// Checks that the records retained for an open transaction slow down neither a new reader nor a failover.
   private func heatPage(_ cluster: Cluster, _ load: AccidentLoad) async throws {
     let report = try await cluster.reader.with(consistency: .eventual).connect()
     try await report.execute("BEGIN")
@@ -121,7 +121,7 @@ struct AccidentChild: ParsableCommand, Sendable {
   private func recordsApplied(_ fleet: StorageFleet) -> [UInt64] {
     fleet.topology.map { fleet.host($0.node)?.statistics.recordsApplied ?? 0 }
   }
-  /// The same, once the nodes have made the versions that were due.
+  /// Returns each node's count of applied records, after the nodes have created all pending page versions.
   private func recordsAppliedAtRest(_ fleet: StorageFleet) async throws -> [UInt64] {
     say("step the storage nodes become idle")
     while true {
@@ -131,7 +131,7 @@ struct AccidentChild: ParsableCommand, Sendable {
     }
   }
 
-  /// With half of the copies gone, the next start succeeds only where spares have taken their place.
+  /// Deletes half of the copies and waits for spares to replace them, without which the next start would fail.
   private func loseFiles(_ cluster: Cluster) async throws {
     let lost = Array(cluster.fleet.topology.prefix(3))
     let places = lost.map { "\(directory)/volume/zone-\($0.zone)/node-\($0.node.value)" }
@@ -143,7 +143,7 @@ struct AccidentChild: ParsableCommand, Sendable {
     }
   }
 
-  /// Tells the parent what the status says first of a node's trouble.
+  /// Reports to the parent the first storage node problem that appears in the status.
   private func awaitTrouble(_ cluster: Cluster) async throws {
     say("step commits exhaust the reserved space, and the status reports it")
     while true {
@@ -156,7 +156,7 @@ struct AccidentChild: ParsableCommand, Sendable {
     }
   }
 
-  /// The server's connections work on while it hangs, but nobody new is let in.
+  /// Suspends the postmaster, which blocks new connections but not existing sessions, and waits for the failover.
   private func hangServer(_ cluster: Cluster, _ load: AccidentLoad) async throws {
     guard let writer = cluster.writer.members.first?.instance else { throw BenchError("the cluster has no writer") }
     let failovers = await cluster.failoverReports.count

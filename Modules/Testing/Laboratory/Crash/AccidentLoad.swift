@@ -1,20 +1,20 @@
 import Borealis
 import Synchronization
 
-/// The clients of an accident, for either engine: each transaction adds a line to a ledger and counts it in one row.
+/// The workload of a fault scenario, in which each transaction adds a ledger row and increments a counter.
 ///
-/// A client repeats a transaction until it is acknowledged, and tells the parent then.
+/// It runs on SQLite and PostgreSQL. A client retries until it gets an acknowledgement, which it reports to the parent.
 final class AccidentLoad: Sendable {
   static let clients = 4
   private let cluster: Cluster
-  /// The last transaction of each client that is known to be there.
+  /// The last transaction of each client that is known to be committed.
   private let last = Mutex([Int](repeating: 0, count: clients))
   private let tasks = Mutex<[Task<Void, Never>]>([])
   private let isPaused = Atomic(false)
 
   init(_ cluster: Cluster) { self.cluster = cluster }
 
-  /// Transactions of all clients that are known to be there.
+  /// The total number of transactions that are known to be committed.
   var count: Int { last.withLock { $0.reduce(0, +) } }
 
   func makeTables() async throws {
@@ -23,7 +23,7 @@ final class AccidentLoad: Sendable {
     try await cluster.writer.execute("INSERT INTO counter VALUES (0)")
   }
 
-  /// Checks the ledger against itself and the counter, and tells the parent how far each client has come.
+  /// Checks that the ledger has no gaps and matches the counter, and prints each client's last transaction.
   func audit() async throws {
     for client in 0..<Self.clients {
       let row = try await cluster.writer.rows(
@@ -43,7 +43,7 @@ final class AccidentLoad: Sendable {
     isPaused.store(false, ordering: .relaxed)
     tasks.withLock { $0 = (0..<Self.clients).map { client in Task { await self.work(client) } } }
   }
-  /// Returns when no transaction is under way any more.
+  /// Stops the clients, and returns when no transaction is in progress.
   func pause() async {
     isPaused.store(true, ordering: .relaxed)
     for task in tasks.withLock({ $0 }) { await task.value }
@@ -69,7 +69,7 @@ final class AccidentLoad: Sendable {
   }
   private func add(_ insert: String) async throws {
     try await cluster.writer.transaction(.write) { session in
-      // An earlier try, of which nobody knows how it has ended, may have added the line.
+      // An earlier attempt with an unknown outcome may already have inserted the row.
       let added = try session.execute(insert, parameters: [])
       try session.execute("UPDATE counter SET n = n + \(added)", parameters: [])
     }

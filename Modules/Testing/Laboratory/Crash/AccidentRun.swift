@@ -1,10 +1,9 @@
 import BorealisDemo
 import Foundation
 
-/// The parent of an accident: it watches a child go through it, kills that child, and has the next one look for all
-/// that was acknowledged.
+/// Runs a fault scenario in a child process, kills it, and verifies all acknowledged commits in a new child.
 struct AccidentRun {
-  /// A child that takes longer for one step stands still: on a quiet machine each takes some seconds at most.
+  /// The time after which a step counts as stalled; on an idle machine, each takes at most a few seconds.
   private static let patience = Duration.seconds(180)
   /// The size of the file system that is filled.
   private static let diskBytes = 256 << 20
@@ -27,7 +26,7 @@ struct AccidentRun {
     options = ["--changes", String(changes)] + (lie.map { ["--lie", $0] } ?? [])
   }
 
-  /// Returns whether nothing was found.
+  /// Runs the scenario, and returns true if no problem was found.
   mutating func run() throws -> Bool {
     let start = ContinuousClock.now
     if accident == .fullDisk { try mountSmallDisk() }
@@ -42,7 +41,7 @@ struct AccidentRun {
     return problems.isEmpty
   }
 
-  /// Runs a child until it says a word, and kills it then; returns that line.
+  /// Runs a child until it prints a line that begins with `word`, then kills it and returns that line.
   @discardableResult private mutating func live(_ life: AccidentChild.Life, until word: String) throws -> String? {
     let child = try ChildOfTool(["accident-child", work, accident.rawValue, life.rawValue] + options)
     defer {
@@ -79,9 +78,9 @@ struct AccidentRun {
 
   // MARK: A full disk
 
-  /// The cluster names the cause: it refuses to start, or works until the room that its logs had reserved is used up.
+  /// Checks that the cluster reports the full disk, either at startup or when its reserved log space is exhausted.
   ///
-  /// It is started twice, since the second start finds that room gone.
+  /// The cluster is started twice, so that the second start has no reserved space left.
   private mutating func startOnFullDisk() throws {
     let ballast = work + "/ballast"
     for _ in 0..<2 where problems.isEmpty {

@@ -4,7 +4,9 @@ import BorealisSystem
 import Foundation
 import Synchronization
 
-/// `borealis child crash-child`: opens, says what it finds, then commits and says what was acknowledged, until killed.
+/// `borealis child crash-child`: recovers a volume, prints its contents, and then commits until it is killed.
+///
+/// It prints each acknowledged commit for the parent to verify.
 struct CrashChild: ParsableCommand {
   @Argument var directory: String
   @Option(help: "Nodes that stay down in this run.") var down: String = ""
@@ -56,7 +58,7 @@ struct CrashChild: ParsableCommand {
     for thread in threads { thread.join() }
   }
 
-  /// Small chunks, so that sealing, coalescing and reuse of the log happen within the harness's short lives.
+  /// A configuration with small log chunks, so that sealing, coalescing and reuse occur before the process is killed.
   static var nodes: StorageNodeConfiguration {
     var nodes = StorageNodeConfiguration()
     nodes.pageSize = CrashWorkload.pageSize
@@ -67,7 +69,7 @@ struct CrashChild: ParsableCommand {
   }
 }
 
-/// One line, in one write: never half of it in the pipe.
+/// Prints a line with a single `write`, so that a kill cannot leave a partial line in the pipe.
 func say(_ line: String) {
   let bytes = Array((line + "\n").utf8)
   _ = bytes.withUnsafeBytes { write(1, $0.baseAddress, $0.count) }

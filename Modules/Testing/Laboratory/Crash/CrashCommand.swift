@@ -38,7 +38,7 @@ struct CrashCommand: ParsableCommand {
     if sql, !accident.isEmpty {
       throw ValidationError("--sql and --accident cannot be combined; specify only one of them")
     }
-    // With fewer, the records that any read applies would count as a fault.
+    // With fewer changes, the records that a normal read applies would exceed the threshold of the hot-page check.
     let least = 32 * AccidentChild.changesPerVersion
     if changes < least { throw ValidationError("--changes must be at least \(least)") }
   }
@@ -65,7 +65,7 @@ struct CrashCommand: ParsableCommand {
     var problems: [String] = []
     for time in 1...(times + 1) {
       let isLast = time == times + 1
-      // Up to two nodes are down from the start, and at times a third one goes while commits are under way.
+      // Up to two nodes are down from the start. If fewer are, another may stop while commits are in progress.
       var nodes = (0..<6).map { $0 }
       for i in stride(from: 5, to: 0, by: -1) { nodes.swapAt(i, generator.index(i + 1)) }
       let down = isLast ? [] : Array(nodes.prefix(generator.index(3)))

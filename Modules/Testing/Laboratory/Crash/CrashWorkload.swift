@@ -1,7 +1,7 @@
 import Borealis
 import Foundation
 
-/// What the crash harness writes: each slot is two pages, in different extents, that always change together.
+/// The data of the crash harness, in which each slot is two pages in different extents that change atomically.
 enum CrashWorkload {
   static let pageSize = 4096
   static let slots = 64
@@ -20,14 +20,14 @@ enum CrashWorkload {
     (PageID(object: ObjectID(1), index: UInt64(slot)), PageID(object: ObjectID(2), index: UInt64(slot) * 3))
   }
 
-  /// A page that says `number` everywhere.
+  /// Returns a page in which every word is derived from `number`, so that a torn page is detectable.
   static func image(_ number: UInt64) -> [UInt8] {
     var bytes = [UInt8](repeating: 0, count: pageSize)
     for at in stride(from: 0, to: bytes.count, by: 8) { bytes.storeInteger(number &+ UInt64(at) &* number, at: at) }
     return bytes
   }
 
-  /// The number that both pages of a slot say; nil with a reason where they are torn or differ.
+  /// Returns the number in both pages of a slot, or a failure if they are torn or differ.
   static func number(in slot: Int, of volume: Volume) throws -> Result<UInt64, BenchError> {
     let (first, second) = pages(of: slot)
     let images = try [first, second].map { page in

@@ -23,7 +23,7 @@ struct SQLCrash {
   private var history = SQLCrashHistory(clients: SQLCrashChild.clients)
   private var problems: [String] = []
   private var counts = Counts()
-  /// Nodes whose disks are gone for good; one at a time that still counts as a member.
+  /// The nodes whose disks were deleted, of which at most one is still a group member.
   private var wiped: [Int] = []
   private var members: [Int] = []
 
@@ -51,7 +51,7 @@ struct SQLCrash {
     try tell(seconds: (ContinuousClock.now - start).seconds)
   }
 
-  /// A node's disk is gone: its zone's spare takes its place in the coming rounds.
+  /// Deletes a node's directory, so that the spare in its zone replaces it in the following rounds.
   private mutating func loseDisk() throws {
     let isSettled = wiped.allSatisfy { !members.contains($0) }
     guard isSettled, let node = (0..<3).map({ $0 * 3 + wiped.count % 3 }).first(where: { members.contains($0) }),
@@ -67,7 +67,7 @@ struct SQLCrash {
     var later: [Int] = []
     var life: UInt64
   }
-  /// At most two copies are away when the volume is opened; then any number may go.
+  /// Chooses the faults of a round; at most two copies are down during recovery, but more may fail afterwards.
   private mutating func draw() -> Trouble {
     var trouble = Trouble(life: generator.below(life * 1000))
     let missing = wiped.count { members.contains($0) }
@@ -84,7 +84,7 @@ struct SQLCrash {
       trouble.later = nodes.filter { $0 % 3 == zone }
     default: break
     }
-    // Time for the spare to take over.
+    // A longer round without other faults lets the repair finish.
     if missing > 0, generator.chance(1, in: 2) {
       trouble.down = []
       trouble.later = []
@@ -117,7 +117,7 @@ struct SQLCrash {
     }
   }
 
-  /// Takes in one line of a child; whether it says that it has opened.
+  /// Processes a line of the child's output, and returns whether it reports that the databases are open.
   private mutating func take(_ line: String, _ time: Int) -> Bool {
     let words = line.split(separator: " ")
     let numbers = words.dropFirst().compactMap { Int64($0) }

@@ -1,9 +1,9 @@
 import Borealis
 import BorealisSQLite
 
-/// What must hold in the two databases of the SQL crash harness at any moment at all.
+/// The invariants of the two databases of the SQL crash harness, which hold in every snapshot.
 enum SQLCrashChecks {
-  /// Each finds rows that must not be there.
+  /// Queries that return rows only if an invariant is violated.
   static let queries: [(name: String, sql: String)] = [
     (
       "a client's transactions have a gap",
@@ -88,7 +88,7 @@ enum SQLCrashChecks {
       (SELECT 1 FROM ledger d WHERE d.kind = 6 AND d.client = l.client AND d.a = l.number)
     """
 
-  /// Everything that is wrong with the two databases; `session` has the second one attached as `other`.
+  /// Returns all violations in the two databases; `session` must have the second one attached as `other`.
   static func problems(_ session: SQLiteSession) throws -> [String] {
     var found: [String] = []
     func look(_ name: String, _ sql: String, isFine: (SQLiteRow) -> Bool = { _ in false }) throws {
@@ -113,7 +113,7 @@ enum SQLCrashChecks {
     return found
   }
 
-  /// The last transaction of each client that the database holds, and the weight of its history.
+  /// Returns each client's last stored transaction, and the checksum (`weight`) of its history.
   static func histories(_ session: SQLiteSession) throws -> [(client: Int, number: Int64, weight: Int64)] {
     let rows = try session.query(
       """

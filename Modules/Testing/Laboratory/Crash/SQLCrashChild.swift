@@ -4,8 +4,9 @@ import BorealisSQLite
 import BorealisSystem
 import Foundation
 
-/// `borealis child sql-crash-child`: opens volume, file system and databases, checks all of them and says what it
-/// finds; then makes transactions and says what was acknowledged, until killed.
+/// `borealis child sql-crash-child`: recovers and checks the volume, its file system and the databases.
+///
+/// It prints the recovered state, and then runs transactions and prints their acknowledgements until it is killed.
 struct SQLCrashChild: ParsableCommand {
   @Argument var directory: String
   @Option(help: "Nodes that stay down in this run.") var down: String = ""
@@ -17,9 +18,9 @@ struct SQLCrashChild: ParsableCommand {
 
   static let clients = 5
   static let spares = 3
-  /// The clients from here on have the second database attached.
+  /// Clients with this index or a higher one attach the second database.
   private static let firstWithOther = 3
-  /// This one uses SQLite's own interface.
+  /// The index of the client that uses SQLite's C API directly.
   private static let plain = 4
 
   func run() throws {
@@ -31,7 +32,7 @@ struct SQLCrashChild: ParsableCommand {
     let isNew = try Volume.isMissing(on: fleet.access)
     let options = SQLCrashChild.volumeOptions
     let volume = isNew ? try Volume.create(on: fleet, options: options) : try Volume.open(on: fleet, options: options)
-    // A new volume may have been left without a file system, and that without a database.
+    // A crash may have left a new volume without a file system, or a file system without the databases.
     let files =
       try VolumeFileSystem.exists(on: volume) ? VolumeFileSystem.mount(volume) : VolumeFileSystem.format(on: volume)
     for problem in try files.check().problems { say("broken file system: \(problem)") }
@@ -50,7 +51,7 @@ struct SQLCrashChild: ParsableCommand {
     try work(volume, vfs, session, fleet, lie)
   }
 
-  /// Both databases are made in one transaction: both are whole, or neither is there.
+  /// Creates both schemas in one transaction, so that a crash leaves both or neither.
   private func makeDatabases(_ session: SQLiteSession) throws {
     let tables = try session.query("SELECT count(*) FROM sqlite_schema")[0][0]
     let others = try session.query("SELECT count(*) FROM other.sqlite_schema")[0][0]
@@ -101,7 +102,7 @@ struct SQLCrashChild: ParsableCommand {
     for thread in threads { thread.join() }
   }
 
-  /// Reads both databases at one moment, again and again: what was seen is durable, and must be there for ever.
+  /// Repeatedly checks a snapshot of both databases, and prints the visible commits, which must survive any crash.
   private static func watch(_ vfs: SQLiteVFS) {
     let name = vfs.isReadOnly ? "a reader" : "the writer"
     do {
@@ -124,7 +125,7 @@ struct SQLCrashChild: ParsableCommand {
 
   // MARK: Settings
 
-  /// Repair within the harness's short lives, so that the process dies in the middle of it too.
+  /// Options with short repair delays, so that some crashes occur during a repair.
   private static var volumeOptions: VolumeOptions {
     var options = VolumeOptions()
     options.extentPages = 64
@@ -138,7 +139,7 @@ struct SQLCrashChild: ParsableCommand {
   }
   static func list(_ text: String) -> [UInt32] { text.split(separator: ",").compactMap { UInt32($0) } }
 
-  /// The nodes that any group counts on, or will.
+  /// Returns the nodes that are current or pending members of any protection group.
   private static func members(_ volume: Volume) -> [UInt32] {
     var found: Set<UInt32> = []
     for configuration in volume.configurations {
@@ -151,7 +152,7 @@ struct SQLCrashChild: ParsableCommand {
     try session.execute(preparation(hasOther: hasOther))
     return session
   }
-  /// A small cache, so that large transactions spill.
+  /// Returns the setup statements of a connection, whose cache is small so that large transactions spill.
   private static func preparation(hasOther: Bool) -> String {
     "PRAGMA foreign_keys = ON; PRAGMA cache_size = 40" + (hasOther ? "; ATTACH '/other.db' AS other" : "")
   }

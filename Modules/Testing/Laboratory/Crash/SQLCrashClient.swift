@@ -2,25 +2,25 @@ import Borealis
 import BorealisSQLite
 import CBorealisSQLite
 
-/// What the harness can do wrong on purpose, to show that it would be seen.
+/// A bug that can be planted to prove that the harness detects it.
 enum SQLCrashLie: String, CaseIterable {
-  /// Says that a transaction is committed before it commits it.
+  /// The client reports a transaction as acknowledged before it commits.
   case early
-  /// Makes two transactions of what must be one.
+  /// The client splits one transaction into two.
   case half
   /// The storage nodes acknowledge records before they are on disk.
   case nodes
 }
 
-/// A connection as the harness uses it: statements as text.
+/// A connection on which the harness runs SQL text.
 protocol SQLCrashConnection {
-  /// Runs statements; rows are thrown away.
+  /// Runs statements and discards their rows.
   func run(_ sql: String) throws(SQLiteError)
 }
 extension SQLiteSession: SQLCrashConnection {
   func run(_ sql: String) throws(SQLiteError) { try execute(sql) }
 }
-/// SQLite's C interface, as a program uses it that knows nothing of volumes.
+/// A connection that uses only SQLite's C API, as an unmodified application does.
 struct PlainConnection: SQLCrashConnection {
   private let handle: OpaquePointer
 
@@ -40,7 +40,7 @@ struct PlainConnection: SQLCrashConnection {
   }
 }
 
-/// A client that makes transactions until its process is killed.
+/// A client that runs random transactions until its process is killed.
 struct SQLCrashClient {
   let id: Int
   let connection: any SQLCrashConnection
@@ -50,11 +50,11 @@ struct SQLCrashClient {
   var chance: DeterministicGenerator
   var next: Int64
   var folded: Int64
-  /// What it has made and not deleted.
+  /// The batches that this client has created and not deleted.
   var batches: [Int64]
   var tables: [Int64]
 
-  /// Makes transactions for ever; throws what is no reason to try again.
+  /// Runs transactions until an error occurs that is not retryable.
   mutating func work() throws(SQLiteError) {
     while true {
       if chance.chance(1, in: 150) { try maintain() }
@@ -75,7 +75,7 @@ struct SQLCrashClient {
     }
   }
   private func make(_ transaction: SQLCrashTransaction, _ statements: [String]) throws(SQLiteError) {
-    // BEGIN alone reads first and may find later that another one was faster.
+    // A deferred transaction reads first, and so may conflict with another writer later.
     try connection.run(transaction.number % 3 == 0 ? "BEGIN" : "BEGIN IMMEDIATE")
     for (i, statement) in statements.enumerated() {
       if i == 1, lie == .half, transaction.number % 4 == 0 { try connection.run("COMMIT; BEGIN IMMEDIATE") }
@@ -84,7 +84,7 @@ struct SQLCrashClient {
     if lie == .early { say("acked \(id) \(transaction.number)") }
     try connection.run("COMMIT")
   }
-  /// What changes no row and rewrites much.
+  /// Runs a maintenance statement, which can rewrite many pages but changes no row.
   private mutating func maintain() throws(SQLiteError) {
     let choices = ["VACUUM main", "REINDEX", "ANALYZE main", "PRAGMA optimize"] + (hasOther ? ["VACUUM other"] : [])
     do throws(SQLiteError) { try connection.run(choices[chance.index(choices.count)]) } catch {

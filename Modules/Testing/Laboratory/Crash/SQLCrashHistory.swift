@@ -1,23 +1,23 @@
-/// What the parent of the SQL crash harness knows of each client: what was begun, and what was acknowledged.
+/// The parent's record of the transactions that each client of the SQL crash harness has begun and committed.
 ///
-/// A client does one transaction after the other, so of each at most one is in doubt.
+/// A client's transactions are sequential, so at most one is in doubt. The methods return a violation, or nil.
 struct SQLCrashHistory {
   private struct Client {
-    /// The last transaction that must be there, and the weight of all up to it.
+    /// The last transaction that must be durable; `weight` is the checksum of the history up to it.
     var settled: Int64 = 0
     var weight: Int64 = 0
-    /// The one that was begun after it.
+    /// The next transaction, if it has begun.
     var begun: SQLCrashTransaction?
   }
   private var clients: [Client]
-  /// Transactions that were acknowledged, and that were in doubt: found afterwards, or gone.
+  /// The number of acknowledged transactions; the next two count in-doubt transactions by their outcome.
   private(set) var acknowledged = 0
   private(set) var foundInDoubt = 0
   private(set) var goneInDoubt = 0
 
   init(clients: Int) { self.clients = Array(repeating: Client(), count: clients) }
 
-  /// A client begins a transaction, perhaps once more after it was refused.
+  /// Records the start of a transaction, which may be a retry.
   mutating func begins(_ transaction: SQLCrashTransaction) -> String? {
     let expected = clients[transaction.client].settled + 1
     guard transaction.number == expected else {
@@ -26,7 +26,7 @@ struct SQLCrashHistory {
     clients[transaction.client].begun = transaction
     return nil
   }
-  /// A client was told that it is committed, or somebody has read it: from now on it must be there.
+  /// Records that a transaction was acknowledged or was visible to a query, after which it must never be lost.
   mutating func acknowledges(client: Int, number: Int64) -> String? {
     guard clients[client].settled < number else { return nil }
     guard let begun = clients[client].begun, begun.number == number else {
@@ -36,7 +36,7 @@ struct SQLCrashHistory {
     acknowledged += 1
     return nil
   }
-  /// After a crash the database holds the transactions of a client up to `number`, with this weight.
+  /// Checks the last transaction and the history checksum that were recovered for a client after a crash.
   mutating func finds(client: Int, number: Int64, weight: Int64) -> String? {
     defer { clients[client].begun = nil }
     let known = clients[client]

@@ -1,12 +1,12 @@
 import Borealis
 import BorealisSQLite
 
-/// One numbered transaction of a client of the SQL crash harness: what it does is told beforehand, in one line.
+/// One numbered transaction of the SQL crash harness, which the client prints as one line before running it.
 ///
-/// The database keeps the same line in its table `ledger`, written by the transaction itself; everything else in the
-/// database can be computed from the ledger, and that is how half a transaction would be seen.
+/// The transaction inserts the same values into the table `ledger`. All other contents of the database can be computed
+/// from the ledger, which makes a partial transaction detectable.
 struct SQLCrashTransaction: Equatable {
-  /// What a transaction does; the raw value stands in the ledger.
+  /// The operation of a transaction, whose raw value is stored in the ledger.
   enum Kind: Int64, CaseIterable {
     /// `amount` goes from account `a` to account `b`.
     case transfer = 0
@@ -18,11 +18,11 @@ struct SQLCrashTransaction: Equatable {
     case addLargeBatch = 3
     /// `amount` goes from account `a` of one database to account `b` of the other.
     case transferAcross = 4
-    /// Makes a table with an index and `a` rows.
+    /// Creates a table with an index and `a` rows.
     case createTable = 5
     /// Drops the table that transaction `a` made.
     case dropTable = 6
-    /// Writes the effects of all transactions up to `a` into the accounts, and deletes everything else of them.
+    /// Adds the effects of the client's transactions up to `a` to the base balances, and deletes their other data.
     case fold = 7
     /// Rewrites all items of batch `a`.
     case rewriteBatch = 8
@@ -34,12 +34,12 @@ struct SQLCrashTransaction: Equatable {
   var b: Int64 = 0
   var amount: Int64 = 0
 
-  /// What the harness adds up to compare whole histories.
+  /// This transaction's contribution to the checksum of its client's history.
   var weight: Int64 { number % 1000 * (kind.rawValue + 3 * a + 5 * b + 7 * amount) }
   /// `weight` as SQL, over the ledger.
   static let weightSQL = "(number % 1000 * (kind + 3 * a + 5 * b + 7 * amount))"
 
-  /// The words of a line.
+  /// The text that the child prints for the parent.
   var line: String { "\(client) \(number) \(kind.rawValue) \(a) \(b) \(amount)" }
 
   init(client: Int, number: Int64, kind: Kind, a: Int64 = 0, b: Int64 = 0, amount: Int64 = 0) {
@@ -50,7 +50,7 @@ struct SQLCrashTransaction: Equatable {
     self.b = b
     self.amount = amount
   }
-  /// Reads a line's words; nil where they are none.
+  /// Parses the words of `line`, or returns nil if they are malformed.
   init?(_ words: some Collection<Substring>) {
     let values = words.compactMap { Int64($0) }
     guard words.count == 6, values.count == 6, let kind = Kind(rawValue: values[2]) else { return nil }
@@ -83,7 +83,7 @@ struct SQLCrashTransaction: Equatable {
     WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 39)
       INSERT INTO other.accounts SELECT i, 1000, 1000 FROM n;
     """
-  /// The body of an item: what is in its other columns, so that no byte of it can be of another moment.
+  /// The expression for an item's body, which is derived from its other columns so that stale bytes are detectable.
   static let bodySQL =
     "replace(hex(zeroblob(8 + (part * 7 + number) % 9)), '00', client || '.' || number || '.' || part || '.' || generation || ';')"
 
@@ -103,9 +103,9 @@ struct SQLCrashTransaction: Equatable {
       """,
     ]
   }
-  /// The statements between BEGIN and COMMIT.
+  /// Returns the statements between BEGIN and COMMIT.
   ///
-  /// `tables` are those that the client has made and not dropped, for a fold.
+  /// `tables` lists the client's existing tables, which a `fold` transaction drops.
   func statements(tables: [Int64], hasOther: Bool) -> [String] {
     switch kind {
     case .transfer:

@@ -1,7 +1,7 @@
 import ArgumentParser
 import BorealisDemo
 
-/// `borealis demo`: a cluster on files, under load, through all that it is made for.
+/// `borealis demo`: runs a cluster on files under load, and injects failures.
 struct DemoCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "demo",

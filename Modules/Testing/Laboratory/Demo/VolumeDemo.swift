@@ -3,7 +3,7 @@ import Borealis
 import BorealisDemo
 import Foundation
 
-/// `borealis demo-volume`: a volume of six nodes on files, under load, through the loss of a zone and more.
+/// `borealis demo-volume`: runs a six-node volume under load, and fails a zone, another node and the writer.
 struct VolumeDemoCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "demo-volume",

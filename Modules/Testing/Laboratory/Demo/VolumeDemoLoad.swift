@@ -8,7 +8,7 @@ final class VolumeDemoLoad: Sendable {
   private static let pages: UInt64 = 256
   private struct State {
     var volume: Volume
-    var acknowledged: [UInt64]  // highest acknowledged number of each client's pages
+    var acknowledged: [UInt64]  // The highest acknowledged number in each page of each client.
     var latencies: [UInt64] = []
   }
   private let state: Mutex<State>
@@ -36,17 +36,17 @@ final class VolumeDemoLoad: Sendable {
     }
   }
 
-  /// Clients go on with another writer; a commit whose fate is unknown is made again.
+  /// Switches the clients to a new writer, on which they retry any commit with an unknown outcome.
   func moveTo(_ volume: Volume) { state.withLock { $0.volume = volume } }
 
-  /// Ends the clients.
+  /// Stops the clients and waits for their threads.
   func stop() {
     isRunning.store(false, ordering: .releasing)
     for thread in threads.withLock({ $0 }) { thread.join() }
     threads.withLock { $0 = [] }
   }
 
-  /// How many acknowledged pages do not show what was acknowledged.
+  /// Returns the number of pages that are older than their last acknowledged commit.
   func verify(on volume: Volume) throws -> Int {
     var missing = 0
     var buffer = [UInt8](repeating: 0, count: volume.metadata.pageSize)
@@ -78,7 +78,7 @@ final class VolumeDemoLoad: Sendable {
         do throws(VolumeError) {
           try volume.waitUntilDurable(try volume.write { $0.write(VolumeDemoLoad.page(client, index), at: 0, bytes) })
         } catch {
-          // Fenced: the load is about to be moved to the new writer.
+          // The writer is fenced, and the load is about to be moved to the new one.
           _ = ThreadSignal().wait(milliseconds: 5)
           continue
         }

@@ -1,9 +1,9 @@
 import Borealis
 import Foundation
 
-/// The live picture: copies by zone with their SCL, the writer's LSNs and epochs, commits a second as a curve.
+/// Displays each copy's SCL by zone, the writer's VDL and epoch, and a chart of the commit rate.
 ///
-/// On a terminal it is drawn over itself; elsewhere (a log, CI) each act leaves its last picture.
+/// On a terminal, each frame replaces the previous one. Otherwise, only the last frame of each stage is printed.
 final class VolumeDemoScreen {
   private let fleet: StorageFleet
   private let load: VolumeDemoLoad
@@ -35,7 +35,7 @@ final class VolumeDemoScreen {
 
   func close() { drawn = 0 }
 
-  /// A row for each act.
+  /// The throughput and p99 latency of each stage, one per line.
   var summary: String {
     slowest.map { title, rate, p99 in note("  %6.0f commits/s, p99 %7.0f us   ", rate, p99) + title }.joined(
       separator: "\n")

@@ -19,14 +19,14 @@ final class CampaignProgress: Sendable {
   private let isTerminal = isatty(2) == 1
   private let onFailure: @Sendable (_ report: SimulationReport, _ number: Int) -> Void
 
-  /// Makes one for `total` seeds (nil: as many as time allows); `onFailure` is called for one failed run at a time.
+  /// Creates a reporter for `total` seeds, or nil for a timed campaign; calls of `onFailure` are serialized.
   init(total: UInt64?, onFailure: @escaping @Sendable (_ report: SimulationReport, _ number: Int) -> Void) {
     self.total = total
     self.onFailure = onFailure
     state = Mutex(State(reportedAt: start))
   }
 
-  /// A run has ended: from any thread.
+  /// Records a finished run, and may be called from any thread.
   func add(_ report: SimulationReport) {
     state.withLock { state in
       state.reports.append(report)

@@ -3,7 +3,7 @@ import BorealisService
 import BorealisSystem
 import Foundation
 
-/// A PostgreSQL cluster under load, of which one part after the other is broken.
+/// Injects a sequence of random faults into a PostgreSQL cluster under load, and verifies all acknowledged commits.
 struct Soak: Sendable {
   struct Settings: Sendable {
     var minutes: Double
@@ -12,14 +12,14 @@ struct Soak: Sendable {
     var seed: UInt64
   }
   private static let readers = 2
-  /// What `borealis up` starts by itself; its caches are soon full, and memory has to be flat from then on.
+  /// A small instance class, whose caches fill quickly; memory usage must stay constant after that.
   static let size = InstanceClass.localSmall
-  /// Bytes that a node's log may take, a quarter of the default.
+  /// The maximum size of a node's log in bytes, which is a quarter of the default.
   ///
-  /// Under load nodes fold their logs once these are half full. By default that takes most of an hour, and whether the
-  /// disk grows for ever could not be told sooner.
+  /// Under load, a node coalesces its log when it is half full. With the default size that takes most of an hour, and
+  /// unbounded growth of disk usage could not be detected sooner.
   static let logLimit: UInt64 = 256 << 20
-  /// Between two looks at the cluster.
+  /// The interval between samples of throughput, memory and disk usage.
   private static let sampleSeconds = 5.0
 
   private let settings: Settings
@@ -29,11 +29,11 @@ struct Soak: Sendable {
   private let interruption: Interruption
   private var cluster: Cluster { bench.cluster }
 
-  /// Runs it; the cluster's files are gone afterwards.
+  /// Runs the soak test, and removes the cluster's files afterwards.
   static func run(_ settings: Settings, in directory: String, interruption: Interruption) async throws -> SoakResult {
     var nodes = Storage.defaultNodes
     nodes.logLimit = logLimit
-    // A spare for each zone: what is gone for long is replaced.
+    // Each zone has a spare, which replaces a node after a long outage.
     return try await BenchCluster.with(
       interruption, in: directory, spares: 3, readers: readers, size: size, nodes: nodes
     ) { bench in
@@ -53,7 +53,7 @@ struct Soak: Sendable {
     let sampling = Task { await sample(since: begin) }
     var problems: [String] = []
     do { try await breakThings(since: begin, &result.faults) } catch { problems.append("\(error)") }
-    // The last look is at a cluster that works.
+    // Sampling stops before the load does, so that the last sample shows a cluster under load.
     sampling.cancel()
     result.samples = await sampling.value
     load.stop()
@@ -102,7 +102,7 @@ struct Soak: Sendable {
       }
     }
   }
-  /// Waits until there were so many failovers, all instances work, and each client commits.
+  /// Waits until the failover count reaches `failovers`, all instances are available, and each client commits.
   private func settle(_ what: String, failovers: Int = 0) async throws {
     let deadline = ContinuousClock.now + .seconds(180)
     var before = load.counts
@@ -138,7 +138,7 @@ struct Soak: Sendable {
   }
 }
 
-/// Bytes that the nodes' files below a directory take on their disk, and those of their logs among them.
+/// Returns the disk space of all files below a directory, and that of the log files alone.
 private func allocatedBytes(in directory: String) -> (all: UInt64, logs: UInt64) {
   var sum: (all: UInt64, logs: UInt64) = (0, 0)
   for path in (try? FileManager.default.subpathsOfDirectory(atPath: directory)) ?? [] {

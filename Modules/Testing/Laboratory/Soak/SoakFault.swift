@@ -1,7 +1,7 @@
 import Borealis
 import Foundation
 
-/// What is done to a cluster while it works.
+/// A fault or reconfiguration that the soak test applies to a running cluster.
 enum SoakFault: String, CaseIterable, Sendable {
   case killWriter = "the writer is killed"
   case isolateWriter = "the writer is unreachable but still running"
@@ -17,7 +17,7 @@ enum SoakFault: String, CaseIterable, Sendable {
 
   /// Whether a failover has to follow.
   var endsWriter: Bool { [.killWriter, .isolateWriter, .hangWriter, .stopNodeAndWriter].contains(self) }
-  /// How often it happens, beside the others.
+  /// The relative frequency of this fault.
   private var weight: Int {
     switch self {
     case .killWriter, .stopNode: 3
@@ -25,7 +25,7 @@ enum SoakFault: String, CaseIterable, Sendable {
     default: 1
     }
   }
-  /// The next one, by chance; readers come and go between one and four.
+  /// Chooses a random fault, keeping the number of readers between one and four.
   static func next(readers: Int, _ random: inout DeterministicGenerator) -> SoakFault {
     let bag = allCases.flatMap { Array(repeating: $0, count: $0.weight) }
     while true {
@@ -35,7 +35,7 @@ enum SoakFault: String, CaseIterable, Sendable {
     }
   }
 
-  /// Does it, and undoes what does not mend itself.
+  /// Injects the fault, and then restarts any storage node or zone that it has stopped.
   func happen(to cluster: Cluster, _ random: inout DeterministicGenerator) async throws {
     let chaos = cluster.chaos
     let readers = cluster.reader.members.filter { $0.role == .reader }.map(\.instance)

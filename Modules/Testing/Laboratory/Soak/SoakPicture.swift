@@ -1,10 +1,10 @@
 import Foundation
 
-// The report's picture: one panel above the other, time to the right, a thin line for each fault.
+// The report's chart has one panel per metric, with a horizontal time axis and a vertical line for each fault.
 extension SoakResult {
   private static let (left, width, height, gap) = (70.0, 860.0, 110.0, 34.0)
 
-  /// As SVG.
+  /// The chart as SVG.
   var picture: String {
     let end = max(samples.last?.at ?? 1, 1)
     func x(_ at: Double) -> Double { Self.left + at / end * Self.width }

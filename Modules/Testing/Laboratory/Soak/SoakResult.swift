@@ -1,10 +1,12 @@
 import Borealis
 import Foundation
 
-/// What a soak has seen, and its report.
+/// The measurements of a soak test, and the report that is generated from them.
 struct SoakResult: Sendable {
-  /// The cluster at one moment, in MiB: memory of this process (nodes, mounts, clients), that of PostgreSQL's servers,
-  /// and disk of all nodes, and of their logs alone.
+  /// The throughput and resource usage at one time, with sizes in MiB.
+  ///
+  /// `memory` covers this process (nodes, mounts and clients), and `servers` the memory of PostgreSQL. `disk` covers
+  /// all files of the nodes, and `logs` only their logs.
   struct Sample: Sendable {
     var at: Double
     var rate: Double
@@ -13,7 +15,7 @@ struct SoakResult: Sendable {
     var disk: Double
     var logs: Double
   }
-  /// Something that was broken, and the longest time that a client was without an acknowledgement, in milliseconds.
+  /// An injected fault, and the longest time that a client then waited for an acknowledgement, in milliseconds.
   struct Fault: Sendable {
     var at: Double
     var kind: SoakFault
@@ -27,18 +29,18 @@ struct SoakResult: Sendable {
   var totals = TransferLoad.Totals()
   var problems: [String] = []
 
-  /// Growth that a run may show from its second quarter to its last: what is flat moves up and down, too.
+  /// The permitted growth from the second quarter of a run to the last, which allows for normal fluctuation.
   private static let growthMax = 1.25
-  /// The median of a quarter, 0 to 3.
+  /// Returns the median in one quarter of the run; quarters are numbered from 0 to 3.
   private func median(_ quarter: Int, _ value: (Sample) -> Double) -> Double {
     let part = samples[(samples.count * quarter / 4)..<(samples.count * (quarter + 1) / 4)].map(value).sorted()
     return part.isEmpty ? 0 : part[part.count / 2]
   }
-  /// Whether the system told the servers' memory: a process without CAP_SYS_PTRACE does not see that of another user's.
+  /// Whether the servers' memory could be read, which requires `CAP_SYS_PTRACE` if they run as another user.
   var knowsServers: Bool { samples.contains { $0.servers > 0 } }
-  /// What has grown that should not; only a run of ten minutes and more can tell.
+  /// Descriptions of excessive growth in memory or disk usage, which is checked in runs of at least ten minutes.
   ///
-  /// Not the memory of the servers, of which there are two to five.
+  /// The memory of the servers is not checked, because their number varies from two to five.
   var growth: [String] {
     guard let last = samples.last, last.at >= 600 else { return [] }
     return [("memory", { $0.memory }), ("disk", { $0.disk })].compactMap { (name, value: (Sample) -> Double) in

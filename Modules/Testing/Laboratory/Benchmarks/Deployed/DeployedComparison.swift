@@ -9,11 +9,11 @@ struct DeployedComparison: Sendable {
   /// One deployment.
   struct Side: Sendable {
     let name: String
-    /// Whether the others are compared with it.
+    /// Whether this deployment is a baseline for the others.
     let isPeer: Bool
     /// Does the work, and returns its rate and the number of operations.
     let run: @Sendable () async throws -> (rate: Double, count: Double)
-    /// Completes what the deployment has deferred, so that the next turn does not pay for it.
+    /// Completes the deployment's deferred work, so that it does not slow down the next run.
     let finish: @Sendable () async throws -> Void
   }
   /// The result of one side in one round.

@@ -56,7 +56,7 @@ struct BenchFleetCommand: ParsableCommand {
     try common.run(commits + [read] + losses)
   }
 
-  /// What is missing for machines with hosts of an engine; nil where nothing is.
+  /// Returns the missing prerequisite for a multi-host deployment of an engine, or nil if there is none.
   private static func lack(for engine: String) -> String? {
     #if Etcd
       if FleetProcess.installed("etcd") == nil { return "etcd is not installed" }
@@ -67,7 +67,7 @@ struct BenchFleetCommand: ParsableCommand {
   }
 }
 
-/// The peer of `borealis node`: it only receives, writes, flushes and answers, until it is killed.
+/// The baseline for `borealis node`, which only receives, writes, flushes and replies until it is killed.
 struct FleetPeer: ParsableCommand {
   @Argument var file: String
   @Option var copies: Int32

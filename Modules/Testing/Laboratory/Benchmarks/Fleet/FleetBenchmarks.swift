@@ -4,9 +4,9 @@ import BorealisSystem
 import CBorealisBench
 import Foundation
 
-/// A volume on processes of `borealis node`, without and with TLS, in turn with processes that do the least.
+/// Compares a volume on `borealis node` processes, with and without TLS, with minimal baseline servers.
 enum FleetBenchmarks {
-  /// Those with six processes have no ending, and those with three, of two copies each, `-paired`.
+  /// Returns the result names, which end in `-paired` for three processes with two copies each.
   static func commitNames(processes: Int) -> [String] {
     ["fleet-commit-1", "fleet-commit-1-tls", "fleet-commit-32"].map { $0 + (processes == 6 ? "" : "-paired") }
   }
@@ -19,7 +19,7 @@ enum FleetBenchmarks {
     let (plain, secure) = (try bench.volume(isEncrypted: false), try bench.volume(isEncrypted: true))
     let peers = try bench.peers()
     for volume in [plain, secure] { _ = try CommitBenchmark.clients(4, commits: effort(200), of: volume, seed: 7) }
-    // Short turns, so that all see the same weather.
+    // Short alternating runs make changes in machine speed affect all configurations equally.
     let commits = effort(250, least: 10)
     var (limit, ours, encrypted, many) = ([UInt64](), [UInt64](), [UInt64](), [UInt64]())
     for round in 0..<effort(16) {
@@ -64,7 +64,7 @@ enum FleetBenchmarks {
       limit += try bench.ask(Array(peer), needed: 1, isRead: true, requests: reads)
       for (i, volume) in volumes.enumerated() {
         for _ in 0..<reads {
-          // Long steps go through all pages, and no page is read ahead for them.
+          // A large stride visits all pages without triggering read-ahead.
           next = (next + 1237) % pages
           let (misses, start) = (volume.statistics.cacheMisses, SystemClock.now)
           try buffer.withUnsafeMutableBytes { _ = try volume.read(PageID(object: ObjectID(1), index: next), into: $0) }
@@ -110,12 +110,12 @@ private final class FleetBench {
     Files.removeAll(directory)
   }
 
-  /// Starts the processes of six copies; where they listen.
+  /// Starts the processes for six copies, and returns their addresses.
   private func start(_ arguments: (Int) -> [String]) throws -> [String] {
     for i in 0..<count { processes.append(try FleetProcess(arguments(i))) }
     return try processes.suffix(count).map { try $0.address(interruption) }
   }
-  /// Makes a volume on storage nodes of its own.
+  /// Creates a volume on new storage node processes.
   func volume(isEncrypted: Bool, _ options: VolumeOptions = VolumeOptions()) throws -> Volume {
     let (place, bundle) = ("\(directory)/volume-\(fleets.count)", directory + "/bundle.pem")
     if isEncrypted {
@@ -132,12 +132,12 @@ private final class FleetBench {
     volumes.append(volume)
     return volume
   }
-  /// Starts the peers; their ports.
+  /// Starts the baseline servers, and returns their ports.
   func peers() throws -> [UInt16] {
     try start { ["child", "fleet-peer", "\(directory)/peer-\($0)", "--copies", "\(6 / count)"] }
       .map { try TCPAddress($0).port }
   }
-  /// Latencies of requests to peers, in nanoseconds.
+  /// Sends requests to the baseline servers, and returns the latencies in nanoseconds.
   func ask(_ ports: [UInt16], needed: Int, isRead: Bool = false, requests: Int) throws -> [UInt64] {
     var nanoseconds = [UInt64](repeating: 0, count: requests)
     let result = borealis_network_limit(

@@ -1,13 +1,13 @@
 import BorealisSystem
 import Foundation
 
-/// A process of a cluster that is measured; it dies with this one.
+/// A child process of a benchmark, which is killed when its parent exits.
 final class FleetProcess: Sendable {
   private static let linesKept = 12
 
   private let name: String
   private let child: ChildProcess
-  /// Its last lines, and the address that it has said it listens on.
+  /// The most recent output lines, and the listening address that the process has printed.
   private let told = Guarded<(lines: [String], address: String?)>(([], nil))
 
   /// Starts a `borealis` command, or another program if `path` is given.
@@ -27,19 +27,19 @@ final class FleetProcess: Sendable {
       }
     }
   }
-  /// The path of a program that the PATH has.
+  /// Returns the path of a program in `PATH`, or nil if it is not installed.
   static func installed(_ name: String) -> String? {
     (ProcessInfo.processInfo.environment["PATH"] ?? "").split(separator: ":").map { "\($0)/\(name)" }
       .first(where: Files.isExecutable)
   }
 
-  /// Its name and its last lines, for an error.
+  /// The name and the most recent output of the process, for error messages.
   var lastWords: String {
     "the last output of `\(name)` was:" + told.withLock { $0.lines }.map { "\n  " + $0 }.joined()
   }
-  /// Throws where it has ended.
+  /// Throws if the process has exited.
   func check() throws { if let ending = child.ending { throw BenchError("\(ending); \(lastWords)") } }
-  /// Waits until it says where it listens.
+  /// Waits until the process prints its listening address, and returns that address.
   func address(_ interruption: Interruption) throws -> String {
     try interruption.wait(for: "`\(name)` listens") {
       try check()
@@ -47,15 +47,15 @@ final class FleetProcess: Sendable {
     }
   }
 
-  /// Lets it stand still, which those who talk to it are not told.
+  /// Suspends the process, whose connections stay open, so that its peers receive no error.
   func freeze() { child.signal(SIGSTOP) }
-  /// The same for all that it has started; it is frozen already, and so reaps none of them.
+  /// Suspends all descendants; the process must already be suspended, so that it reaps none of them.
   func freezeDescendants() {
     _ = child.whileThere { for pid in ProcessTree.descendants(of: $0) { _ = ProcessTree.signal(pid, SIGSTOP) } }
   }
-  /// Asks it to end in good order.
+  /// Requests a graceful shutdown.
   func terminate() { child.signal(SIGTERM) }
-  /// Ends it and all that it has started, as kill -9 does, unless it has ended by itself within so many milliseconds.
+  /// Sends SIGKILL to the process and its descendants, unless it exits within `milliseconds`.
   func kill(after milliseconds: UInt64 = 0) {
     guard child.waitForEnd(milliseconds: milliseconds) == nil else { return }
     _ = child.whileThere(ProcessTree.kill)
@@ -78,7 +78,7 @@ extension Interruption {
     }
     return written
   }
-  /// Blocks until `find` gives something, for two minutes at most.
+  /// Polls `find` until it returns a value, and throws after two minutes.
   func wait<T>(for what: String, everyMilliseconds pause: UInt32 = 10, _ find: () throws -> T?) throws -> T {
     let deadline = ContinuousClock.now + .seconds(120)
     while true {

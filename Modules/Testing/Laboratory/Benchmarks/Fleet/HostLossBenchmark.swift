@@ -4,13 +4,12 @@ import BorealisService
 import BorealisSystem
 import Foundation
 
-/// The writer's machine is lost without a word, again and again: how long the clients of the others are without a
-/// commit.
+/// Repeatedly freezes the writer's machine, and measures how long clients of the other machines cannot commit.
 struct HostLossBenchmark {
   let engine: String
   let targetSeconds: Int
   let runs: Int
-  /// The longest load before a loss.
+  /// The maximum duration of the load before a failure.
   let loadMilliseconds: UInt64
   let interruption: Interruption
 
@@ -35,7 +34,7 @@ struct HostLossBenchmark {
       writer = try machines.waitUntilWhole()
       let lostAt = SystemClock.now
       machines.freeze(writer)
-      // An answer that was on its way already does not count.
+      // A reply that was already in flight does not count as recovery.
       let back = try machines.wait(for: "the clients of the other hosts commit") { [now = ledger.mark()] in
         ledger.back(since: now, without: writer)
       }
@@ -55,7 +54,8 @@ struct HostLossBenchmark {
   }
 }
 
-/// Three machines on the loopback, each with a node, a host, a control and a member of etcd.
+/// Emulates three machines on the loopback interface, each with a storage node, a host, a failover controller and an
+/// etcd member.
 private final class ThreeMachines {
   private enum Port: Int, CaseIterable { case node, host, etcd, etcdPeer }
 
@@ -68,9 +68,9 @@ private final class ThreeMachines {
 
   init(engine: String, in directory: String, _ interruption: Interruption) throws {
     (self.engine, self.directory, self.interruption) = (engine, directory, interruption)
-    // Servers of another user have to get through.
+    // Database servers that run as another user must be able to traverse the directory.
     try Files.makeDirectory(directory, mode: 0o711)
-    // The system gives higher ports to whoever dials, also while their machine is down.
+    // Higher ports are ephemeral, so an outgoing connection could take one while its emulated machine is down.
     let free = (20_000..<UInt16(30_000)).shuffled().lazy.filter { ListeningAddress.isFree("127.0.0.1", $0) }
     for port in free {
       ports.append(port)
@@ -86,7 +86,7 @@ private final class ThreeMachines {
   func start(_ i: Int) throws {
     let (name, client, peer) = ("m\(i + 1)", "http://" + address(.etcd, i), "http://" + address(.etcdPeer, i))
     let members = (0..<3).map { "m\($0 + 1)=http://" + address(.etcdPeer, $0) }.joined(separator: ",")
-    // etcd 3.4 starts on such processors only where it is told to.
+    // etcd 3.4 starts on arm64 only if this variable is set.
     #if arch(arm64)
       let environment = ["ETCD_UNSUPPORTED_ARCH=arm64"]
     #else
@@ -108,7 +108,7 @@ private final class ThreeMachines {
     for process in processes[machine] { process.freeze() }
     processes[machine].first?.freezeDescendants()
   }
-  /// Ends a machine as a loss of power does, after which it has no mounts.
+  /// Emulates a power failure by killing the processes of a machine and removing its mounts.
   func kill(_ machine: Int) {
     for process in processes[machine] { process.kill() }
     processes[machine] = []
@@ -129,7 +129,7 @@ private final class ThreeMachines {
     Files.removeAll(directory)
   }
 
-  /// Blocks until `find` gives something; it fails with what the hosts have said.
+  /// Polls `find` until it returns a value, and adds the recent output of the hosts to a failure.
   func wait<T>(for what: String, everyMilliseconds pause: UInt32 = 10, _ find: () -> T?) throws -> T {
     do {
       return try interruption.wait(for: what, everyMilliseconds: pause) {
@@ -140,7 +140,7 @@ private final class ThreeMachines {
       throw BenchError(([error.description] + processes.compactMap(\.first?.lastWords)).joined(separator: "\n"))
     }
   }
-  /// Blocks until all nodes are up and each host has an instance that takes connections; the writer's machine.
+  /// Waits until all nodes run and each host has an available instance, and returns the writer's machine.
   func waitUntilWhole() throws -> Int {
     try wait(for: "all hosts and nodes are up", everyMilliseconds: 100) {
       var found: ClusterStatus?
@@ -156,13 +156,13 @@ private final class ThreeMachines {
   }
 }
 
-/// Clients of each host that insert rows one by one through its writer endpoint, and note what they were told.
+/// Clients that insert single rows through each host's writer endpoint, and record the outcomes.
 private final class Ledger: Sendable {
   private struct Book: Sendable {
-    /// The last mark that a statement began after and was acknowledged, and when that happened first.
+    /// The latest mark after which a statement began and was acknowledged, and the first such acknowledgement's time.
     var back: (mark: Int, at: Instant)?
     var acknowledged: [Int64] = []
-    /// Rows of which the client was told that they were not committed.
+    /// The rows that were reported as not committed.
     var refused: [Int64] = []
   }
   private struct State: Sendable {
@@ -193,14 +193,14 @@ private final class Ledger: Sendable {
     for thread in threads { thread.join() }
   }
 
-  /// Names this moment, for `back`.
+  /// Returns a new mark, which distinguishes statements that begin after this call from earlier ones.
   func mark() -> Int {
     state.withLock { state in
       state.mark += 1
       return state.mark
     }
   }
-  /// When the last client had a statement acknowledged that it began after the mark; nil where one still waits.
+  /// Returns the time by which every client had committed a statement begun after the mark, or nil if one has not.
   func back(since mark: Int, without host: Int? = nil) -> Instant? {
     let times = state.withLock { $0.books.map(\.back) }.enumerated().filter { $0.offset / Self.clientsOfHost != host }
     return times.allSatisfy { $0.element?.mark == mark } ? times.compactMap { $0.element?.at }.max() : nil
@@ -233,7 +233,7 @@ private final class Ledger: Sendable {
     }
   }
 
-  /// How many rows were acknowledged; throws where one of them is missing, or one is there that was refused.
+  /// Returns the number of acknowledged rows, and throws if one is missing or a rejected row is present.
   func audit(through host: String) throws -> Int {
     var found: Set<Int64> = []
     try ControlClient(directory: host).ask(ControlRequest("sql", ["sql": "SELECT id FROM ledger"])) { reply in

@@ -3,7 +3,7 @@
   import BorealisMySQL
   import Foundation
 
-  // Clusters as users start them, beside the deployments of replication that they would otherwise choose.
+  // Compares clusters that `borealis up` runs with conventional replicated deployments.
   extension MySQLBenchmarks {
     func deployed(in directory: String) async throws -> [Measurement] {
       let (storages, flavor) = (DeployedCluster.Storage.allCases, installation.flavor)

@@ -72,15 +72,15 @@ struct BenchPostgreSQLCommand: ParsableCommand {
   }
 }
 
-/// What the benchmarks with PostgreSQL are asked for.
+/// The settings that the PostgreSQL benchmarks share.
 struct PGBenchOptions: Sendable {
   let seconds: Int
   let scale: Int
   let runs: Int
-  /// For what none of these numbers says.
+  /// Scales the work that the other settings do not determine.
   let effort: Effort
   let interruption: Interruption
-  /// Whether a figure is wanted, by its name.
+  /// Returns whether the result with a given name was requested.
   let wants: @Sendable (String) -> Bool
 
   init(
@@ -123,7 +123,7 @@ extension Benchmark {
     #endif
     return benchmarks.map { $0.stating(scale: options.scale) }
   }
-  /// The same one, whose lines say how large pgbench's tables were.
+  /// Returns this benchmark with the pgbench scale factor added to each result.
   func stating(scale: Int) -> Benchmark {
     Benchmark(names: names) { directory, effort in
       try self.run(directory, effort).map { line in

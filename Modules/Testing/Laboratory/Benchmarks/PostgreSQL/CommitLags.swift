@@ -1,14 +1,14 @@
 import Borealis
 
-/// How long after their begin a reader shows commits that come one after the other.
+/// Tracks the replica lag of one client's sequential commits.
 struct CommitLags: Sendable {
   private var begins: [Instant] = []
-  /// Of each commit that was shown, in nanoseconds, in their order.
+  /// The lag of each visible commit in nanoseconds, in commit order.
   private(set) var lags: [UInt64] = []
 
-  /// The next commit begins; the first one is number 1.
+  /// Records the start of the next commit; commits are numbered from 1.
   mutating func begin(at now: Instant) { begins.append(now) }
-  /// A reader shows commit `number`, and with it all before: where it stood still, each of those has waited.
+  /// Records that all commits up to `number` are visible, so that a stall counts for every commit that it delayed.
   mutating func show(_ number: Int, at now: Instant) {
     lags += begins.prefix(number).dropFirst(lags.count).map { now.nanoseconds(since: $0) }
   }

@@ -9,14 +9,14 @@ final class HAProxy: Sendable {
   let address: EngineAddress
   private let process: FleetProcess
 
-  /// Where it is installed; nil where it is not.
+  /// Returns the path of HAProxy, or nil if it is not installed.
   static func find() -> String? {
     let path = ProcessInfo.processInfo.environment["PATH"] ?? ""
     let folders = path.split(separator: ":").map(String.init) + ["/usr/sbin", "/usr/local/sbin"]
     return folders.map { $0 + "/haproxy" }.first { FileManager.default.isExecutableFile(atPath: $0) }
   }
 
-  /// Starts it; it takes connections when this returns.
+  /// Starts HAProxy, and returns when it accepts connections.
   init(_ program: String, to server: EngineAddress, in directory: String) async throws {
     guard let port = ListeningAddress.freePort(on: "127.0.0.1") else {
       throw BenchError("no free port is available for HAProxy")
@@ -37,7 +37,7 @@ final class HAProxy: Sendable {
     """.write(toFile: file, atomically: true, encoding: .utf8)
     process = try FleetProcess(["-db", "-q", "-f", file], program: program)
     for _ in 0..<500 {
-      // Nobody else can have the port any more: it listens.
+      // Once the port is no longer free, HAProxy is listening.
       if ListeningAddress.freePort(on: "127.0.0.1", port) == nil { return }
       try process.check()
       try await Task.sleep(for: .milliseconds(10))

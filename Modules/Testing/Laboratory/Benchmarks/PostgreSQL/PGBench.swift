@@ -5,7 +5,7 @@ import BorealisSystem
 import Foundation
 import Synchronization
 
-/// Ctrl-C and termination while servers run: what is under way ends, then all is cleaned away.
+/// Records Ctrl-C or a termination signal, so that a benchmark can stop its work and clean up its servers.
 final class Interruption: Sendable {
   private let flag = Mutex(false)
   var isRaised: Bool { flag.withLock { $0 } }
@@ -17,7 +17,7 @@ final class Interruption: Sendable {
       flag.withLock { $0 = true }
     }
   }
-  /// Throws where somebody wants the end.
+  /// Throws if a stop signal has arrived.
   func check() throws { if isRaised { throw BenchError("interrupted") } }
   /// Polls `condition` until it holds, and throws after an interruption or a timeout.
   func until(
@@ -34,15 +34,15 @@ final class Interruption: Sendable {
   }
 }
 
-/// Clients of a server: pgbench and psql as they are installed.
+/// Runs the installed pgbench and psql against one server.
 struct PGBench: Sendable {
-  /// What pgbench tells of a run.
+  /// The summary that pgbench prints after a run.
   struct Result: Sendable {
     var tps = 0.0
     var transactions = 0
     var milliseconds = 0.0
 
-    /// Both, one after the other.
+    /// Combines the results of two consecutive runs.
     static func + (a: Result, b: Result) -> Result {
       let transactions = a.transactions + b.transactions
       let seconds = Double(a.transactions) / a.tps + Double(b.transactions) / b.tps
@@ -52,24 +52,23 @@ struct PGBench: Sendable {
         milliseconds: milliseconds / Double(transactions))
     }
   }
-  /// What its transactions do.
+  /// A built-in script of pgbench.
   enum Workload: String, Sendable {
     case tpcb = "tpcb-like"
     case select = "select-only"
   }
-  /// How long it runs.
   enum Length: Sendable {
     case seconds(Int)
-    /// For each client.
+    /// The number of transactions per client.
     case transactions(Int)
   }
   let installation: PostgreSQLInstallation
   let address: EngineAddress
   let password: String
   let interruption: Interruption
-  /// The storage nodes below the server; nil for one on a directory.
+  /// The storage nodes of the server's volume, or nil if they are not in this process or there is no volume.
   var nodes: StorageFleet?
-  /// A trial does not wait for the nodes to come to rest, since its figures mean nothing.
+  /// A trial does not wait for the nodes to become idle, because its results are not meaningful.
   var effort = Effort.full
 
   private static let minutes: UInt64 = 60_000
@@ -88,7 +87,7 @@ struct PGBench: Sendable {
     return try result.get()
   }
 
-  /// Runs a statement with psql; its rows as text.
+  /// Runs a statement with psql, and returns its rows as text.
   @discardableResult
   func sql(_ text: String) async throws -> [String] {
     try await run("psql", ["-X", "-A", "-t", "-q", "-c", text, target], 10 * Self.minutes)
@@ -98,24 +97,24 @@ struct PGBench: Sendable {
     tell("pgbench -i -s \(scale) on \(address)")
     _ = try await run("pgbench", ["-i", "-s", "\(scale)", "-q", target], 60 * Self.minutes)
   }
-  /// Fills the tables, and leaves nothing to be done for that.
+  /// Fills the tables, and waits for the resulting background work.
   func prepare(scale: Int) async throws {
     let begin = SystemClock.now
     try await fill(scale: scale)
-    // Nodes fold nothing right after an opening, which must not look like having nothing to fold.
+    // Storage nodes do not coalesce right after recovery, which `settle` would mistake for being idle.
     let pause = StorageNodeConfiguration().openingPause
     let passed = SystemClock.now.nanoseconds(since: begin)
     if nodes != nil, !effort.isTrial, passed < pause { try await Task.sleep(for: .nanoseconds(pause - passed)) }
     try await checkpoint()
   }
 
-  /// Has everything in memory that fits: a scan by the index goes through all of shared_buffers, a plain one does not.
+  /// Warms the cache with an index scan, which can use all of `shared_buffers`, unlike a sequential scan.
   func warmUp() async throws {
     try await sql(
       "SET enable_seqscan = off; SET enable_bitmapscan = off; SELECT sum(abalance) FROM pgbench_accounts WHERE aid > 0")
     _ = try await run(.select, clients: 8, .seconds(1))
   }
-  /// Leaves nothing to be done for what ran before: neither pages to be written, nor log to be folded into them.
+  /// Runs a checkpoint and waits for coalescing, so that no deferred work remains.
   func checkpoint() async throws {
     try await sql("CHECKPOINT")
     if !effort.isTrial { try await Self.settle(nodes, interruption) }
@@ -124,8 +123,7 @@ struct PGBench: Sendable {
   static func settle(_ nodes: StorageFleet?, _ interruption: Interruption) async throws {
     await onThread { sync() }
     guard let nodes else { return }
-    // Nodes fold when there are no commits, and begin with it at once (see `prepare`). Ten minutes are more than a full
-    // log takes.
+    // Nodes start to coalesce as soon as commits stop (but see `prepare`). A full log takes less than ten minutes.
     var before = await onThread { Self.folded(by: nodes) }
     for _ in 0..<300 {
       try interruption.check()
@@ -136,7 +134,7 @@ struct PGBench: Sendable {
     }
     tell("note: the storage nodes are still processing the written data")
   }
-  /// Pages and chunks of the log that nodes have folded so far.
+  /// Returns the number of coalesced pages plus retired log chunks, as an indicator of progress.
   private static func folded(by nodes: StorageFleet) -> UInt64 {
     nodes.topology.compactMap { nodes.host($0.node)?.statistics }.reduce(0) {
       $0 + $1.pagesCoalesced + $1.chunksRetired
@@ -176,20 +174,20 @@ struct PGBench: Sendable {
     }
     return result
   }
-  /// The same programs for another server of the cluster.
+  /// Returns the same clients for another server of the cluster.
   func on(_ address: EngineAddress) -> PGBench {
     PGBench(
       installation: installation, address: address, password: password, interruption: interruption, nodes: nodes,
       effort: effort)
   }
-  /// What `pg_amcheck` finds wrong in all tables and indexes; empty where they agree.
+  /// Runs `pg_amcheck` on all tables and indexes, and returns the problems found.
   func amcheck() async throws -> [String] {
     try await sql("CREATE EXTENSION IF NOT EXISTS amcheck")
     return try await run(
       "pg_amcheck", ["--heapallindexed", "--parent-check", target], 60 * Self.minutes
     ).filter { !$0.isEmpty }
   }
-  /// Bytes of write-ahead log so far.
+  /// Returns the WAL insert position in bytes.
   func logPosition() async throws -> Double {
     guard let text = try await sql("SELECT pg_current_wal_insert_lsn() - '0/0'::pg_lsn").first, let bytes = Double(text)
     else { throw BenchError("could not read the current WAL position") }

@@ -6,7 +6,7 @@ import BorealisSystem
 import Foundation
 import Synchronization
 
-/// The size that every server here has, in the cluster or not: 256 MB of shared_buffers, 117 connections.
+/// The default size of both cluster instances and baseline servers: 256 MB of `shared_buffers`, 117 connections.
 private let size = InstanceClass.localMedium
 
 /// Removes a directory in which nothing is mounted.
@@ -23,7 +23,7 @@ struct BenchCluster: Sendable {
   let cluster: Cluster
   let clients: PGBench
 
-  /// Runs `body` with a cluster; ends it and removes its files on every path.
+  /// Runs `body` with a new cluster, and then stops it and removes its files, even after an error.
   static func with<T: Sendable>(
     _ interruption: Interruption, in directory: String, replication: any ReplicationPolicy = .standard, spares: Int = 0,
     readers: Int = 0, size: InstanceClass = size, nodes: StorageNodeConfiguration = Storage.defaultNodes,
@@ -33,7 +33,7 @@ struct BenchCluster: Sendable {
     try interruption.check()
     tell("cluster, \(replication.name), in \(directory)")
     var settings = PostgreSQLOptions()
-    // As the peers: the figures are about storage.
+    // Connections are unencrypted, like those of the baselines, because the benchmarks compare storage.
     settings.encryption = .none
     settings.parameters = parameters
     let engine = try PostgreSQLEngine(at: directory + "/servers", mounter: FUSEMounter(), options: settings)
@@ -82,7 +82,7 @@ struct BenchCluster: Sendable {
   }
 }
 
-/// Servers on ordinary directories: what a user would run instead.
+/// PostgreSQL servers on ordinary directories, which are the baselines of the cluster.
 final class LocalServers: Sendable {
   private static let password = "only for this benchmark"
   private let directory: String
@@ -97,7 +97,7 @@ final class LocalServers: Sendable {
     (serverSize, self.settings) = (size, settings)
   }
 
-  /// Runs `body`, which starts servers; ends them and removes their files on every path.
+  /// Runs `body`, and then stops the servers that it started and removes their files, even after an error.
   static func with<T: Sendable>(
     _ options: PGBenchOptions, in directory: String, size: InstanceClass = size, parameters: [String: String] = [:],
     _ body: (LocalServers) async throws -> T
@@ -110,7 +110,7 @@ final class LocalServers: Sendable {
     return try result.get()
   }
 
-  /// Makes a database with nothing but PostgreSQL's own defaults and starts its server.
+  /// Creates a database with PostgreSQL's default settings, and starts its server.
   func startPrimary() async throws -> PGBench {
     tell("local PostgreSQL in \(directory)")
     let directory = directory
@@ -125,7 +125,7 @@ final class LocalServers: Sendable {
   /// Gives the primary standbys, enough of which confirm each commit that a majority of all servers has it.
   func addStandbys(_ count: Int = 5) async throws -> PGBench {
     let names = (1...count).map { "s\($0)" }
-    // Not the default: without it, or slots, a standby that is behind for a moment could not go on.
+    // Without this setting or replication slots, a standby that falls behind briefly could not resume.
     let keep = ["wal_keep_size": "1GB"]
     await stopAll(inGoodOrder: true)
     _ = try await start("primary", data: "data", parameters: keep)
@@ -151,7 +151,7 @@ final class LocalServers: Sendable {
 
   var standbyAddresses: [EngineAddress] { running.withLock { $0.dropFirst().map(\.configuration.address) } }
 
-  /// Whether all standbys are there: what was measured without some of them is worth nothing.
+  /// Returns whether all standbys are streaming synchronously, without which a measurement is invalid.
   static func allStream(_ clients: PGBench, _ count: Int = 5) async throws -> Bool {
     try await clients.sql(
       "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND sync_state = 'quorum'") == ["\(count)"]
@@ -178,7 +178,7 @@ final class LocalServers: Sendable {
       installation: server.installation, address: address, password: Self.password,
       interruption: options.interruption)
   }
-  /// The standbys go last: what the primary still has to tell them, somebody hears.
+  /// Stops the primary first, so that the standbys can still receive its remaining WAL.
   private func stopAll(inGoodOrder: Bool) async {
     let servers = running.withLock { servers in
       defer { servers = [] }
@@ -196,9 +196,9 @@ final class LocalServers: Sendable {
     return try result.get()
   }
 
-  /// PostgreSQL 15's own values of what a cluster sets otherwise; memory and connections stay as there.
+  /// The PostgreSQL 15 defaults of the parameters that a cluster changes, except for memory and connections.
   ///
-  /// Of `max_wal_senders` it is the lowest that a cluster's servers take: six more than the default, which nobody uses.
+  /// `max_wal_senders` has the lowest value that a cluster's servers accept. The six additional senders are unused.
   private static let defaults = [
     "full_page_writes": "on", "wal_init_zero": "on", "wal_recycle": "on",
     "checkpoint_timeout": "5min", "max_wal_size": "1GB", "min_wal_size": "80MB", "checkpoint_flush_after": "256kB",

@@ -3,7 +3,7 @@ import BorealisPostgreSQL
 import BorealisSystem
 import Foundation
 
-// Clusters as users start them, beside the deployments of streaming replication that they would otherwise choose.
+// Compares clusters that `borealis up` runs with conventional deployments of streaming replication.
 extension PostgreSQLBenchmarks {
   static let deployedNames = ["deployed-load", "deployed-rows"] + [1, 8, 32].map { "deployed-tpcb-\($0)" }
 

@@ -7,26 +7,25 @@ import BorealisSystem
 import Foundation
 
 extension PostgreSQLBenchmarks {
-  /// The longest load before a part of the writer is lost, in milliseconds.
+  /// The maximum duration of the load before a writer failure, in milliseconds.
   ///
-  /// The next writer replays the log from where the last complete checkpoint began. One begins every 30 s and is spread
-  /// over 9: just before its end, that is 39 s of log.
+  /// The next writer replays the WAL from the start of the last complete checkpoint. A checkpoint starts every 30 s and
+  /// takes 9 s, so the worst case is 39 s of WAL.
   private static let loadMax: UInt64 = 39_000
-  /// How long the load runs before loss `run`, counted from 0, in milliseconds: all together cover 0 to `longest`
-  /// evenly.
+  /// Returns the duration of the load before failure number `run`, which is counted from 0.
   ///
-  /// Each is longer than the one before: as the parts of the writer are lost in turn, each part has short ones and long
-  /// ones.
+  /// The durations increase evenly from 0 to `longest`. The kinds of failure rotate, so each kind follows both short
+  /// and long loads.
   static func loadMilliseconds(before run: Int, of runs: Int, longest: UInt64) -> UInt64 {
     longest * UInt64(2 * run + 1) / UInt64(2 * runs)
   }
 
-  /// Parts of the writer are killed under load, again and again: how long a client is without it, and what is lost.
+  /// Repeatedly kills a component of the writer under load, measures the outage, and checks for lost commits.
   static func failover(_ options: PGBenchOptions, in directory: String) throws -> [Measurement] {
     try wait {
       try await BenchCluster.with(options.interruption, in: directory, readers: 2) { bench in
         let clients = 8
-        // As many as pgbench has accounts, and as wide.
+        // The table has the same row count and row width as `pgbench_accounts`.
         let accounts = options.scale * 100_000
         let (outages, transfers) = try await outages(
           options, bench, clients: clients, accounts: accounts, loadMax: UInt64(options.effort(Int(loadMax)))
@@ -54,7 +53,7 @@ extension PostgreSQLBenchmarks {
       }
     }
   }
-  /// Planned failovers under load, the first right after a bulk load: how long a client is held up.
+  /// Measures how long planned failovers under load delay clients; the first one directly follows a bulk load.
   static func plannedFailover(_ options: PGBenchOptions, in directory: String) throws -> [Measurement] {
     try wait {
       try await BenchCluster.with(options.interruption, in: directory, readers: 1) { bench in
@@ -75,7 +74,7 @@ extension PostgreSQLBenchmarks {
     }
   }
 
-  /// Runs `body` with the address of the cluster endpoint, as `borealis up` has one.
+  /// Runs `body` with a TCP address for the writer endpoint, like the one that `borealis up` provides.
   private static func withEndpoint<T>(
     _ bench: BenchCluster, _ body: (ConnectionTarget) async throws -> T
   ) async throws -> T {
@@ -97,15 +96,13 @@ extension PostgreSQLBenchmarks {
     #endif
   }
 
-  /// Has clients move money while `happen` ends the writer again and again, after ever longer loads: up to `loadMax`
-  /// ms.
+  /// Runs transfers between accounts while `happen` causes failovers, after increasing delays of up to `loadMax` ms.
   ///
-  /// They are connected to the cluster endpoint's address and know nothing of the cluster.
+  /// The clients use only the TCP address of the writer endpoint.
   ///
-  /// - Parameter accounts: among which the money goes around.
-  /// - Returns: for each time how long the client that was worst off was without an acknowledgement, in milliseconds,
-  ///   sorted; and how many transfers were acknowledged.
-  /// - Throws: where one of them is lost, money has come or gone, or `pg_amcheck` finds damage.
+  /// - Returns: The longest client pause of each failover in milliseconds, sorted, and the number of acknowledged
+  ///   transfers.
+  /// - Throws: An error if a transfer is lost, the total balance has changed, or `pg_amcheck` finds corruption.
   private static func outages(
     _ options: PGBenchOptions, _ bench: BenchCluster, clients: Int, accounts: Int = 10_000, loadMax: UInt64 = 0,
     _ happen: (Int) async throws -> String
@@ -121,7 +118,7 @@ extension PostgreSQLBenchmarks {
   ) async throws -> ([Double], transfers: Int) {
     let cluster = bench.cluster
     try await load.prepare()
-    // The first failover is one after a load of its own length, too.
+    // The checkpoint keeps the WAL of the initial load out of the first failover.
     try await cluster.writer.execute("CHECKPOINT")
     let running = Task { await load.run(readers: 0) }
     var outages: [Double] = []
@@ -136,7 +133,7 @@ extension PostgreSQLBenchmarks {
         let done = await cluster.failoverReports.count
         let what = try await happen(run)
         try await options.interruption.until("a failover is complete") { await cluster.failoverReports.count > done }
-        // Every client has to be back.
+        // The outage ends only when every client has committed again.
         try await moreTransfers(load, options)
         outages.append(load.longestPause)
         tell("failover \(run + 1) of \(options.runs), \(what): \(Int(load.longestPause)) ms")
@@ -158,7 +155,7 @@ extension PostgreSQLBenchmarks {
     guard problems.isEmpty else { throw BenchError(problems.joined(separator: "; ")) }
     return (outages.sorted(), load.totals.audited)
   }
-  /// Every client has committed some transfers more.
+  /// Waits until every client has committed several more transfers.
   private static func moreTransfers(_ load: TransferLoad, _ options: PGBenchOptions) async throws {
     let before = load.counts
     try await options.interruption.until("every client commits") { zip(load.counts, before).allSatisfy { $0 > $1 + 5 } }

@@ -3,7 +3,7 @@ import BorealisControl
 import BorealisService
 import Foundation
 
-// What moves a gigabyte: a load, rewrites, an index, and the scan afterwards.
+// Benchmarks of bulk operations on about a gigabyte: a load, table rewrites, an index build and a scan.
 extension PostgreSQLBenchmarks {
   static let loadNames = ["load-pg", "rewrite-pg", "index-pg", "scan-after-load-pg", "beside-load-pg"]
   private static let statements = [
@@ -13,7 +13,7 @@ extension PostgreSQLBenchmarks {
   ]
   private static let scan = "SELECT sum(abalance) FROM pgbench_accounts"
 
-  /// The same work on a plain server, on one copy and on six, one after the other; none of them is backed up.
+  /// Runs the same work on a plain server, a volume with one copy and a volume with six, all without a backup.
   static func loads(_ options: PGBenchOptions, scale: Int, in directory: String) throws -> [Measurement] {
     try wait {
       let (plain, plainLatency) = try await LocalServers.with(options, in: directory + "/local") { servers in
@@ -73,7 +73,7 @@ extension PostgreSQLBenchmarks {
     return times
   }
 
-  /// A scan on a new reader right after the load, beside one on another new reader when the nodes have come to rest.
+  /// Compares a scan on a new reader right after the load with one on another new reader after coalescing.
   private static func scanAfterLoad(_ bench: BenchCluster) async throws -> Measurement {
     var times: [Double] = []
     for _ in 0..<2 {
@@ -105,7 +105,7 @@ extension PostgreSQLBenchmarks {
       """
     }
     try await clients.sql(commits(isLoading: false, while: "clock_timestamp() < first + '\(options.effort(5)) s'"))
-    // It ends by itself where the load fails.
+    // The timeout ends the loop if the load fails.
     let untilLoaded =
       "NOT EXISTS (SELECT FROM pg_class WHERE relname = 'loaded') AND clock_timestamp() < first + '9 min'"
     async let beside = clients.sql(commits(isLoading: true, while: untilLoaded))

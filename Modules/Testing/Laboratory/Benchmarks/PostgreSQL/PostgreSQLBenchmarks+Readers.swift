@@ -7,12 +7,12 @@ import Synchronization
 
 extension PostgreSQLBenchmarks {
   static let readerNames = ["reader-add-pg", "reader-lag-pg"]
-  /// Commits a second at which a reader's lag is measured, and the fewest that the target holds for.
+  /// The commits per second at which replica lag is measured, and the lowest rate for which the target applies.
   private static let (commitRate, commitRateMin) = (500, 490.0)
-  /// Clients that make them, one commit after the other: a single one may not get there.
+  /// The number of writing clients; a single client might not reach the rate.
   private static let committers = 4
 
-  /// Readers of a database with pgbench's tables: how soon a new one answers, and how far it is behind the writer.
+  /// Measures the startup time and the replica lag of a new reader of pgbench's tables.
   static func readers(_ options: PGBenchOptions, in directory: String) throws -> [Measurement] {
     try wait {
       try await BenchCluster.with(options.interruption, in: directory, effort: options.effort) { bench in
@@ -22,7 +22,7 @@ extension PostgreSQLBenchmarks {
         var lines: [Measurement] = []
         if options.wants(readerNames[0]) {
           let line = try await add(options, bench, size)
-          // Lines are printed when all are there: if the next one fails, this is the only trace of it.
+          // Results are printed only at the end, so this one would be lost if the next benchmark failed.
           tell(line.row)
           lines.append(line)
         }
@@ -32,7 +32,7 @@ extension PostgreSQLBenchmarks {
     }
   }
 
-  /// A reader more, right after a load: how long until it answers, and what it reads for that.
+  /// Adds a reader right after a write load, and measures the time and the bytes read until its first result.
   private static func add(
     _ options: PGBenchOptions, _ bench: BenchCluster, _ size: String
   ) async throws -> Measurement {
@@ -62,22 +62,22 @@ extension PostgreSQLBenchmarks {
         (bytes.max() ?? 0) / 1_048_576))
   }
 
-  /// Seen by those who commit and by who looks.
+  /// The state that the writing clients share with the task that polls the reader.
   private final class Committers: Sendable {
     let lags = Mutex(Array(repeating: CommitLags(), count: committers))
   }
 
-  /// How long after the begin of a commit a reader shows it.
+  /// Measures the time from the start of a commit until it is visible on a reader.
   private static func lag(
     _ options: PGBenchOptions, _ bench: BenchCluster, _ size: String
   ) async throws -> Measurement {
     let cluster = bench.cluster
-    // `add` leaves a load behind.
+    // `add` leaves deferred work, which must finish first.
     try await bench.clients.checkpoint()
     try await cluster.writer.execute("CREATE TABLE lag (client int PRIMARY KEY, n bigint)")
     try await cluster.writer.execute("INSERT INTO lag SELECT i, 0 FROM generate_series(0, \(committers - 1)) i")
     try await cluster.addReader(.provisioned(.localMedium))
-    // The endpoint waits until the reader shows the table; the connections wait for nothing.
+    // A query on the endpoint waits until the reader has the table, whereas one on a connection does not.
     _ = try await cluster.reader.rows("SELECT * FROM lag")
     let reader = try await cluster.reader.connect()
     defer { reader.close() }
@@ -121,7 +121,7 @@ extension PostgreSQLBenchmarks {
     try await looking.value
     return line(lags: commits.lags.withLock { $0.flatMap(\.lags) }, rate: rate, size)
   }
-  /// What a reader's lags say, in nanoseconds, at `rate` commits a second: with too few of them it meets no target.
+  /// Summarizes lags in nanoseconds, and omits the target if `rate`, in commits per second, is too low.
   static func line(lags: [UInt64], rate: Double, _ size: String) -> Measurement {
     let (found, isFast) = (Latencies(lags), rate >= commitRateMin)
     let text = note(

@@ -8,8 +8,7 @@ import Foundation
   extension PostgreSQLBenchmarks {
     static let routerNames = ["router-select-8", "router-select-8-relay", "router-select-8-haproxy"]
 
-    /// Select-only through an endpoint's address, by the kernel's choice and through the relay, beside the writer's own
-    /// address, and HAProxy in front of that.
+    /// Compares select-only throughput over kernel forwarding, the relay and HAProxy with a direct connection.
     static func router(_ options: PGBenchOptions, in directory: String) throws -> [Measurement] {
       try wait {
         try await BenchCluster.with(options.interruption, in: directory, effort: options.effort) { cluster in
@@ -41,7 +40,7 @@ import Foundation
       }
       return try await HAProxy(program, to: direct.address, in: directory + "/haproxy")
     }
-    /// The ways to a server that are compared.
+    /// The network paths that are compared.
     private enum Way { case kernel, direct, relay, proxy }
 
     private static func routed(
@@ -57,7 +56,7 @@ import Foundation
       let addresses: [(Way, EngineAddress)] = [
         (.kernel, forwarding?.routes[0].address), (.direct, bench.clients.address), (.relay, relay), (.proxy, proxy),
       ].compactMap { way, address in address.map { (way, $0) } }
-      // In turn and in short runs, so that all see the same weather; each comes after each other one.
+      // Short runs in rotating order make changes in machine speed, and the preceding run, affect all paths equally.
       let seconds = options.effort(3)
       let rounds = options.effort(max(4, options.seconds / seconds))
       let result: Result<Void, any Error>

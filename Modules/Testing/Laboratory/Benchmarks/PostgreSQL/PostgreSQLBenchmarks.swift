@@ -8,14 +8,14 @@ enum PostgreSQLBenchmarks {
   static let comparisonNames =
     clientCounts.flatMap { ["tpcb-\($0)-local", "tpcb-\($0)-same-durability", "select-\($0)-local"] } + ["wal-bytes"]
 
-  /// What was measured on one of the three.
+  /// The results of one deployment, by number of clients.
   private struct Figures: Sendable {
     var tpcb: [Int: PGBench.Result] = [:]
     var select: [Int: PGBench.Result] = [:]
-    /// Bytes of log for a transaction.
+    /// The WAL bytes per transaction.
     var logBytes: Double?
   }
-  /// One of the three, and what it is wanted for.
+  /// One deployment, and the measurements that are requested for it.
   private struct Side: Sendable {
     let clients: PGBench
     var tpcb: [Int]
@@ -24,9 +24,9 @@ enum PostgreSQLBenchmarks {
     var figures = Figures()
   }
 
-  /// The same runs on the cluster, on one local server, and on one with five synchronous standbys.
+  /// Runs the same workloads on the cluster, a local server, and a server with five synchronous standbys.
   ///
-  /// All are there at once, and work in turn: a machine that is shared changes from one minute to the next.
+  /// All three stay up and are measured alternately, because the speed of a shared machine drifts within minutes.
   static func compare(_ options: PGBenchOptions, in directory: String) throws -> [Measurement] {
     try wait { try await compared(options, in: directory) }
   }
@@ -112,25 +112,25 @@ enum PostgreSQLBenchmarks {
       sides[i].figures.logBytes = (try await clients.logPosition() - before) / Double(result.transactions)
     }
   }
-  /// Seconds of a run that only reads: short ones, so that all see the same weather on a machine that is shared.
+  /// The duration of a read-only run, which is short so that changes in machine speed affect all servers equally.
   private static let readingSeconds = 3
 
-  /// How often all have their turn in one order and in the other, and for how long each.
+  /// Returns the number of rounds and the duration of a run; a round runs all servers in both orders.
   ///
-  /// What writes has the whole time twice: a cluster's server begins a checkpoint every 30 s, which belongs to what it
-  /// costs. A turn of 30 s has only the beginning of one in it; with 120 s and more they count nearly in full.
+  /// A write workload runs twice for the full duration, to include the checkpoint that a cluster starts every 30 s. A
+  /// run of 30 s includes only the start of one, whereas 120 s or more include nearly the full cost.
   static func turns(of workload: PGBench.Workload, seconds: Int) -> (rounds: Int, seconds: Int) {
     switch workload {
     case .tpcb: (1, seconds)
     case .select: (max(1, seconds / (2 * readingSeconds)), min(seconds, readingSeconds))
     }
   }
-  /// Runs a workload on all, one after the other, after one checkpoint of each.
+  /// Runs a workload on each server in turn, after a checkpoint on each.
   ///
-  /// What the cluster puts off until its turn is over, the rest of a checkpoint and the nodes' folding, is done before
-  /// the next one's: it would be taken from the peers' processors. It is in no figure, so look at long turns, too. A
-  /// local server does the same only after its last turn, as a checkpoint between the two would have it log whole pages
-  /// again. By itself it begins one after 5 minutes or 530 MB of log, in whoever's turn that is.
+  /// The cluster finishes its checkpoint and coalescing before the next run, so that they take no CPU time from a
+  /// baseline. No result includes that work, so long runs should be measured too. A local server runs a checkpoint only
+  /// after its last run, because an earlier one would cause more full-page writes. It also starts one automatically
+  /// after 5 minutes or 530 MB of WAL, possibly during another server's run.
   private static func inTurn(
     _ options: PGBenchOptions, _ workload: PGBench.Workload, clients: Int, _ sides: [PGBench?]
   ) async throws -> [PGBench.Result?] {
@@ -148,7 +148,7 @@ enum PostgreSQLBenchmarks {
     }
     return results
   }
-  /// The same number everywhere, where what counts is what a transaction costs.
+  /// Returns a fixed number of transactions, for measurements of the cost per transaction.
   private static func transactions(_ options: PGBenchOptions) -> PGBench.Length {
     .transactions(max(100, options.seconds * 100))
   }
@@ -161,7 +161,7 @@ enum PostgreSQLBenchmarks {
       note: note("latency %.2f ms, peer %.2f ms; peer: %@", ours.milliseconds, peer.milliseconds, what))
   }
 
-  /// What the volume's writer sends for a transaction, beside a volume that sends whole pages; checkpoints included.
+  /// Compares the bytes sent per transaction, including checkpoints, with those of a volume that sends whole pages.
   static func network(_ options: PGBenchOptions, in directory: String) throws -> [Measurement] {
     try wait {
       let ours = try await sent(options, .aurora, in: directory + "/aurora")
@@ -179,7 +179,7 @@ enum PostgreSQLBenchmarks {
   private static func sent(
     _ options: PGBenchOptions, _ replication: any ReplicationPolicy, in directory: String
   ) async throws -> (bytes: Double, messages: Double) {
-    // The same number of checkpoints on both, however long they take.
+    // Automatic checkpoints are suppressed, so that both volumes run the same number regardless of their speed.
     let once = ["checkpoint_timeout": "1d", "max_wal_size": "64GB"]
     return try await BenchCluster.with(
       options.interruption, in: directory, replication: replication, parameters: once, effort: options.effort

@@ -2,7 +2,7 @@ import Borealis
 import BorealisService
 import BorealisSystem
 
-/// What `borealis bench time` measures of PostgreSQL.
+/// The PostgreSQL benchmarks of `borealis bench time`.
 enum PostgreSQLTimeBenchmarks {
   private static let answers = ["pg-clone-answer", "pg-restore-answer", "pg-backtrack-answer"]
   static let names = ["pg-backup-commits"] + answers
@@ -33,7 +33,7 @@ enum PostgreSQLTimeBenchmarks {
     try await bench.clients.prepare(scale: options.scale)
   }
 
-  /// pgbench with 8 clients, with a backup on the same disk and without one, in turns.
+  /// Runs pgbench with 8 clients, alternately with a backup on the same disk and without one.
   private static func cost(of backedUp: BenchCluster, beside bare: BenchCluster, _ options: PGBenchOptions)
     async throws -> Measurement
   {
@@ -42,12 +42,12 @@ enum PostgreSQLTimeBenchmarks {
       let clients = [backedUp, bare][side].clients
       let result = try await clients.run(
         .tpcb, clients: 8, options.effort.isTrial ? .transactions(10) : .seconds(options.seconds))
-      // What a turn has left to archive is paid for by its own side.
+      // The time to archive the remaining log is charged to the cluster with the backup.
       let begin = ContinuousClock.now
       if side == 0 { try await backedUp.cluster.archive() }
       transactions[side] += result.transactions
       seconds[side] += Double(result.transactions) / result.tps + (ContinuousClock.now - begin).seconds
-      // What it has left to fold is paid for by neither.
+      // The remaining coalescing is charged to neither cluster.
       if !options.effort.isTrial { try await clients.checkpoint() }
     }
     let rates = zip(transactions, seconds).map { Double($0) / $1 }
@@ -56,7 +56,7 @@ enum PostgreSQLTimeBenchmarks {
       target: "0.95 of the rate without a backup")
   }
 
-  /// From the call until a query has answered, from a commit before some rows were deleted.
+  /// Times a clone, restore or backtrack to a point before a deletion, up to the first query result.
   private static func answer(_ name: String, of cluster: Cluster, in directory: String) async throws -> Duration {
     guard let engine = cluster.configuration.engine else { throw BenchError("the cluster has no engine") }
     let first = (answers.firstIndex(of: name) ?? 0) * 1000 + 1

@@ -3,31 +3,31 @@ import BorealisPostgreSQL
 import Foundation
 import Synchronization
 
-/// An application that goes on for hours on a database that does not grow: clients that move money between accounts and
-/// note each transfer in a ledger, and others that read the sum of all accounts.
+/// A workload that can run for hours without growing the database.
 ///
-/// It remembers what was acknowledged; `audit` compares that with the ledger and removes what it has compared.
+/// Writing clients transfer money between accounts and record each transfer in a ledger, while others read the total
+/// balance. `audit` compares the ledger with the acknowledged transfers, and deletes the verified rows.
 final class TransferLoad: Sendable {
   private struct Client: Sendable {
-    /// The transfer under way, or the next one: all below have ended.
+    /// The number of the current or next transfer; all lower numbers have finished.
     var number = 1
-    /// Acknowledged in all.
+    /// The total number of acknowledged transfers.
     var count = 0
-    /// Acknowledged since the last audit.
+    /// The transfers that were acknowledged since the last audit.
     var acknowledged: [Int] = []
-    /// Of all times: whether they have happened, nobody was told.
+    /// All transfers whose outcome is unknown, including those before the last audit.
     var unknown: Set<Int> = []
     var last = ContinuousClock.now
     var longest = Duration.zero
   }
-  /// What was seen so far.
+  /// The counts of all clients since the start.
   struct Totals: Sendable {
     var acknowledged = 0
     var refused = 0
     var unknown = 0
     var reads = 0
     var audited = 0
-    /// What must not happen.
+    /// The consistency violations found.
     var problems: [String] = []
   }
   private let cluster: Cluster
@@ -36,10 +36,10 @@ final class TransferLoad: Sendable {
   private let clients: Mutex<[Client]>
   private let seen = Mutex(Totals())
   private let isOver = Atomic(false)
-  /// One for each client, where they are as other programs are.
+  /// One network connection per client, or none if the clients use the cluster's API.
   private let outside: [AddressClient]
 
-  /// - Parameter endpoint: where clients connect, as other programs do; nil: they ask the cluster who writes.
+  /// Creates a workload whose clients connect to `endpoint`, or use the cluster's API if it is nil.
   init(_ cluster: Cluster, clients: Int, accounts: Int, seed: UInt64, through endpoint: ConnectionTarget? = nil) {
     self.cluster = cluster
     outside = endpoint.map { endpoint in (0..<clients).map { _ in AddressClient(endpoint) } } ?? []
@@ -73,7 +73,7 @@ final class TransferLoad: Sendable {
     var random = DeterministicGenerator(seed: seed &* 1000 &+ UInt64(client))
     while goesOn {
       let number = clients.withLock { $0[client].number }
-      // In one order: two transfers never wait for each other.
+      // Accounts are locked in ascending order, so transfers cannot deadlock.
       let (a, b) = (1 + Int(random.below(UInt64(accounts))), 1 + Int(random.below(UInt64(accounts))))
       let (low, high, amount) = (min(a, b), max(a, b), Int(random.below(200)) - 100)
       do {
@@ -123,7 +123,7 @@ final class TransferLoad: Sendable {
 
   // MARK: Pauses
 
-  /// Transfers acknowledged, by client.
+  /// The number of acknowledged transfers of each client.
   var counts: [Int] { clients.withLock { $0.map { $0.count } } }
   func forgetPauses() { clients.withLock { for i in $0.indices { $0[i].longest = .zero } } }
   /// The longest time that any client was without an acknowledgement since `forgetPauses`, in milliseconds.
@@ -139,7 +139,7 @@ final class TransferLoad: Sendable {
   /// Compares the ledger with what was acknowledged since the last time, and removes those rows from it.
   func audit() async throws {
     for client in clients.withLock({ $0.indices }) {
-      // All below the one under way have ended.
+      // All transfers before the one in progress have finished.
       let (acknowledged, unknown, end) = clients.withLock { clients in
         defer { clients[client].acknowledged = [] }
         return (Set(clients[client].acknowledged), clients[client].unknown, clients[client].number)
