@@ -9,7 +9,7 @@ public struct PSQLScript {
 
   /// The cluster's superuser.
   private let owner: String?
-  private var isOfWholeServer = false
+  private var isClusterDump = false
 
   /// Creates a converter.
   ///
@@ -21,16 +21,16 @@ public struct PSQLScript {
     number += 1
     if isInData {
       if line.starts(with: Array("\\.".utf8)), line.dropFirst(2).allSatisfy({ $0 <= 32 }) { isInData = false }
-      return Self.withFeed(line)
+      return Self.withLineFeed(line)
     }
     if !reader.isInside {
-      if isOfWholeServer, changesOwnRole(line) { return [10] }
-      if isOfWholeServer, let forced = Self.forcedDrop(line) { return forced }
-      if line.starts(with: Self.mark) { isOfWholeServer = true }
+      if isClusterDump, changesOwnRole(line) { return [10] }
+      if isClusterDump, let forced = Self.forcedDrop(line) { return forced }
+      if line.starts(with: Self.mark) { isClusterDump = true }
       let text = line.drop { $0 == 32 || $0 == 9 }
       if text.first == UInt8(ascii: "\\") {
         isInData = Self.copiesFromInput(String(decoding: text.dropFirst(), as: UTF8.self))
-        return Self.withFeed(line)
+        return Self.withLineFeed(line)
       }
       if text.first == UInt8(ascii: "."), let command = translated(command: String(decoding: text, as: UTF8.self)) {
         return Array((command + "\n").utf8)[...]
@@ -40,7 +40,7 @@ public struct PSQLScript {
     while let statement = reader.next() { isInData = Self.copiesFromInput(statement.text) }
     // A psql command has ended the statement.
     if reader.hasBackslash, !reader.isQuoted { reader.discard() }
-    return reader.isQuoted ? line : Self.withFeed(line)
+    return reader.isQuoted ? line : Self.withLineFeed(line)
   }
   /// The header of a `pg_dumpall` script, in which each statement about a role has its own line.
   private static let mark = Array("-- PostgreSQL database cluster dump".utf8)
@@ -73,7 +73,7 @@ public struct PSQLScript {
     return Array("\(order.output.1) WITH (FORCE);\n".utf8)[...]
   }
   /// Replaces a final CR with LF, because psql accepts no other line end.
-  private static func withFeed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
+  private static func withLineFeed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
     line.last == 13 ? line.dropLast() + [10] : line
   }
   /// Whether a statement, or psql's `\copy`, is followed by data.

@@ -16,10 +16,10 @@ struct SQLDump {
 
   /// Dumps one snapshot of everything, or of the tables and views whose names match a pattern of `LIKE`.
   func run(matching pattern: String? = nil) throws {
-    let isOurs = !executor.isInTransaction
-    if isOurs { try executor.execute("BEGIN") }
+    let ownsTransaction = !executor.isInTransaction
+    if ownsTransaction { try executor.execute("BEGIN") }
     // The transaction has only read, so a failed commit loses nothing.
-    defer { if isOurs { try? executor.execute("COMMIT") } }
+    defer { if ownsTransaction { try? executor.execute("COMMIT") } }
     try dump(pattern)
   }
   private func dump(_ pattern: String?) throws {

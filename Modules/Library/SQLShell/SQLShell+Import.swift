@@ -2,7 +2,7 @@ import Foundation
 
 // `.import`: a whole SQLite database, or the rows of a table from comma-separated values.
 extension SQLShell {
-  private struct ImportOrder {
+  private struct ImportOptions {
     var paths: [String] = []
     var replaces = false
     var isCSV = false
@@ -12,7 +12,7 @@ extension SQLShell {
   private static let statementBytes = 1 << 16
 
   func runImport(_ arguments: [String]) throws {
-    var order = ImportOrder()
+    var order = ImportOptions()
     var rest = arguments[...]
     while let word = rest.popFirst() {
       switch word {
@@ -47,7 +47,7 @@ extension SQLShell {
     output("imported \(report.tables) tables, \(report.rows) rows, \(report.bytes) bytes\n")
   }
 
-  private func importRows(_ order: ImportOrder) throws {
+  private func importRows(_ order: ImportOptions) throws {
     let (path, table) = (order.paths[0], order.paths[1])
     let parts = try FileParts(path)
     var (text, isOver) = (ScriptText(), false)
@@ -57,15 +57,15 @@ extension SQLShell {
       isOver = part == nil
       return text.add(part ?? [], isLast: isOver)
     }
-    let isOurs = !executor.isInTransaction
-    if isOurs { try executor.execute("BEGIN IMMEDIATE") }
+    let ownsTransaction = !executor.isInTransaction
+    if ownsTransaction { try executor.execute("BEGIN IMMEDIATE") }
     do {
       let rows = try insert(&reader, into: table, skipping: order.skipped, parts, path)
-      if isOurs { try executor.execute("COMMIT") }
+      if ownsTransaction { try executor.execute("COMMIT") }
       output("imported \(rows) row\(rows == 1 ? "" : "s") into \(table)\n")
     } catch {
       // The error of the import is reported instead of that of the rollback.
-      if isOurs { try? executor.execute("ROLLBACK") }
+      if ownsTransaction { try? executor.execute("ROLLBACK") }
       throw error
     }
   }

@@ -41,7 +41,7 @@ public final class SQLShell {
   /// The nesting depth of `.read`.
   var depth = 0
   /// When progress was last reported, or when the statement or command began.
-  private var toldAt = ContinuousClock.now
+  private var lastProgressAt = ContinuousClock.now
   private let files: (String) throws -> any ShellInput
 
   /// Creates a shell.
@@ -80,19 +80,19 @@ public final class SQLShell {
     var lineNumber = 0
     var batch = Batch()
     // The shell continues after an error if it is interactive, or after `.bail off`.
-    var goesOn: Bool { isTyped || !stopsAtErrors }
+    var continuesAfterError: Bool { isTyped || !stopsAtErrors }
     while !isEnding {
       switch input.next(prompt: isTyped ? prompt(reader.isInside) : "") {
       case .interrupted: reader = StatementReader(dialect)
       case .damaged:
         lineNumber += 1
-        guard run(&batch, file: file) || goesOn else { return false }
+        guard run(&batch, file: file) || continuesAfterError else { return false }
         reader.discard()
         reader.skipLine()
         report(SQLShell.notUTF8, line: lineNumber, file: file, text: "")
-        if !goesOn { return false }
+        if !continuesAfterError { return false }
       case .end:
-        guard run(&batch, file: file) || goesOn else { return false }
+        guard run(&batch, file: file) || continuesAfterError else { return false }
         // A truncated statement could do more than the whole one, so it is not run.
         if let failure = input.failure {
           report(ShellError(failure), line: lineNumber + 1, file: file, text: "")
@@ -100,33 +100,33 @@ public final class SQLShell {
         }
         // The last statement does not need a semicolon.
         guard let last = reader.rest() else { return true }
-        return run(last, file: file) || goesOn
+        return run(last, file: file) || continuesAfterError
       case .line(let text):
         lineNumber += 1
         let line = lineNumber == 1 ? ScriptText.withoutMark(text) : text
         if !reader.isInside, let command = SQLShell.command(line) {
           reader.skipLine()
-          guard run(&batch, file: file) || goesOn else { return false }
-          toldAt = .now
+          guard run(&batch, file: file) || continuesAfterError else { return false }
+          lastProgressAt = .now
           do { try run(command: command) } catch {
             report(error, line: lineNumber, file: file, text: command)
-            if !goesOn { return false }
+            if !continuesAfterError { return false }
           }
           continue
         }
         reader.add(line)
         while !isEnding, let statement = reader.next() {
-          if !isTyped, takesTogether(statement) {
+          if !isTyped, canBatch(statement) {
             batch.statements.append(statement)
             guard batch.isFull else { continue }
-            guard run(&batch, file: file) || goesOn else { return false }
+            guard run(&batch, file: file) || continuesAfterError else { return false }
           } else {
-            guard run(&batch, file: file) || goesOn else { return false }
-            if !run(statement, file: file), !goesOn { return false }
+            guard run(&batch, file: file) || continuesAfterError else { return false }
+            if !run(statement, file: file), !continuesAfterError { return false }
           }
         }
         // A caller that writes a line and waits for its result must not have to send the next one first.
-        if !input.hasLine, !run(&batch, file: file), !goesOn { return false }
+        if !input.hasLine, !run(&batch, file: file), !continuesAfterError { return false }
       }
     }
     return true
@@ -148,7 +148,7 @@ public final class SQLShell {
   /// Returns whether a statement may be batched.
   ///
   /// After a lost connection it is unknown which statements were committed, so they must not be repeated.
-  private func takesTogether(_ statement: StatementReader.Statement) -> Bool {
+  private func canBatch(_ statement: StatementReader.Statement) -> Bool {
     statement.isPlainInsert && !isTimed && !isEchoing && !showsChanges && (stopsAtErrors || executor.isInTransaction)
   }
   /// Runs the batched statements, and returns false if one has failed.
@@ -178,7 +178,7 @@ public final class SQLShell {
   /// Runs a statement and shows its result.
   func show(_ sql: String) throws {
     if isEchoing { output(sql + "\n") }
-    toldAt = .now
+    lastProgressAt = .now
     var writer: ResultWriter?
     let summary = try executor.run(dialect == .sqlite ? try localized(sql) : sql) { part in
       switch part {
@@ -192,14 +192,14 @@ public final class SQLShell {
     }
     writer?.end()
     // A cluster sends the columns with the first row.
-    if writer == nil, format == .json, SQLShell.asksForRows(sql) { output("[]\n") }
+    if writer == nil, format == .json, SQLShell.returnsRows(sql) { output("[]\n") }
     if showsChanges, writer == nil, let changes = summary.changes, changes > 0 {
       output("\(changes) row\(changes == 1 ? "" : "s") changed\n")
     }
     if !summary.note.isEmpty { errors(summary.note + "\n") }
     if isTimed { output("Time: \(SQLShell.milliseconds(summary.elapsed)) ms\n") }
   }
-  private static func asksForRows(_ sql: String) -> Bool {
+  private static func returnsRows(_ sql: String) -> Bool {
     switch sql.prefix(while: { $0.isLetter }).lowercased() {
     case "select", "values", "table": true
     case "with": sql.firstMatch(of: /(?i)\b(insert|update|delete|replace|merge)\b/) == nil
@@ -218,8 +218,8 @@ public final class SQLShell {
   func note(_ text: String) { errors("note: \(text)\n") }
   /// Reports progress, at most once in each `progressInterval`.
   func tell(progress text: @autoclosure () -> String) {
-    guard ContinuousClock.now - toldAt > progressInterval else { return }
-    toldAt = .now
+    guard ContinuousClock.now - lastProgressAt > progressInterval else { return }
+    lastProgressAt = .now
     note(text())
   }
   private func report(_ error: any Error, line: Int, file: String?, text: String) {

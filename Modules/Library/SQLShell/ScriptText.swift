@@ -41,13 +41,13 @@ public struct ScriptText {
     if !isLast, let last = units.last, UTF16.isLeadSurrogate(last) { units.removeLast() }
     rest.removeFirst(units.count * 2)
     let isWhole = !isLast || rest.isEmpty
-    guard isWhole, let text = String(validating: units, as: UTF16.self) else { return Self.noText }
+    guard isWhole, let text = String(validating: units, as: UTF16.self) else { return Self.invalidUTF8 }
     return Array(text.utf8)
   }
 
   private static let marks: [[UInt8]] = [[0xEF, 0xBB, 0xBF], [0xFF, 0xFE], [0xFE, 0xFF]]
   /// This byte is invalid in UTF-8, so the line will be refused.
-  private static let noText: [UInt8] = [0xFF]
+  private static let invalidUTF8: [UInt8] = [0xFF]
   private static func encoding(of bytes: [UInt8]) -> Encoding {
     if bytes.starts(with: marks[1]) { return .utf16(isBigEndian: false) }
     if bytes.starts(with: marks[2]) { return .utf16(isBigEndian: true) }
