@@ -76,7 +76,7 @@ public final class OrderLoad: Sendable {
         } catch let error as SQLError where error.isOutcomeUnknown {
           // The order may have committed, so the client must check for it before a retry.
           seen.withLock { $0.lookedUp += 1 }
-          if await isThere(client, next) { break }
+          if await orderExists(client, next) { break }
           seen.withLock { $0.repeated += 1 }
         } catch let error as SQLError where error.isRetryable {
           seen.withLock { $0.repeated += 1 }
@@ -94,7 +94,7 @@ public final class OrderLoad: Sendable {
       }
     }
   }
-  private func isThere(_ client: Int, _ number: Int64) async -> Bool {
+  private func orderExists(_ client: Int, _ number: Int64) async -> Bool {
     while true {
       if let rows = try? await cluster.writer.rows(
         "SELECT count(*) FROM orders WHERE client = $1 AND number = $2", client, number)
