@@ -42,8 +42,8 @@ struct AccidentChild: ParsableCommand, Sendable {
     let load = AccidentLoad(cluster)
     if life == .first { try await load.makeTables() } else { try await load.audit() }
     load.start()
-    if life == .cramped { return try await awaitTrouble(cluster) }
-    try await load.goesOn("after startup")
+    if life == .cramped { return try await awaitNodeProblem(cluster) }
+    try await load.awaitCommits("after startup")
     guard life == .first else {
       await load.pause()
       await cluster.stop()
@@ -55,7 +55,7 @@ struct AccidentChild: ParsableCommand, Sendable {
     case .hungServer: try await hangServer(cluster, load)
     case .fullDisk: break  // The parent fills the disk before the next start.
     }
-    try await load.goesOn("after the fault")
+    try await load.awaitCommits("after the fault")
     try await awaitKill(saying: "survived")
   }
 
@@ -144,7 +144,7 @@ struct AccidentChild: ParsableCommand, Sendable {
   }
 
   /// Reports to the parent the first storage node problem that appears in the status.
-  private func awaitTrouble(_ cluster: Cluster) async throws {
+  private func awaitNodeProblem(_ cluster: Cluster) async throws {
     say("step commits exhaust the reserved space, and the status reports it")
     while true {
       for node in await cluster.status().nodes {
@@ -164,7 +164,7 @@ struct AccidentChild: ParsableCommand, Sendable {
     say("step another writer replaces the hung writer")
     while await cluster.failoverReports.count == failovers { try await Task.sleep(for: .milliseconds(20)) }
     await server.wake()
-    try await load.goesOn("on the next writer")
+    try await load.awaitCommits("on the next writer")
     say("step the hung instance rejoins as a reader")
     while await !cluster.status().instances.allSatisfy({ $0.state == "available" }) {
       try await Task.sleep(for: .milliseconds(50))

@@ -50,7 +50,7 @@ final class AccidentLoad: Sendable {
   }
 
   /// Waits until each client has had some more transactions acknowledged.
-  func goesOn(_ when: String) async throws {
+  func awaitCommits(_ when: String) async throws {
     say("step commits \(when)")
     let before = last.withLock { $0 }
     while !zip(last.withLock { $0 }, before).allSatisfy({ $0 > $1 + 10 }) {

@@ -4,7 +4,7 @@ import Foundation
 /// Runs a fault scenario in a child process, kills it, and verifies all acknowledged commits in a new child.
 struct AccidentRun {
   /// The time after which a step counts as stalled; on an idle machine, each takes at most a few seconds.
-  private static let patience = Duration.seconds(180)
+  private static let stepTimeout = Duration.seconds(180)
   /// The size of the file system that is filled.
   private static let diskBytes = 256 << 20
 
@@ -48,7 +48,7 @@ struct AccidentRun {
       child.kill()
       while let line = child.readLine(until: .now + .seconds(10)) { take(line) }
     }
-    var (step, deadline) = ("launch", ContinuousClock.now + Self.patience)
+    var (step, deadline) = ("launch", ContinuousClock.now + Self.stepTimeout)
     while problems.isEmpty {
       guard let line = child.readLine(until: deadline) else {
         let hasEnded = ContinuousClock.now < deadline
@@ -56,7 +56,7 @@ struct AccidentRun {
         break
       }
       if line.hasPrefix(word) { return line }
-      if line.hasPrefix("step ") { (step, deadline) = (String(line.dropFirst(5)), .now + Self.patience) }
+      if line.hasPrefix("step ") { (step, deadline) = (String(line.dropFirst(5)), .now + Self.stepTimeout) }
       take(line)
     }
     return nil

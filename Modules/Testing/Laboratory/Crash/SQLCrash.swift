@@ -62,56 +62,56 @@ struct SQLCrash {
     counts.wiped += 1
   }
 
-  private struct Trouble {
+  private struct FaultPlan {
     var down: [Int] = []
     var later: [Int] = []
     var life: UInt64
   }
   /// Chooses the faults of a round; at most two copies are down during recovery, but more may fail afterwards.
-  private mutating func draw() -> Trouble {
-    var trouble = Trouble(life: generator.below(life * 1000))
+  private mutating func draw() -> FaultPlan {
+    var plan = FaultPlan(life: generator.below(life * 1000))
     let missing = wiped.count { members.contains($0) }
     var nodes = Array(0..<(6 + SQLCrashChild.spares)).filter { !wiped.contains($0) }
     for i in stride(from: nodes.count - 1, to: 0, by: -1) { nodes.swapAt(i, generator.index(i + 1)) }
     switch generator.below(6) {
-    case 0, 1: trouble.down = Array(nodes.prefix(generator.index(3 - missing)))
+    case 0, 1: plan.down = Array(nodes.prefix(generator.index(3 - missing)))
     case 2 where missing == 0:
       let zone = generator.index(3)
-      trouble.down = Array(members.filter { $0 % 3 == zone }.prefix(2))
-    case 3: trouble.later = Array(nodes.prefix(1 + generator.index(4)))
+      plan.down = Array(members.filter { $0 % 3 == zone }.prefix(2))
+    case 3: plan.later = Array(nodes.prefix(1 + generator.index(4)))
     case 4:
       let zone = generator.index(3)
-      trouble.later = nodes.filter { $0 % 3 == zone }
+      plan.later = nodes.filter { $0 % 3 == zone }
     default: break
     }
     // A longer round without other faults lets the repair finish.
     if missing > 0, generator.chance(1, in: 2) {
-      trouble.down = []
-      trouble.later = []
-      trouble.life += 300_000
+      plan.down = []
+      plan.later = []
+      plan.life += 300_000
     }
-    return trouble
+    return plan
   }
 
   private mutating func round(_ time: Int, isLast: Bool) throws {
-    let trouble = isLast ? Trouble(life: 0) : draw()
-    if !trouble.down.isEmpty || !trouble.later.isEmpty { counts.withNodesDown += 1 }
+    let plan = isLast ? FaultPlan(life: 0) : draw()
+    if !plan.down.isEmpty || !plan.later.isEmpty { counts.withNodesDown += 1 }
     var arguments = ["sql-crash-child", work, "--seed", String(generator.next())]
-    arguments += ["--down", trouble.down.map(String.init).joined(separator: ",")]
-    if !trouble.later.isEmpty {
-      arguments += ["--later", trouble.later.map(String.init).joined(separator: ",")]
-      arguments += ["--later-after", String(generator.below(trouble.life / 1000 + 1))]
+    arguments += ["--down", plan.down.map(String.init).joined(separator: ",")]
+    if !plan.later.isEmpty {
+      arguments += ["--later", plan.later.map(String.init).joined(separator: ",")]
+      arguments += ["--later-after", String(generator.below(plan.life / 1000 + 1))]
     }
     if let lie { arguments += ["--lie", lie] }
     if isLast { arguments.append("--verify") }
     let child = try ChildOfTool(arguments)
     var isOpened = false
     while !isOpened, let line = child.readLine() { isOpened = take(line, time) }
-    if !isOpened { problems.append("run \(time): the databases did not open (nodes down: \(trouble.down))") }
+    if !isOpened { problems.append("run \(time): the databases did not open (nodes down: \(plan.down))") }
     if isLast {
       _ = child.wait()
     } else {
-      if problems.isEmpty { child.listen(microseconds: trouble.life) }
+      if problems.isEmpty { child.listen(microseconds: plan.life) }
       child.kill()
       while let line = child.readLine() { _ = take(line, time) }
     }

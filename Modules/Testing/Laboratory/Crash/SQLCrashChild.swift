@@ -24,7 +24,7 @@ struct SQLCrashChild: ParsableCommand {
   private static let plain = 4
 
   func run() throws {
-    let lie = lie.flatMap(SQLCrashLie.init)
+    let lie = lie.flatMap(SQLCrashBug.init)
     var nodes = CrashChild.nodes
     if lie == .nodes { nodes.plantedBug = .ackBeforeFlush }
     let fleet = try StorageFleet.files(at: directory, spares: SQLCrashChild.spares, configuration: nodes)
@@ -63,7 +63,7 @@ struct SQLCrashChild: ParsableCommand {
     }
   }
   private func work(
-    _ volume: Volume, _ vfs: SQLiteVFS, _ known: SQLiteSession, _ fleet: StorageFleet, _ lie: SQLCrashLie?
+    _ volume: Volume, _ vfs: SQLiteVFS, _ known: SQLiteSession, _ fleet: StorageFleet, _ lie: SQLCrashBug?
   ) throws {
     var seeds = DeterministicGenerator(seed: seed)
     var threads: [WorkerThread] = []

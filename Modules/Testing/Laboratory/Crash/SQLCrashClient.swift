@@ -3,7 +3,7 @@ import BorealisSQLite
 import CBorealisSQLite
 
 /// A bug that can be planted to prove that the harness detects it.
-enum SQLCrashLie: String, CaseIterable {
+enum SQLCrashBug: String, CaseIterable {
   /// The client reports a transaction as acknowledged before it commits.
   case early
   /// The client splits one transaction into two.
@@ -45,7 +45,7 @@ struct SQLCrashClient {
   let id: Int
   let connection: any SQLCrashConnection
   let hasOther: Bool
-  let lie: SQLCrashLie?
+  let lie: SQLCrashBug?
   let say: @Sendable (String) -> Void
   var chance: DeterministicGenerator
   var next: Int64

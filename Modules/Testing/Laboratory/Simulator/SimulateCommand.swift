@@ -91,7 +91,7 @@ struct SimulateCommand: ParsableCommand {
   }
 
   /// The number of failures that are printed with their events; each later failure gets one line.
-  private static let storiesMax = 5
+  private static let tracesMax = 5
 
   private struct Result {
     var summary: SimulationCampaign.Summary
@@ -111,7 +111,7 @@ struct SimulateCommand: ParsableCommand {
       // Failures are printed immediately. The digest is computed at the end, in the order of the seeds.
       if json {
         print(line(report))
-      } else if number <= Self.storiesMax {
+      } else if number <= Self.tracesMax {
         print(report.explanation)
       } else {
         print("seed \(report.seed): \(report.violations.first?.description ?? "failed")")

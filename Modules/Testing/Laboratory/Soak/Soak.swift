@@ -52,7 +52,7 @@ struct Soak: Sendable {
     let running = Task { await load.run(readers: 2) }
     let sampling = Task { await sample(since: begin) }
     var problems: [String] = []
-    do { try await breakThings(since: begin, &result.faults) } catch { problems.append("\(error)") }
+    do { try await injectFaults(since: begin, &result.faults) } catch { problems.append("\(error)") }
     // Sampling stops before the load does, so that the last sample shows a cluster under load.
     sampling.cancel()
     result.samples = await sampling.value
@@ -72,7 +72,7 @@ struct Soak: Sendable {
     return result
   }
 
-  private func breakThings(
+  private func injectFaults(
     since begin: ContinuousClock.Instant, _ faults: inout [SoakResult.Fault]
   ) async throws {
     var random = DeterministicGenerator(seed: settings.seed)
@@ -109,8 +109,8 @@ struct Soak: Sendable {
     while true {
       if await cluster.failoverReports.count < failovers { before = load.counts }
       let status = await cluster.status()
-      let isWell = status.instances.allSatisfy { $0.state == "available" } && !cluster.writer.members.isEmpty
-      if isWell, zip(load.counts, before).allSatisfy({ $0 > $1 + 3 }) { return }
+      let isHealthy = status.instances.allSatisfy { $0.state == "available" } && !cluster.writer.members.isEmpty
+      if isHealthy, zip(load.counts, before).allSatisfy({ $0 > $1 + 3 }) { return }
       guard ContinuousClock.now < deadline else {
         let states = status.instances.map { "\($0.identifier) \($0.role) \($0.state)" }.joined(separator: ", ")
         throw BenchError("the cluster has not recovered three minutes after '\(what)': \(states)")

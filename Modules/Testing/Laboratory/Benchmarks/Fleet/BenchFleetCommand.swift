@@ -42,9 +42,9 @@ struct BenchFleetCommand: ParsableCommand {
     }
     let losses = [("sqlite", 3, seconds ?? 4), ("postgresql", 8, seconds ?? 39)].map { engine, target, seconds in
       Benchmark(names: ["host-lost-" + engine]) { directory, effort in
-        if let lack = Self.lack(for: engine) {
-          if isAsked { throw BenchError("host-lost-\(engine) cannot run: \(lack)") }
-          tell("note: skipping host-lost-\(engine) because \(lack)")
+        if let missingTool = Self.missingTool(for: engine) {
+          if isAsked { throw BenchError("host-lost-\(engine) cannot run: \(missingTool)") }
+          tell("note: skipping host-lost-\(engine) because \(missingTool)")
           return []
         }
         let benchmark = HostLossBenchmark(
@@ -57,7 +57,7 @@ struct BenchFleetCommand: ParsableCommand {
   }
 
   /// Returns the missing prerequisite for a multi-host deployment of an engine, or nil if there is none.
-  private static func lack(for engine: String) -> String? {
+  private static func missingTool(for engine: String) -> String? {
     #if Etcd
       if FleetProcess.installed("etcd") == nil { return "etcd is not installed" }
       return engine == "sqlite" || (try? PostgreSQLInstallation.find()) != nil ? nil : "PostgreSQL is not installed"

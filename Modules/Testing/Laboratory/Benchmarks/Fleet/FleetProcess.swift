@@ -8,7 +8,7 @@ final class FleetProcess: Sendable {
   private let name: String
   private let child: ChildProcess
   /// The most recent output lines, and the listening address that the process has printed.
-  private let told = Guarded<(lines: [String], address: String?)>(([], nil))
+  private let captured = Guarded<(lines: [String], address: String?)>(([], nil))
 
   /// Starts a `borealis` command, or another program if `path` is given.
   init(_ arguments: [String], program path: String? = nil, environment: [String] = []) throws {
@@ -18,11 +18,11 @@ final class FleetProcess: Sendable {
     }
     let program = Program(path: path, arguments: arguments, environment: inherited + environment)
     name = ([program.name] + arguments.prefix(2)).joined(separator: " ")
-    child = try ChildProcess(program, failing: SystemError.self) { [told] line in
-      told.withLock { told in
-        told.lines = told.lines.suffix(Self.linesKept - 1) + [line]
+    child = try ChildProcess(program, failing: SystemError.self) { [captured] line in
+      captured.withLock { captured in
+        captured.lines = captured.lines.suffix(Self.linesKept - 1) + [line]
         if line.hasPrefix("The server listens on ") {
-          told.address = line.split(separator: " ").dropFirst(4).first.map { "\($0)" }
+          captured.address = line.split(separator: " ").dropFirst(4).first.map { "\($0)" }
         }
       }
     }
@@ -34,16 +34,16 @@ final class FleetProcess: Sendable {
   }
 
   /// The name and the most recent output of the process, for error messages.
-  var lastWords: String {
-    "the last output of `\(name)` was:" + told.withLock { $0.lines }.map { "\n  " + $0 }.joined()
+  var recentOutput: String {
+    "the last output of `\(name)` was:" + captured.withLock { $0.lines }.map { "\n  " + $0 }.joined()
   }
   /// Throws if the process has exited.
-  func check() throws { if let ending = child.ending { throw BenchError("\(ending); \(lastWords)") } }
+  func check() throws { if let ending = child.ending { throw BenchError("\(ending); \(recentOutput)") } }
   /// Waits until the process prints its listening address, and returns that address.
   func address(_ interruption: Interruption) throws -> String {
     try interruption.wait(for: "`\(name)` listens") {
       try check()
-      return told.withLock { $0.address }
+      return captured.withLock { $0.address }
     }
   }
 

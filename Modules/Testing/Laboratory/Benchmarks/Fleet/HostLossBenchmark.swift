@@ -17,7 +17,7 @@ struct HostLossBenchmark {
     let machines = try ThreeMachines(engine: engine, in: directory, interruption)
     defer { machines.end() }
     for i in 0..<3 { try machines.start(i) }
-    var writer = try machines.waitUntilWhole()
+    var writer = try machines.waitUntilHealthy()
     try Ledger.create(through: machines.host(writer))
     let ledger = Ledger(hosts: (0..<3).map(machines.host))
     defer { ledger.stop() }
@@ -25,13 +25,13 @@ struct HostLossBenchmark {
     for run in 0..<runs {
       if run > 0 {
         try machines.start(writer)
-        _ = try machines.waitUntilWhole()
+        _ = try machines.waitUntilHealthy()
       }
       _ = try machines.wait(for: "every client commits") { [now = ledger.mark()] in ledger.back(since: now) }
       let length = PostgreSQLBenchmarks.loadMilliseconds(before: run, of: runs, longest: loadMilliseconds)
       let end = SystemClock.now.advanced(byMilliseconds: length)
       while SystemClock.now < end, !interruption.isRaised { usleep(10_000) }
-      writer = try machines.waitUntilWhole()
+      writer = try machines.waitUntilHealthy()
       let lostAt = SystemClock.now
       machines.freeze(writer)
       // A reply that was already in flight does not count as recovery.
@@ -137,11 +137,11 @@ private final class ThreeMachines {
         return find()
       }
     } catch let error as BenchError where !interruption.isRaised {
-      throw BenchError(([error.description] + processes.compactMap(\.first?.lastWords)).joined(separator: "\n"))
+      throw BenchError(([error.description] + processes.compactMap(\.first?.recentOutput)).joined(separator: "\n"))
     }
   }
   /// Waits until all nodes run and each host has an available instance, and returns the writer's machine.
-  func waitUntilWhole() throws -> Int {
+  func waitUntilHealthy() throws -> Int {
     try wait(for: "all hosts and nodes are up", everyMilliseconds: 100) {
       var found: ClusterStatus?
       _ = try? ControlClient(directory: host(0)).ask(ControlRequest("status"), within: 10) {
@@ -158,7 +158,7 @@ private final class ThreeMachines {
 
 /// Clients that insert single rows through each host's writer endpoint, and record the outcomes.
 private final class Ledger: Sendable {
-  private struct Book: Sendable {
+  private struct ClientHistory: Sendable {
     /// The latest mark after which a statement began and was acknowledged, and the first such acknowledgement's time.
     var back: (mark: Int, at: Instant)?
     var acknowledged: [Int64] = []
@@ -166,7 +166,7 @@ private final class Ledger: Sendable {
     var refused: [Int64] = []
   }
   private struct State: Sendable {
-    var books = [Book](repeating: Book(), count: 3 * Ledger.clientsOfHost)
+    var books = [ClientHistory](repeating: ClientHistory(), count: 3 * Ledger.clientsOfHost)
     var mark = 0
     var lastRow: Int64 = 0
     var threads: [WorkerThread] = []

@@ -124,18 +124,18 @@ struct PGBench: Sendable {
     await onThread { sync() }
     guard let nodes else { return }
     // Nodes start to coalesce as soon as commits stop (but see `prepare`). A full log takes less than ten minutes.
-    var before = await onThread { Self.folded(by: nodes) }
+    var before = await onThread { Self.coalescedCount(by: nodes) }
     for _ in 0..<300 {
       try interruption.check()
       try await Task.sleep(for: .seconds(2))
-      let now = await onThread { Self.folded(by: nodes) }
+      let now = await onThread { Self.coalescedCount(by: nodes) }
       if now == before { return }
       before = now
     }
     tell("note: the storage nodes are still processing the written data")
   }
   /// Returns the number of coalesced pages plus retired log chunks, as an indicator of progress.
-  private static func folded(by nodes: StorageFleet) -> UInt64 {
+  private static func coalescedCount(by nodes: StorageFleet) -> UInt64 {
     nodes.topology.compactMap { nodes.host($0.node)?.statistics }.reduce(0) {
       $0 + $1.pagesCoalesced + $1.chunksRetired
     }

@@ -105,7 +105,7 @@ final class LocalServers: Sendable {
     let servers = LocalServers(options, directory, size, parameters)
     let result: Result<T, any Error>
     do { result = .success(try await body(servers)) } catch { result = .failure(error) }
-    await servers.stopAll(inGoodOrder: false)
+    await servers.stopAll(gracefully: false)
     await removeFiles(directory)
     return try result.get()
   }
@@ -127,7 +127,7 @@ final class LocalServers: Sendable {
     let names = (1...count).map { "s\($0)" }
     // Without this setting or replication slots, a standby that falls behind briefly could not resume.
     let keep = ["wal_keep_size": "1GB"]
-    await stopAll(inGoodOrder: true)
+    await stopAll(gracefully: true)
     _ = try await start("primary", data: "data", parameters: keep)
     for name in names {
       try options.interruption.check()
@@ -136,7 +136,7 @@ final class LocalServers: Sendable {
       let path = directory + "/" + name
       try await blocking { try primary.copy(to: path) }
     }
-    await stopAll(inGoodOrder: true)
+    await stopAll(gracefully: true)
     let quorum = "ANY \((count + 1) / 2) (\(names.joined(separator: ",")))"
     let clients = try await start(
       "primary", data: "data", parameters: keep.merging(["synchronous_standby_names": quorum]) { $1 })
@@ -179,14 +179,14 @@ final class LocalServers: Sendable {
       interruption: options.interruption)
   }
   /// Stops the primary first, so that the standbys can still receive its remaining WAL.
-  private func stopAll(inGoodOrder: Bool) async {
+  private func stopAll(gracefully: Bool) async {
     let servers = running.withLock { servers in
       defer { servers = [] }
       return servers
     }
     await onThread {
       for server in servers {
-        if inGoodOrder { server.stop(milliseconds: 60_000) } else { server.terminate() }
+        if gracefully { server.stop(milliseconds: 60_000) } else { server.terminate() }
       }
       for server in servers { server.waitForEnd(milliseconds: 10_000) }
     }

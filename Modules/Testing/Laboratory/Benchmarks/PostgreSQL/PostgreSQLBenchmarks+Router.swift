@@ -41,19 +41,19 @@ import Foundation
       return try await HAProxy(program, to: direct.address, in: directory + "/haproxy")
     }
     /// The network paths that are compared.
-    private enum Way { case kernel, direct, relay, proxy }
+    private enum NetworkPath { case kernel, direct, relay, proxy }
 
     private static func routed(
       _ options: PGBenchOptions, _ bench: BenchCluster, _ relay: EngineAddress, _ proxy: EngineAddress?
     ) async throws -> [Measurement] {
-      var sums: [Way: Double] = [:]
+      var sums: [NetworkPath: Double] = [:]
       var refusal: String?
       var forwarding: EndpointRouter?
       do throws(RouterError) {
         forwarding = try await EndpointRouter.start(
           bench.cluster, [Route(bench.cluster.writer)], forwarding: .kernel)
       } catch { refusal = "\(error)" }
-      let addresses: [(Way, EngineAddress)] = [
+      let addresses: [(NetworkPath, EngineAddress)] = [
         (.kernel, forwarding?.routes[0].address), (.direct, bench.clients.address), (.relay, relay), (.proxy, proxy),
       ].compactMap { way, address in address.map { (way, $0) } }
       // Short runs in rotating order make changes in machine speed, and the preceding run, affect all paths equally.
@@ -73,7 +73,7 @@ import Foundation
       await forwarding?.stop()
       try result.get()
       let direct = sums[.direct] ?? 1
-      func line(_ name: String, _ way: Way, _ target: String?, _ note: String) -> Measurement? {
+      func line(_ name: String, _ way: NetworkPath, _ target: String?, _ note: String) -> Measurement? {
         guard options.wants(name), let value = sums[way] else { return nil }
         return Measurement(
           name: name, value: value, unit: "tps", peer: direct, ratio: value / direct, target: target,

@@ -144,7 +144,7 @@ final class TransferLoad: Sendable {
         defer { clients[client].acknowledged = [] }
         return (Set(clients[client].acknowledged), clients[client].unknown, clients[client].number)
       }
-      let rows = try await persistently {
+      let rows = try await withRetries {
         try await self.cluster.writer.rows("SELECT number FROM ledger WHERE client = $1 AND number < $2", client, end)
       }
       let there = Set(try rows.map { try $0.get(0, as: Int.self) })
@@ -160,11 +160,11 @@ final class TransferLoad: Sendable {
             "client \(client): \(invented.count) rejected transfers are present, starting at \(first)")
         }
       }
-      _ = try await persistently {
+      _ = try await withRetries {
         try await self.cluster.writer.execute("DELETE FROM ledger WHERE client = $1 AND number < $2", client, end)
       }
     }
-    let rows = try await persistently {
+    let rows = try await withRetries {
       try await self.cluster.writer.rows("SELECT sum(balance)::bigint, count(*) FROM accounts")
     }
     if try rows[0].get(0, as: Int.self) != 0 || rows[0].get(1, as: Int.self) != accounts {
@@ -172,7 +172,7 @@ final class TransferLoad: Sendable {
     }
   }
   /// Runs a statement that may be repeated, until it succeeds.
-  private func persistently<T>(_ body: () async throws -> T) async throws -> T {
+  private func withRetries<T>(_ body: () async throws -> T) async throws -> T {
     let deadline = ContinuousClock.now + .seconds(180)
     while true {
       do { return try await body() } catch {
