@@ -9,16 +9,17 @@ import BorealisSystem
 /// If the file system that held the directory is no longer mounted, every call fails with `.unavailable`, so that the
 /// directory is not created again on the disk below.
 public final class DirectoryBackupSink: BackupSink {
-  /// Objects up to this size are taken in spite of `capacity` and `keepingFree`: who wants to make room has to write a
-  /// small object before he may delete.
+  /// The largest object, in bytes, that is exempt from `capacity` and `keepingFree`.
+  ///
+  /// A caller that wants to free space must write a small object before it may delete others.
   private static let exemptSizeMax = 64 << 10
 
   private struct Usage {
-    /// Bytes of all objects; nil until somebody needs to know.
+    /// The total size of all objects in bytes, or nil until a capacity check needs it.
     var stored: UInt64?
-    /// Bytes of the writes that are under way.
+    /// The total size of the writes in progress, in bytes.
     var reserved: UInt64 = 0
-    /// When this sink last looked for what killed processes left.
+    /// The time of the last scan for temporary files of killed processes.
     var tidied: ContinuousClock.Instant?
   }
 
@@ -29,7 +30,7 @@ public final class DirectoryBackupSink: BackupSink {
   private let keepingFree: UInt64
   private let tree: ObjectTree
   private let mount: MountGuard
-  /// Names come and go only under this lock, so that the count is right.
+  /// The space accounting, which stays accurate because objects are linked and unlinked only under this lock.
   ///
   /// It is taken only on threads that may block.
   private let usage = Guarded(Usage())
@@ -94,7 +95,8 @@ public final class DirectoryBackupSink: BackupSink {
   }
 
   private func store(_ name: String, _ bytes: [UInt8]) throws(BackupSinkError) {
-    // A repeated write needs no room. Its folders are flushed all the same: the first one may have ended before that.
+    // A repeated write needs no space. Its directories are still flushed, because the first attempt may have been
+    // interrupted before it flushed them.
     if try !tree.holds(name, bytes) {
       let size = UInt64(bytes.count)
       try reserve(size, for: name)
@@ -110,7 +112,7 @@ public final class DirectoryBackupSink: BackupSink {
           usage.reserved -= size
           (reserved, isThere) = (0, true)
         }
-        // Another write was first. If its object has been deleted since, this one begins again.
+        // A concurrent write created the object first. If the object has since been deleted, this write is retried.
         if !isThere { isThere = try tree.holds(name, bytes) }
       }
     }
@@ -129,7 +131,7 @@ public final class DirectoryBackupSink: BackupSink {
   }
 
   private func checkRoom(for size: UInt64, _ name: String, _ usage: inout Usage) throws(BackupSinkError) {
-    // Another process may have deleted objects, so they are counted anew before a write is refused.
+    // Another process may have deleted objects, so the total is recomputed before a write is refused.
     if let capacity, usage.stored.map({ $0 + size > capacity }) ?? true {
       let stored = try tree.list("", after: nil, limit: .max).reduce(0) { $0 + UInt64($1.size) }
       usage.stored = stored

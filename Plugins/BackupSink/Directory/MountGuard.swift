@@ -1,9 +1,9 @@
 import BorealisSystem
 
-/// Remembers the mount point below which a directory lies, and notices when nothing is mounted there.
+/// Records the mount point of a directory's file system, and detects when that file system is unmounted.
 ///
-/// The contents of a directory cannot tell a disk that is not mounted from one that was emptied or replaced, but the
-/// mount point can. All calls block.
+/// The directory's contents alone do not distinguish an unmounted disk from an emptied or replaced one. All calls
+/// block.
 package final class MountGuard: Sendable {
   private struct State {
     var mountPoint: String?

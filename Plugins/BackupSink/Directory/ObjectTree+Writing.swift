@@ -1,13 +1,13 @@
 import BorealisBackupSink
 import BorealisSystem
 
-/// A file that is to become an object.
+/// A file that holds an object's contents until the object is published.
 ///
-/// Its lock tells other processes that its writer is alive.
+/// Its lock shows other processes that the writing process is still running.
 struct TemporaryFile {
-  /// What the names of such files begin with.
+  /// The name prefix of temporary files.
   ///
-  /// They all lie in the root, where they are found without a walk.
+  /// They are all in the root, so that cleanup does not have to traverse the tree.
   static let prefix = ".borealis-new-"
   let path: String
   let descriptor: Int32
@@ -44,32 +44,32 @@ extension ObjectTree {
       descriptor = open(path, flags, 0o600)
     }
     guard descriptor >= 0 else { throw failure(errno, name, "could not create a file") }
-    // Where the file system has no locks nobody else gets one either, and the file is left alone.
+    // If the file system does not support locks, cleanup cannot lock the file either, and does not remove it.
     while flock(descriptor, LOCK_EX) != 0, errno == EINTR {}
     return TemporaryFile(path: path, descriptor: descriptor)
   }
 
-  /// Makes the root, or a directory above it, durably.
+  /// Creates the root or one of its ancestors, and tries to flush the new directory entry.
   private func make(directory: String, for name: String) throws(BackupSinkError) {
     let parent = Files.parent(of: directory)
     if parent != directory, !Files.exists(parent) { try make(directory: parent, for: name) }
-    // What lies above the root may come to hold a server's files, too: others can pass it, and it shows them nothing.
+    // Ancestors of the root may later hold a server's files, so other users may traverse them but not list them.
     guard mkdir(directory, directory == root ? 0o700 : 0o711) == 0 || errno == EEXIST else {
       throw failure(errno, name, "could not create the backup directory \(directory)")
     }
     try? Files.syncDirectory(of: directory)
   }
 
-  /// Gives the file its name; false where another write was first, or the file has to be written again.
+  /// Gives the file its final name; returns false if the object already exists or the file must be written again.
   func publish(_ file: TemporaryFile, as name: String) throws(BackupSinkError) -> Bool {
     var number: Int32 = 0
-    // Another process may remove a folder that is still empty, between its making and the link.
+    // Another process may remove a new, empty directory before the link is created in it.
     for _ in 0..<100 {
       number = link(file, to: name)
       switch number {
       case 0: return true
       case ENOENT:
-        // Somebody who tidied up found the file in the moment before it was locked.
+        // A concurrent cleanup may have removed the file before it was locked.
         guard Files.exists(file.path) else { return false }
         for folder in folders(above: name).dropLast().reversed() {
           if mkdir(path(folder), 0o700) != 0, errno != EEXIST, errno != ENOENT {
@@ -89,37 +89,38 @@ extension ObjectTree {
     throw failure(number, name, "could not move the object to its final name")
   }
 
-  /// Gives 0, or the system's error.
+  /// Returns 0 on success, and otherwise the value of `errno`.
   private func link(_ file: TemporaryFile, to name: String) -> Int32 {
     let target = path(name)
     if linkat(AT_FDCWD, file.path, AT_FDCWD, target, 0) == 0 { return 0 }
     let number = errno
     guard [EPERM, EOPNOTSUPP, ENOSYS].contains(number) else { return number }
-    // Memory sticks and many shares have no links. To replace a file does no harm, as its bytes are the same.
+    // USB drives and many network file systems have no hard links. If the rename replaces a concurrently written file,
+    // that is harmless, because the contents are the same.
     if Files.exists(target) { return EEXIST }
     return rename(file.path, target) == 0 ? 0 : errno
   }
 
   /// Makes a name durable.
   ///
-  /// All its folders are flushed, since whoever made one of them may not have come to that yet.
+  /// All its directories are flushed, because a concurrent write may have created one and not flushed it yet.
   func flushFolders(above name: String) throws(BackupSinkError) {
     for folder in folders(above: name) { try flush(folder: folder, for: name) }
   }
 
   func flush(folder: String, for name: String) throws(BackupSinkError) {
     let descriptor = open(path(folder), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    // The folder has gone with its last object.
+    // The directory was removed together with its last object.
     if descriptor < 0, errno == ENOENT, !folder.isEmpty { return }
     guard descriptor >= 0 else { throw failure(errno, name, "could not open the object's directory") }
     defer { close(descriptor) }
-    // Some shares cannot flush a folder, and say so with EINVAL.
+    // Some network file systems cannot flush a directory, and return EINVAL.
     guard fsync(descriptor) == 0 || errno == EINVAL else {
       throw failure(errno, name, "could not fsync the object's directory")
     }
   }
 
-  /// Removes the temporary files whose writers are dead, which is known by their locks being free.
+  /// Removes the temporary files of terminated processes, which are the files that are not locked.
   func removeAbandonedFiles() {
     for name in Files.names(in: root) where name.hasPrefix(TemporaryFile.prefix) {
       let descriptor = open(path(name), O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)

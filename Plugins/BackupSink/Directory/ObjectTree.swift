@@ -1,7 +1,7 @@
 import BorealisBackupSink
 import BorealisSystem
 
-/// The files and folders of a `DirectoryBackupSink`: how they are read, listed and removed.
+/// Performs the file system operations of a `DirectoryBackupSink`.
 ///
 /// All calls block.
 struct ObjectTree: Sendable {
@@ -15,12 +15,12 @@ struct ObjectTree: Sendable {
 
   func path(_ name: String) -> String { name.isEmpty ? root : root + "/" + name }
 
-  /// The folders that an object lies in, from its own up to the root, whose name is empty.
+  /// Returns the directories that contain an object, from its parent up to the root, whose name is empty.
   func folders(above name: String) -> [String] {
     name.indices.filter { name[$0] == "/" }.reversed().map { String(name[..<$0]) } + [""]
   }
 
-  /// The sink's error for one of the system's.
+  /// Converts an `errno` value to a sink error.
   func failure(_ number: Int32, _ name: String, _ what: String) -> BackupSinkError {
     let code: BackupSinkError.Code =
       switch number {
@@ -31,7 +31,7 @@ struct ObjectTree: Sendable {
     return BackupSinkError(code, name, "\(what) in \(root): \(Files.reason(number))")
   }
 
-  /// Bytes of the file system that holds the root, or its nearest parent that exists.
+  /// Returns the total and free bytes of the file system that holds the root or its nearest existing ancestor.
   func disk() -> (total: UInt64, free: UInt64)? {
     var (place, status) = (root, statvfs())
     while statvfs(place, &status) != 0 {
@@ -79,7 +79,7 @@ struct ObjectTree: Sendable {
     return bytes
   }
 
-  /// Whether the object is there with these bytes; `.exists` where it is there with others.
+  /// Returns whether the object exists with these contents, and throws `.exists` if it has different contents.
   func holds(_ name: String, _ bytes: [UInt8]) throws(BackupSinkError) -> Bool {
     let known: [UInt8]
     do { known = try read(name, nil) } catch {
@@ -94,7 +94,7 @@ struct ObjectTree: Sendable {
 
   private static func meansAbsent(_ number: Int32) -> Bool { number == ENOENT || number == ENOTDIR }
 
-  /// What the system knows of a file or folder; nil where there is none.
+  /// Returns the result of `stat`, or nil if the path does not exist.
   private func status(of name: String) throws(BackupSinkError) -> stat? {
     var status = stat()
     if stat(path(name), &status) == 0 { return status }
@@ -103,7 +103,7 @@ struct ObjectTree: Sendable {
     return nil
   }
 
-  /// Bytes of an object; nil where there is none.
+  /// Returns the size of an object in bytes, or nil if it does not exist.
   func size(of name: String) throws(BackupSinkError) -> Int? {
     guard let status = try status(of: name), status.st_mode & S_IFMT == S_IFREG else { return nil }
     return Int(status.st_size)
@@ -113,7 +113,7 @@ struct ObjectTree: Sendable {
 
   func list(_ prefix: String, after: String?, limit: Int) throws(BackupSinkError) -> [BackupObject] {
     let folder = prefix.lastIndex(of: "/").map { String(prefix[...$0]) } ?? ""
-    // No name begins with a folder such as "../", and that folder is not ours to look into.
+    // A prefix such as "../" matches no valid name, and must not cause a read outside the root.
     guard folder.isEmpty || Self.isName(String(folder.dropLast())) else { return [] }
     var found: [BackupObject] = []
     try walk(folder, prefix, after ?? "", limit, &found)
@@ -125,7 +125,7 @@ struct ObjectTree: Sendable {
   private func walk(
     _ folder: String, _ prefix: String, _ after: String, _ limit: Int, _ found: inout [BackupObject]
   ) throws(BackupSinkError) {
-    // Folders are sorted with their slash, as the names in them are: "a.b" comes before "a/b", and that before "a0".
+    // Directories are sorted with their trailing slash to match the order of full names: "a.b" < "a/b" < "a0".
     let entries = try entries(of: folder).filter { entry in
       entry.hasPrefix(prefix) && (entry > after || entry.hasSuffix("/") && after.hasPrefix(entry))
     }
@@ -141,9 +141,9 @@ struct ObjectTree: Sendable {
     }
   }
 
-  /// The whole names of what lies in a folder, those of folders with a slash at their end.
+  /// Returns a directory's entries as paths relative to the root, with a trailing slash for subdirectories.
   ///
-  /// A folder that cannot be read is an error: who takes it for empty would think that its backups are gone.
+  /// An unreadable directory is an error, because an empty result would suggest that its backups were deleted.
   private func entries(of folder: String) throws(BackupSinkError) -> [String] {
     guard let stream = opendir(path(folder)) else {
       let number = errno
@@ -171,7 +171,7 @@ struct ObjectTree: Sendable {
 
   // MARK: Removing
 
-  /// Removes an object and tells how many bytes it had; nil where there was none.
+  /// Removes an object and returns its size in bytes, or nil if it did not exist.
   func remove(_ name: String) throws(BackupSinkError) -> UInt64? {
     guard let size = try size(of: name) else { return nil }
     if unlink(path(name)) == 0 { return UInt64(size) }
@@ -180,9 +180,9 @@ struct ObjectTree: Sendable {
     return nil
   }
 
-  /// Removes the empty folders above a name, never the root, and gives the first folder that stays.
+  /// Removes the empty directories above a name, except the root, and returns the deepest one that remains.
   ///
-  /// The system removes only what is empty, and a write whose folder has gone makes it again.
+  /// This is safe during writes: `rmdir` removes only empty directories, and a write recreates a missing one.
   func removeEmptyFolders(above name: String) -> String {
     folders(above: name).first { $0.isEmpty || rmdir(path($0)) != 0 } ?? ""
   }
