@@ -23,12 +23,12 @@
       /// A mirror that omits the keys.
       public var customMirror: Mirror { Mirror(self, children: [:]) }
 
-      /// Whether they can stand in a header.
+      /// Whether the keys are nonempty, and the access key and session token are valid in an HTTP header.
       var isWellFormed: Bool {
         let texts = [accessKey, sessionToken].compactMap { $0 }
         return !secretKey.isEmpty && texts.allSatisfy { !$0.isEmpty && $0.utf8.allSatisfy { (33...126).contains($0) } }
       }
-      /// A text from elsewhere, without what it may repeat of the secrets.
+      /// Returns `text` with the secret key and the session token redacted.
       func hidden(in text: String) -> String {
         [sessionToken, secretKey].compactMap { $0 }.reduce(text) { $0.replacingOccurrences(of: $1, with: "(secret)") }
       }
@@ -82,7 +82,7 @@
       ///
       /// Further calls wait for a free one.
       public var connections = 32
-      /// `ADDRESS:PORT` that is connected to whatever the host is called, so that tests need no name server.
+      /// The `ADDRESS:PORT` to connect to regardless of the host name, so that tests need no DNS server.
       package var connectingTo: String?
 
       /// Creates options with the default timeouts and retry settings.
@@ -105,16 +105,16 @@
   /// The parts of the address that all requests of a sink share.
   package struct BucketAddress: Sendable {
     let scheme: String
-    /// The host, with its port unless that is the usual one.
+    /// The host, with its port unless that is the scheme's default.
     let host: String
     /// The encoded path of the bucket, without a slash at its end.
     let path: String
-    /// What all keys begin with: nothing, or a folder with its slash.
+    /// The prefix of all keys, which is empty or ends with a slash.
     package let folder: String
 
     package var url: String { "\(scheme)://\(host)\(path)" }
 
-    /// Checks the options; errors repeat none of them, since people put secrets into addresses.
+    /// Validates the options; errors do not quote them, because an address may contain a secret.
     package init(_ options: S3BackupSink.Options) throws(BackupSinkError) {
       func invalid(_ detail: String) -> BackupSinkError { BackupSinkError(.invalid, "", detail) }
       func isWord(_ text: String, _ others: String) -> Bool {

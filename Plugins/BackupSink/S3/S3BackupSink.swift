@@ -109,14 +109,14 @@
       var request = S3Client.Request("GET")
       request.query = ["list-type": "2", "prefix": client.address.folder + prefix]
       if let after, after >= prefix {
-        // Some stores refuse a start that does not begin with the prefix. Such a one is before all names or behind all.
+        // Some stores reject a start key outside the prefix. Such a key sorts before or after all matching names.
         guard after.hasPrefix(prefix) else { return [] }
         if !after.isEmpty { request.query["start-after"] = client.address.folder + after }
       }
       var found: [BackupObject] = []
       while found.count < limit {
-        // MinIO leaves names out near the end of a small page that starts in a folder "b/" with neighbours like "b.c".
-        // So more are asked for than are needed, and the end of the page is not used.
+        // MinIO omits names near the end of a small page that starts in a folder "b/" with neighbors such as "b.c". The
+        // request therefore asks for extra names, and the end of the page is discarded.
         let count = request.query["continuation-token"] == nil ? min(limit, 1000 - 64) + 64 : 1000
         request.query["max-keys"] = String(count)
         request.headers = archive.listingHeaders
@@ -137,7 +137,9 @@
       return found
     }
 
-    /// An answer that is no whole, ascending list is an error: who takes it for a short one thinks backups are gone.
+    /// Parses one page of a listing, and throws if it is incomplete or not in ascending order.
+    ///
+    /// Accepting such a page would make existing backups appear to be deleted.
     private func page(
       in response: HTTPResponse, _ prefix: String, after: String
     ) throws(BackupSinkError) -> (entries: [(object: BackupObject, xml: XMLText)], next: String?) {

@@ -4,12 +4,12 @@
   import BorealisSystem
   import Synchronization
 
-  /// Signs requests, sends them until they have an answer that counts, and turns refusals into the sink's errors.
+  /// Signs and sends S3 requests, retries transient failures, and converts error responses to sink errors.
   package final class S3Client: Sendable {
     /// A request before it is signed.
     package struct Request: Sendable {
       let method: String
-      /// The key in the bucket, or nothing for the bucket itself.
+      /// The object key, or an empty string for a request on the bucket itself.
       let key: String
       let body: [UInt8]?
       var query: [String: String] = [:]
@@ -94,7 +94,7 @@
         guard let connection = idle.withLock({ $0.popLast() }) ?? HTTPConnection(bodyBytesMax: BackupObject.sizeMax)
         else { throw BackupSinkError(.unavailable, name, "could not initialize libcurl") }
         let result = await withTaskCancellationHandler {
-          // Signing hashes the whole body, which is work for that thread, too.
+          // Signing hashes the whole body, so it also runs outside the cooperative thread pool.
           await onThread { connection.perform(self.signed(request, keys), self.options.http) }
         } onCancel: {
           connection.cancel()

@@ -36,7 +36,7 @@
       let status = response.status
       // Only the store's own code counts: the 404 of a proxy or of a wrong endpoint says nothing about the object.
       if word == "NoSuchKey" { return .notFound }
-      // This is not `.notFound`, which would let an archived snapshot or hold pass for a deleted one.
+      // With `.notFound`, an archived snapshot or hold would be mistaken for a deleted one.
       if word == "InvalidObjectState" { return .damaged }
       if status == 507 || word.hasSuffix("QuotaExceeded") || word.hasSuffix("StorageFull") { return .full }
       if isClockSkew || isExpiredToken || Self.transient.contains(word) { return .unavailable }

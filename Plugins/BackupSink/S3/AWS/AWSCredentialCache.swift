@@ -41,7 +41,7 @@
     }
     private let state: Guarded<State>
     private let source: Source?
-    /// Whether the source is asked without a rejection by the service.
+    /// Whether the credentials are renewed before the service rejects them.
     private let isAutomatic: Bool
     private let lookup = SharedLookup<AWSCredentials>()
 

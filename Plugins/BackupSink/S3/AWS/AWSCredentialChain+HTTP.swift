@@ -62,7 +62,7 @@
       throw BackupSinkError(isTransient ? .unavailable : .denied, "", (detail + (isTransient ? "" : advice)).asOneLine)
     }
 
-    /// The members of a JSON object; anything else has none.
+    /// Returns the members of a JSON object, or an empty dictionary for any other input.
     static func object(_ bytes: [UInt8]) -> [String: Any] {
       (try? JSONSerialization.jsonObject(with: Data(bytes))) as? [String: Any] ?? [:]
     }

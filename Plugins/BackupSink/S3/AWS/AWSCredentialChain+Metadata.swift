@@ -48,7 +48,7 @@
     /// Returns the credentials of the instance's role through IMDSv2, or nil if the service is disabled.
     func fromInstance() throws(BackupSinkError) -> AWSLease? {
       guard let endpoint = settings.metadataEndpoint else { return nil }
-      // An application that passes its own variables does not override the switch of its process.
+      // If the process environment disables the service, variables passed by the application cannot enable it.
       let isDisabled = ProcessInfo.processInfo.environment["AWS_EC2_METADATA_DISABLED"]?.lowercased() == "true"
       guard !isDisabled || HTTPOptions.isLoopback(endpoint) else { return nil }
       let service = "the instance metadata service"

@@ -119,7 +119,7 @@
       text.trimmingCharacters(in: .whitespaces).trimmingCharacters(in: ["\"", "'"])
     }
 
-    /// The text of a file as editors save it: UTF-8 with a byte order mark or without, or UTF-16 with one.
+    /// Decodes UTF-8 with or without a byte order mark, or UTF-16 with one.
     private static func text(_ bytes: [UInt8]) -> String {
       if bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF]) {
         let low = bytes[0] == 0xFF ? 0 : 1

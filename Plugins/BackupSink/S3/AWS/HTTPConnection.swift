@@ -12,7 +12,7 @@
     let body: [UInt8]?
   }
 
-  /// A whole answer; the names of its headers are in lower case.
+  /// A complete response, with header names in lowercase.
   package struct HTTPResponse: Sendable {
     var status = 0
     var headers: [String: String] = [:]
@@ -42,7 +42,7 @@
     }
   }
 
-  /// Why a request has no answer.
+  /// The reason why a request received no response.
   struct HTTPFailure: Error {
     enum Kind { case broken, untrusted, tooLarge, cancelled }
     let kind: Kind
@@ -51,7 +51,7 @@
 
   /// A connection that stays open between requests, and serves one at a time.
   final class HTTPConnection: @unchecked Sendable {
-    // @unchecked: one thread at a time uses the handles, apart from `curl_multi_wakeup`, which is made for others.
+    // @unchecked: one thread at a time uses the handles, except in `curl_multi_wakeup`, which is thread-safe.
     private let multi: UnsafeMutableRawPointer
     private let easy: UnsafeMutableRawPointer
     private let isCancelled = Atomic(false)
@@ -77,13 +77,15 @@
     /// Whether it can serve another request.
     var isUsable: Bool { !isCancelled.load(ordering: .acquiring) }
 
-    /// Ends the request that is under way and all later ones, from any thread.
+    /// Cancels the request in progress and all later ones; any thread may call it.
     func cancel() {
       isCancelled.store(true, ordering: .releasing)
       curl_multi_wakeup(multi)
     }
 
-    /// Sends a request and blocks until the answer is there; for a thread that ends afterwards.
+    /// Sends a request and blocks until the response arrives.
+    ///
+    /// It leaves SIGPIPE blocked, so it must run on a thread that exits afterward.
     func perform(_ request: HTTPRequest, _ options: HTTPOptions) -> Result<HTTPResponse, HTTPFailure> {
       // A peer that has closed the connection must not end the process.
       var signals = sigset_t()
@@ -111,7 +113,7 @@
       borealis_curl_pointer(easy, CURLOPT_ERRORBUFFER, message)
       let code = (request.body ?? []).withUnsafeBytes { body in
         if request.body != nil {
-          // libcurl sends from our bytes. Given no address for an empty body, it would read the standard input.
+          // libcurl does not copy the body. With a null pointer for an empty body, it would read standard input.
           borealis_curl_pointer(easy, CURLOPT_POSTFIELDS, body.baseAddress ?? UnsafeRawPointer(message))
           borealis_curl_number(easy, CURLOPT_POSTFIELDSIZE, body.count)
         }
@@ -164,7 +166,7 @@
       context.map { Unmanaged.fromOpaque($0).takeUnretainedValue() }
     }
 
-    /// Gives the number of bytes taken; with fewer than it has offered, libcurl ends the transfer.
+    /// Returns the number of bytes consumed; libcurl aborts the transfer if that is fewer than it passed.
     private func take(body bytes: UnsafeRawBufferPointer) -> Int {
       guard response.body.count + bytes.count <= bodyBytesMax else { return 0 }
       if response.body.isEmpty, let length = response.headers["content-length"].flatMap({ Int($0) }) {
@@ -182,7 +184,7 @@
       return bytes.count
     }
 
-    /// Drives the transfer to its end; nil where it was cancelled.
+    /// Runs the transfer to completion, and returns nil if it was cancelled.
     private func transfer() -> CURLcode? {
       guard curl_multi_add_handle(multi, easy) == CURLM_OK else { return CURLE_FAILED_INIT }
       defer { curl_multi_remove_handle(multi, easy) }

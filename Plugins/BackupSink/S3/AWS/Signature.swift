@@ -3,7 +3,7 @@
   import BorealisSystem
   import CBorealisS3
 
-  /// Signature Version 4, made here because the libcurl of Debian 12 signs queries wrongly.
+  /// Signs requests with AWS Signature Version 4, because the libcurl of Debian 12 signs query strings incorrectly.
   struct Signature {
     let credentials: AWSCredentials
     /// The signing name of the service, such as `s3` or `sts`.
@@ -42,7 +42,7 @@
       return "\(day)T\(two(parts.tm_hour))\(two(parts.tm_min))\(two(parts.tm_sec))Z"
     }
 
-    /// The value of `Content-MD5`; nil where the system forbids MD5.
+    /// Returns the value of `Content-MD5`, or nil if the system forbids MD5.
     static func contentMD5(_ body: [UInt8]) -> String? {
       let sum = digest(body, EVP_md5())
       var text = [UInt8](repeating: 0, count: 32)

@@ -2,7 +2,7 @@
   import BorealisSystem
   import Foundation
 
-  /// A piece of XML, read as far as the answers of S3 need it: no element there contains one of its own name.
+  /// A minimal XML reader for S3 responses, which assumes that no element contains another of the same name.
   struct XMLText {
     private let bytes: ArraySlice<UInt8>
     init(_ bytes: ArraySlice<UInt8>) { self.bytes = bytes }
