@@ -45,7 +45,7 @@ final class XTSCipher: SectorCipher {
 
 /// AES-256-SIV (RFC 5297); a sealed message is the tag followed by the ciphertext of a flag byte and the message.
 ///
-/// The flag byte also keeps empty messages from OpenSSL, which does not authenticate them.
+/// The flag byte also ensures that OpenSSL never receives an empty message, which it would not authenticate.
 struct SIVCipher: MessageCipher {
   static let overhead = 17
   nonisolated(unsafe) private static let algorithm = Crypto.isReady ? EVP_CIPHER_fetch(nil, "AES-256-SIV", nil) : nil

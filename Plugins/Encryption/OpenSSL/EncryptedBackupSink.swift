@@ -12,7 +12,7 @@ import BorealisSystem
 public final class EncryptedBackupSink: KeyedBackupSink {
   private static let segmentSize = 16 << 10
   private static let sealedSize = segmentSize + SIVCipher.overhead
-  /// The most that one stored object holds; the last segments of a larger object are in a second one.
+  /// The maximum size of a stored object in bytes; further segments are stored in an overflow object.
   private static let storedMax = BackupObject.sizeMax / sealedSize * sealedSize
 
   private let base: any BackupSink

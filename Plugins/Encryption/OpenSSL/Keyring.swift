@@ -4,7 +4,7 @@ import BorealisKeyProvider
 import BorealisStorageBackend
 import BorealisSystem
 
-/// Something open that has stored an envelope, which a rotation replaces.
+/// An open storage backend or backup sink with a stored envelope, which a key rotation must replace.
 protocol EnvelopeHolder: AnyObject, Sendable {
   /// The envelope that the next start needs, or nil if the holder is closed or has stored none.
   var storedEnvelope: KeyEnvelope? { get }
@@ -26,7 +26,7 @@ package final class Keyring: DataEncryption {
     var newDataKey = Crypto.random(32)
     /// The data keys by their wrapped forms.
     var dataKeys: [[UInt8]: [UInt8]] = [:]
-    /// What `key` has made of each data key since the last rotation.
+    /// The wrapped form of each data key that `key` has wrapped since the last rotation.
     var wrappedKeys: [[UInt8]: [UInt8]] = [:]
     var rotations = 0
     var holders: [Holder] = []
@@ -88,7 +88,7 @@ package final class Keyring: DataEncryption {
     state.withLock { $0.dataKeys[envelope.wrappedKey] = dataKey }
     return dataKey
   }
-  /// Asks the providers; the name in the envelope only orders them, because a key may have been moved.
+  /// Tries each provider, beginning with the one that the envelope names, because a key may have been moved.
   private func unwrap(_ envelope: KeyEnvelope) throws(KeyProviderError) -> [UInt8] {
     let all = providers
     guard !all.isEmpty else {
@@ -114,7 +114,7 @@ package final class Keyring: DataEncryption {
     }
     throw KeyProviderError(.wrongKey, key: all[0].name, "\(origin); specify that key")
   }
-  /// Returns the envelope as the current key wraps it; without `isForced`, only a change of the key's name counts.
+  /// Rewraps an envelope with the current key if `isForced` is set or the envelope names a different key.
   func current(_ envelope: KeyEnvelope, isForced: Bool) throws(KeyProviderError) -> KeyEnvelope {
     guard let keyName, isForced || keyName != envelope.keyName else { return envelope }
     var rewrapped = envelope

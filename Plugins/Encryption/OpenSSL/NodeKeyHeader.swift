@@ -58,7 +58,7 @@ struct NodeKeyHeader {
     try store(found.envelope)
     return found
   }
-  /// Makes both copies durable, and begins with one that is damaged.
+  /// Writes both copies durably, a damaged one first, so that a crash cannot destroy the only valid copy.
   func store(_ new: KeyEnvelope) throws(StorageBackendError) {
     let body = new.bytes
     var header = EncryptedFormat.nodeMagic + [UInt8(body.count & 255), UInt8(body.count >> 8)] + body

@@ -53,7 +53,7 @@ final class SinkKeys: EnvelopeHolder {
     }
     return envelopes
   }
-  /// Reads the stored keys; the failure concerns one that cannot be unwrapped.
+  /// Returns the stored keys that can be unwrapped, and the error of the first one that cannot.
   func load() async throws(BackupSinkError) -> (keys: [Key], failure: BackupSinkError?) {
     var (keys, failure): ([Key], BackupSinkError?) = ([], nil)
     for envelope in try await storedEnvelopes() {
@@ -72,7 +72,7 @@ final class SinkKeys: EnvelopeHolder {
   }
   private func store(_ envelope: KeyEnvelope) async throws(BackupSinkError) {
     let name = Self.name(of: envelope)
-    // The name belongs to these bytes, so anything else under it is damaged.
+    // The name is derived from the contents, so an object with this name and different contents is damaged.
     do throws(BackupSinkError) {
       if try await base.read(name, nil) == envelope.bytes { return }
       try await base.delete(name)
@@ -106,7 +106,7 @@ final class SinkKeys: EnvelopeHolder {
     return key
   }
 
-  /// Stores every known key as the current key wraps it, and returns whether there is any.
+  /// Stores every known data key wrapped with the current key, and returns whether any data key exists.
   func maintain(isForced: Bool) async throws(BackupSinkError) -> Bool {
     try await exclusively { () async throws(BackupSinkError) in
       let (stored, failure) = try await load()
