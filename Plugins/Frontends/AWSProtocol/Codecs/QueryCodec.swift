@@ -73,6 +73,5 @@
       default: nil
       }
     }
-    /// Two hexadecimal digits in lower case.
   }
 #endif

@@ -12,7 +12,9 @@
       case idle, head, body
       /// Nothing is read from the socket until the response has been sent.
       case responding
-      /// The last response is on its way. Input is discarded, because closing now could make the client lose it.
+      /// The last response is being sent.
+      ///
+      /// Input is discarded, because an immediate close could make the client lose the response.
       case closing
     }
 

@@ -45,7 +45,7 @@
 #endif
 
 #if API
-  /// A request or a response on its way to another process.
+  /// A request or a response that is forwarded to another process.
   package struct ForwardedHTTP: Codable, Sendable {
     private var line: [String]
     private let headers: [[String]]

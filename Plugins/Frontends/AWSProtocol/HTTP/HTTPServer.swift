@@ -12,14 +12,14 @@
     func encrypt(_ bytes: [UInt8]) -> [UInt8]
   }
 
-  /// An HTTP/1.1 server that passes requests to a handler, and limits what clients can make it hold.
+  /// An HTTP/1.1 server that passes requests to a handler, and limits the memory and connections that clients use.
   package final class HTTPServer: Sendable {
     package typealias Handler = @Sendable (HTTPRequest) async -> HTTPResponse
     package struct Limits: Sendable {
       var headBytes = 32 << 10
-      /// The Data API's 4 MiB, and room for Base64 and escape sequences.
+      /// The maximum body size, which covers the Data API's 4 MiB plus the overhead of Base64 and escape sequences.
       var bodyBytes = 6 << 20
-      /// The bodies of all requests that are being received or handled.
+      /// The maximum total size of the bodies of all requests that are being received or handled.
       var totalBodyBytes = 128 << 20
       var connections = 512
       var idleTime = TimeAmount.seconds(120)
