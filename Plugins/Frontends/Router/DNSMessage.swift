@@ -1,8 +1,8 @@
 #if Router
-  /// As much of the Domain Name System's messages as a server of a few addresses needs.
+  /// Parses DNS queries and encodes responses, for a server that has only A records.
   ///
-  /// Source: RFC 1035 §4.1; RFC 2181 for the rest; RFC 6891 for who asks with EDNS. Names in questions may not be
-  /// compressed; nothing asks for more than one question.
+  /// It follows RFC 1035 §4.1, RFC 2181 and, for EDNS, RFC 6891. A query must have exactly one question, whose name
+  /// must not be compressed.
   enum DNSMessage {
     private enum ResponseCode: UInt8 {
       case noError = 0
@@ -22,32 +22,33 @@
       var name: [String]
       var type: UInt16
       var recordClass: UInt16
-      /// The bytes after the question.
+      /// The offset of the first byte after the question.
       var end: Int
     }
 
-    /// The answer to a query; nil where it cannot even be refused: no whole header, or itself an answer.
+    /// Returns the response to a query, or nil if the message has an incomplete header or is itself a response.
     ///
-    /// Who asks with EDNS is answered with it.
+    /// The response uses EDNS if the query does.
     static func answer(to query: [UInt8], _ names: ClusterNames) -> [UInt8]? {
       guard var answer = plainAnswer(to: query, names) else { return nil }
       guard let question = question(in: query), let version = extensionVersion(in: query, after: question.end) else {
         return answer
       }
-      // Of another version than 0 nothing is known here: BADVERS is 16, whose upper bits are in the record.
+      // Only version 0 is supported. Others receive BADVERS (16), whose upper bits are stored in the OPT record.
       let isKnown = version == 0
       if !isKnown { answer = header(query, .noError, question: query[headerBytes..<question.end], answers: 0) }
       answer[11] = 1
       return answer + [0, 0, typeOptions, UInt8(datagramBytes >> 8), UInt8(datagramBytes & 0xFF), isKnown ? 0 : 1]
         + [0, 0, 0, 0, 0]
     }
-    /// The type of the record that says how a client speaks EDNS.
+    /// The type of the EDNS OPT record.
     private static let typeOptions: UInt8 = 41
-    /// What is taken in a datagram: RFC 9715's bound, below which none is cut up on its way.
+    /// The advertised maximum UDP payload, which is small enough to avoid fragmentation (RFC 9715).
     private static let datagramBytes: UInt16 = 1232
-    /// The version of EDNS that a query is asked with; nil where it is asked without.
+    /// Returns the EDNS version of a query, or nil if the query does not use EDNS.
     private static func extensionVersion(in query: [UInt8], after end: Int) -> UInt8? {
-      // The root's name, type, size, extended code, version, flags, length. Resolvers send it as the only record.
+      // The OPT record consists of the root name, type, size, extended code, version, flags and length. Resolvers send
+      // it as the only record.
       guard query[6...9].allSatisfy({ $0 == 0 }), query[10] == 0, query[11] > 0, query.count >= end + 11 else {
         return nil
       }
@@ -63,7 +64,7 @@
       guard question.recordClass == classInternet || question.recordClass == typeAny else {
         return header(query, .refused, question: asked, answers: 0)
       }
-      // Who asks for addresses of another kind, too, as most do, must not take the next one's turn.
+      // Most clients also query other record types, such as AAAA. Those queries must not advance the round robin.
       let wantsAddress = question.type == typeA || question.type == typeAny
       switch names.resolve(question.name, wantsAddress: wantsAddress) {
       case .notOurs: return header(query, .refused, question: asked, answers: 0)
@@ -79,7 +80,7 @@
       }
     }
 
-    /// The first question; nil where it is malformed.
+    /// Returns the first question, or nil if it is malformed.
     static func question(in query: [UInt8]) -> Question? {
       var at = headerBytes
       var labels: [String] = []
@@ -100,11 +101,11 @@
         recordClass: UInt16(query[at + 2]) << 8 | UInt16(query[at + 3]), end: at + 4)
     }
 
-    /// The header of an answer (authoritative; recursion is not offered), and the question where it was understood.
+    /// Encodes the header of an authoritative response without recursion, followed by the question if there is one.
     private static func header(
       _ query: [UInt8], _ code: ResponseCode, question: ArraySlice<UInt8>?, answers: UInt16
     ) -> [UInt8] {
-      // QR, the query's opcode, AA, and its RD.
+      // The third byte sets QR and AA, and copies the opcode and RD from the query.
       var bytes = [query[0], query[1], 0x80 | query[2] & 0x78 | 0x04 | query[2] & 0x01, code.rawValue]
       bytes += [0, question == nil ? 0 : 1, UInt8(answers >> 8), UInt8(answers & 0xFF), 0, 0, 0, 0]
       return bytes + (question ?? [])

@@ -42,7 +42,7 @@
       group = loops
       let (changes, changed) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
       routesChanged = changed
-      // Before anybody can connect: no event is missed then.
+      // Subscribing before any client can connect ensures that no event is missed.
       let events = cluster.events
       cluster.whenEndpointsNarrow { [weak table, weak kernel] in
         for relay in table?.relays ?? [] { relay.follow() }
@@ -60,10 +60,10 @@
             }
           }
           for await event in events {
-            // The volume's own affairs, and sizes, change nothing of where clients go.
+            // Volume events and capacity changes do not affect routing.
             if case .volume = event.kind { continue }
             if case .capacityChanged = event.kind { continue }
-            // The directory is changed before an event tells of it.
+            // The endpoint directory is updated before the event is published.
             for relay in table.relays { relay.follow() }
             changed.yield()
             table.forgetClosed()
@@ -75,10 +75,9 @@
       }
     }
     deinit { watch.cancel() }
-    /// Tries again, once a second, to cut connections that could not be cut: the next event may be hours away.
+    /// Retries failed terminations of stale connections every second, because the next event may be hours away.
     ///
-    /// It also tells the cluster of clients that the kernel has led, which may be gone before any health check sees
-    /// them.
+    /// It also reports kernel-forwarded clients to the cluster, because they may disconnect between health checks.
     private static func attend(
       _ kernel: KernelForwarding?, _ table: RouteTable, _ cluster: Cluster, _ onTrouble: @Sendable (RouterError) -> Void
     ) async {
@@ -169,7 +168,7 @@
     @discardableResult
     public func open(_ route: Route) async throws(RouterError) -> Route {
       let relay = RouteRelay(route, limits, onTrouble: onTrouble)
-      // It is known before it listens: whoever connects at once is cut like everybody.
+      // The relay is registered before it listens, so that a role change also closes its earliest connections.
       guard table.add(relay) else { throw RouterError(.stopped, "\(route.host):\(route.port)", "") }
       do {
         let listener = try await Self.listen(for: relay, on: group, limits)
@@ -198,7 +197,7 @@
           }
         }
         .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-        // A client whose machine is gone says nothing of it: the kernel finds out.
+        // TCP keepalive detects clients whose machine has failed without closing the connection.
         .childChannelOption(.socketOption(.so_keepalive), value: 1)
         .childChannelOption(.allowRemoteHalfClosure, value: true)
         .childChannelInitializer { client in relay.accept(client) }
@@ -241,7 +240,7 @@
       }
       await table.lead(with: kernel, onTrouble)
     }
-    /// Makes the new clients of each route wait while it relays so many connections.
+    /// Sets the number of open connections per route at which new clients must wait.
     func limit(connections: Int) { for relay in table.relays { relay.limit(connections: connections) } }
     /// Lets a pooler connect to an instance of the first route itself.
     func lease(revoke: @escaping @Sendable () -> Void) -> ServerLease? { table.relays.first?.lease(revoke: revoke) }
@@ -260,7 +259,7 @@
     public func stop() async {
       watch.cancel()
       let (listeners, relays) = table.end()
-      // It may be opening a port, which needs the event loops.
+      // The task may be opening a port, so it must finish before the event loops shut down.
       await watch.value
       for listener in listeners { try? await listener.close() }
       for relay in relays { relay.end() }
@@ -269,15 +268,15 @@
     }
   }
 
-  /// What tests choose otherwise.
+  /// Router settings and system operations that tests can override.
   struct RouterLimits: Sendable {
-    /// How long the rest of a connection may stand still once its server has ended, or one side is gone.
+    /// The inactivity timeout of a connection whose server has finished sending, or of which one side is closed.
     var linger = TimeAmount.seconds(60)
-    /// What the kernel keeps of what goes out on a connection; nil: as much as it likes.
+    /// The size of each socket's send buffer, or nil for the kernel's default.
     var sendBufferBytes: SocketOptionValue?
-    /// How the kernel's part gets servers' sockets.
+    /// Obtains a server's listening socket for kernel forwarding.
     var take: TakeSocket = { (socket) throws(RouterError) in try socket.open() }
-    /// How it cuts connections.
+    /// Terminates kernel-forwarded connections.
     var cut: CutSockets = KernelForwarding.kill
   }
 
@@ -285,7 +284,7 @@
   private final class RouteTable: Sendable {
     struct Entry: Sendable {
       let relay: RouteRelay
-      /// nil before it listens.
+      /// The listening channel, or nil until the route has been bound.
       var listener: (any Channel)?
       var isClosed = false
     }
@@ -298,7 +297,7 @@
     var relays: [RouteRelay] { state.withLock { $0.entries.map(\.relay) } }
     var open: [Entry] { state.withLock { $0.entries.filter { $0.listener != nil && !$0.isClosed } } }
 
-    /// Has the kernel lead clients to the instances of now.
+    /// Updates kernel forwarding to the current instances of the open routes.
     func lead(with kernel: KernelForwarding?, _ onTrouble: @Sendable (RouterError) -> Void) async {
       guard let kernel else { return }
       let trouble: RouterError? = await onThread { [self] in
@@ -340,10 +339,10 @@
     }
   }
 
-  /// Tells why clients cannot be accepted, and has the listener rest until they can, a second at least.
+  /// Reports why clients cannot be accepted, and pauses the listener until they can, for at least one second.
   ///
-  /// NIO's own `AcceptBackoffHandler` does not ask to read, but the channel has asked already: it would try without a
-  /// pause.
+  /// NIO's `AcceptBackoffHandler` only suppresses new read requests. The channel already has one pending, so it would
+  /// retry in a busy loop.
   private final class AcceptTrouble: ChannelInboundHandler {
     typealias InboundIn = any Channel
     private static let pause = TimeAmount.seconds(1)
@@ -358,7 +357,7 @@
       rest(context.channel, error)
     }
     private func rest(_ listener: any Channel, _ error: IOError) {
-      // One read can bring several clients.
+      // One read can accept several clients, so the listener may already be paused.
       guard let options = listener.syncOptions, (try? options.getOption(.autoRead)) == true else { return }
       relay.note(.cannotAccept, error)
       try? options.setOption(.autoRead, value: false)

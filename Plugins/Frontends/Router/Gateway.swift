@@ -11,7 +11,9 @@
       case connect(EngineAddress)
       /// The owner is asked again shortly.
       case wait
-      /// The closure, which may block, returns how the client is told; for nil the connection is closed.
+      /// The client is refused with the dialogue that the closure returns, or disconnected for nil.
+      ///
+      /// The closure may block.
       case refuse(@Sendable () -> (any RefusalDialogue)?)
     }
     /// A client, with the address to which it has connected.

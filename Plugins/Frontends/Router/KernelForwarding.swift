@@ -6,26 +6,26 @@
   import Foundation
   import Synchronization
 
-  /// Has the kernel hand clients to instances.
+  /// Configures the kernel to pass new connections directly to instances.
   ///
-  /// It chooses the server's own socket for a new connection to an endpoint's address. From then on that is a
-  /// connection like any other, and costs no more.
+  /// For a new connection to an endpoint's address, the kernel selects the server's own listening socket. The result is
+  /// an ordinary connection with no forwarding overhead.
   ///
-  /// The relay listens as without it, and takes whom the kernel has nobody for: all clients while there is no instance,
-  /// or while it has just ended, and those of endpoints with several where they are not balanced in turn. When the
-  /// cluster changes, the connections are cut whose instance is no longer what it was, as the relay does with its own.
+  /// The relay keeps listening, and receives the clients that the kernel does not forward. That happens if the endpoint
+  /// has no instance, if its instance has just exited, or if it has several instances and does not use round robin. As
+  /// in the relay, connections are terminated when their instance fails or changes its role.
   final class KernelForwarding: Sendable {
-    /// nil when it is over.
+    /// The forwarding table, or nil after `end()`.
     ///
-    /// Held while it is changed: it is always that of the cluster's latest change.
+    /// The lock is held for a whole update, so that an older cluster state never overwrites a newer one.
     private let leads: Mutex<KernelLeads?>
     private let cut: CutSockets
-    /// Whether there are connections that should have been cut, and could not be.
+    /// Whether stale connections remain because terminating them has failed.
     let owesCuts = Atomic(false)
 
-    /// Leads nobody yet; blocks for some milliseconds.
+    /// Sets up forwarding without any routes; blocks for a few milliseconds.
     ///
-    /// - Throws: `.cannotForward` where this process may not, or the kernel cannot.
+    /// - Throws: `.cannotForward` if the process lacks the privileges or the kernel lacks support.
     init(
       balancesInTurn: Bool, take: @escaping TakeSocket, cut: @escaping CutSockets = KernelForwarding.kill
     ) throws(RouterError) {
@@ -34,14 +34,14 @@
       try checkCutting()
     }
 
-    /// Leads clients to the instances of now; blocks for some milliseconds.
+    /// Forwards new clients to the current instances and terminates stale connections; blocks for a few milliseconds.
     ///
-    /// Connections that could not be cut are cut by the next call.
+    /// If the termination fails, the next call retries it.
     func follow(_ routes: () -> [Route]) throws(RouterError) {
       try leads.withLock { leads throws(RouterError) in
         guard leads != nil else { return }
         let trouble = leads?.follow(routes())
-        // After that: nobody is led there any more.
+        // The table is updated first, so that no new connection reaches a stale instance after the termination.
         let stale = leads?.stale ?? []
         owesCuts.store(!stale.isEmpty, ordering: .relaxed)
         try cut(stale)
@@ -50,37 +50,37 @@
         if let trouble { throw trouble }
       }
     }
-    /// Leads nobody any more, and cuts all; blocks.
+    /// Stops forwarding and terminates all forwarded connections; blocks.
     func end() {
       leads.withLock { leads in
         let all = leads?.all ?? []
         leads = nil
-        // What fails here has nobody to be told.
+        // The router is stopping, and has no way to report a failure.
         try? cut(all)
       }
     }
-    /// Clients of an endpoint's address who were led to an instance so far.
+    /// Returns the number of connections to an endpoint's address that the kernel has forwarded.
     func count(of address: EngineAddress) -> UInt64 { leads.withLock { $0?.count(of: address) ?? 0 } }
 
-    // MARK: Cutting
+    // MARK: Terminating connections
 
     /// Connections to an address that were handed to one server.
     struct Connections: Hashable {
       var address: IPv4Address
-      /// The server's: its connections inherit it.
+      /// The firewall mark of the server's listening socket, which its connections inherit.
       var mark: UInt32
-      /// As ss(8) wants it said.
+      /// The ss(8) filter that matches these connections.
       var filter: String {
         let host = withUnsafeBytes(of: address.host) { $0.map(String.init).joined(separator: ".") }
         let place = address.host == 0 ? "sport = :\(address.port)" : "src \(host):\(address.port)"
         return "( \(place) and fwmark = \(mark) )"
       }
     }
-    /// Ends connections on the server's side: the client hears of it as of a server that has ended.
+    /// Terminates connections on the server's side, which appears to clients as if the server had exited.
     private func cut(_ connections: [Connections]) throws(RouterError) {
       if !connections.isEmpty { try cut(connections.map(\.filter).joined(separator: " or ")) }
     }
-    /// Ends the connections that a filter of ss(8) finds.
+    /// Terminates the connections that match an ss(8) filter.
     static func kill(_ filter: String) throws(RouterError) {
       let places = ["/usr/bin/ss", "/bin/ss", "/usr/sbin/ss", "/sbin/ss"]
       guard let path = places.first(where: { FileManager.default.isExecutableFile(atPath: $0) }) else {
@@ -91,8 +91,9 @@
         throw SocketLookup.cannot("\(error)")
       }
     }
-    /// Cuts a connection of its own: a kernel that cannot says nothing of it, and clients would stay with a writer that
-    /// was replaced.
+    /// Verifies with a test connection that the kernel can terminate connections.
+    ///
+    /// A kernel without that support reports no error, and clients would stay connected to a replaced writer.
     private func checkCutting() throws(RouterError) {
       var ends: [Int32] = [-1, -1]
       var place = IPv4Address(host: 0, port: 0)

@@ -5,12 +5,13 @@
   import Foundation
   import Synchronization
 
-  /// Whom the kernel hands the clients of each endpoint's address to, and has handed them to before.
+  /// Tracks the servers to which the kernel forwards each endpoint address, and those that may still have clients.
   struct KernelLeads: ~Copyable {
-    /// What connections are told apart by: routing rules that look for marks want others (those of Kubernetes, Cilium,
-    /// Calico and Tailscale are higher bits).
+    /// The firewall marks that identify the connections of each server.
+    ///
+    /// They do not conflict with the routing rules of Kubernetes, Cilium, Calico and Tailscale, which use higher bits.
     static let marks = UInt32(0x80)...0xff
-    /// The process's: two routers can lead to one server, which has one mark.
+    /// A process-wide counter, because two routers can forward to the same server, which has only one mark.
     private static let nextMark = Atomic<UInt32>(0)
 
     /// A server's listening socket.
@@ -23,17 +24,17 @@
       let address: IPv4Address
       let counter: UInt32
       var endpoint: ClusterEndpoint
-      /// Who has got clients, and may still have them.
+      /// The instances to which this address has been forwarded, and which may still have connections.
       var targets: [(target: EndpointTarget, mark: UInt32)] = []
     }
     private let lookup: SocketLookup
     private let balancesInTurn: Bool
     private let take: TakeSocket
     private var leads: [Lead] = []
-    /// The connections that are to be cut, of instances that are no longer what they were.
+    /// The connections that must be terminated, because their instance has failed or changed its role.
     private(set) var stale: [KernelForwarding.Connections] = []
     private var servers: [IPv4Address: Server] = [:]
-    /// The server's number that was given last.
+    /// The most recently assigned server number.
     private var lastNumber: UInt32 = 0
 
     init(balancesInTurn: Bool, take: @escaping TakeSocket) throws(RouterError) {
@@ -42,27 +43,27 @@
       self.take = take
     }
 
-    /// Every connection that may have been led.
+    /// All connections that may have been forwarded.
     var all: [KernelForwarding.Connections] {
       stale
         + leads.flatMap { lead in
           lead.targets.map { KernelForwarding.Connections(address: lead.address, mark: $0.mark) }
         }
     }
-    /// Told when they are: until then their marks are nobody else's, and they stay `stale`.
+    /// Records that the stale connections were terminated, which allows their marks to be reused.
     mutating func staleWereCut() { stale = [] }
     func count(of address: EngineAddress) -> UInt64 {
       let address = IPv4Address(address)
       return leads.first { $0.address == address }.map { lookup.count($0.counter) } ?? 0
     }
 
-    /// Leads clients to the instances of now, as far as it can; others go to the relay.
+    /// Forwards each route to its current instances if possible, and otherwise leaves its clients to the relay.
     ///
-    /// - Returns: why some clients cannot be led.
+    /// - Returns: The reason why some clients cannot be forwarded, or nil.
     mutating func follow(_ routes: [Route]) -> RouterError? {
       for i in leads.indices {
         let lead = leads[i]
-        // Asked once for each: the answer may change meanwhile, and the next change asks again.
+        // Each target is checked only once, because the result can change concurrently. The next update checks again.
         let isCurrent = lead.targets.map { lead.endpoint.isCurrent($0.target) }
         leads[i].targets = zip(lead.targets, isCurrent).filter { $1 }.map(\.0)
         stale += zip(lead.targets, isCurrent).filter { !$1 }
@@ -78,7 +79,7 @@
         open.insert(address)
         do throws(RouterError) { try lead(address, to: route.endpoint, listening) } catch {
           trouble = error
-          // Not where they were led before: that may be the writer of then.
+          // The previous entry must be cleared, because it may point to a former writer.
           try? lookup.lead(address, counter: 0, to: [])
         }
       }
@@ -86,7 +87,7 @@
         do throws(RouterError) { try lookup.lead(lead.address, counter: lead.counter, to: []) } catch {
           trouble = error
         }
-        // It may be opened again, as another endpoint's.
+        // The address may be opened again for another endpoint.
         lookup.reset(lead.counter)
       }
       leads.removeAll { !open.contains($0.address) && $0.targets.isEmpty }
@@ -99,7 +100,7 @@
       let targets = endpoint.targets
       var chosen: [Server] = []
       for target in targets {
-        // Without one of them the relay takes all: it knows how to share them out.
+        // If any server's socket is unavailable, the relay handles all clients, so that they remain balanced.
         guard let place = target.address.flatMap({ IPv4Address($0) }), let socket = listening[place],
           let server = try server(at: place, socket)
         else { break }
@@ -126,7 +127,7 @@
       leads.append(Lead(address: address, counter: counter, endpoint: endpoint))
       return leads.count - 1
     }
-    /// A mark that none of the connections here has, as long as there is one.
+    /// Returns a mark that this table does not use, or a used one if none is free.
     private func newMark() -> UInt32 {
       let taken = Set(servers.values.map(\.mark) + all.map(\.mark))
       var mark = Self.marks.lowerBound
@@ -137,11 +138,11 @@
       }
       return mark
     }
-    /// The server that listens there, known to the kernel; nil where it has just ended.
+    /// Returns the server at an address, registering it with the kernel if necessary, or nil if it has just exited.
     private mutating func server(at address: IPv4Address, _ socket: ListeningSocket) throws(RouterError) -> Server? {
       if let known = servers[address] { return known }
-      // In turn, not the lowest: an address that is led anew only after this one may still lead to a number that has
-      // become free.
+      // Numbers are assigned cyclically, because an address that has not been updated yet may still refer to a number
+      // that was just freed.
       let (all, taken) = (SocketLookup.numbers, Set(servers.values.map(\.number)))
       guard let number = [lastNumber + 1..<all.upperBound, all].joined().first(where: { !taken.contains($0) }) else {
         throw SocketLookup.cannot("the limit of \(SocketLookup.numbers.count) servers is exceeded")

@@ -2,17 +2,17 @@
   import CBorealisSocketLookup
   import Foundation
 
-  /// Gets a descriptor of this process for a server's socket; nil where the server has ended.
+  /// Duplicates a server's listening socket into this process, or returns nil if the server has exited.
   typealias TakeSocket = @Sendable (ListeningSocket) throws(RouterError) -> Int32?
-  /// Ends the connections that a filter of ss(8) finds.
+  /// Terminates the connections that match an ss(8) filter.
   typealias CutSockets = @Sendable (String) throws(RouterError) -> Void
 
-  /// A socket on which some process of this machine takes connections.
+  /// A listening TCP socket of any process on this machine.
   struct ListeningSocket: Hashable {
-    /// Its number in the kernel: another one after each start of a server.
+    /// The socket's inode number, which changes whenever the server restarts.
     let inode: UInt64
 
-    /// All of this network namespace (proc(5), `/proc/net/tcp`).
+    /// Returns all listening IPv4 sockets of this network namespace, from `/proc/net/tcp` (see proc(5)).
     static func all() throws(RouterError) -> [IPv4Address: ListeningSocket] {
       guard let lines = try? String(contentsOfFile: "/proc/net/tcp", encoding: .utf8) else {
         throw SocketLookup.cannot("could not read /proc/net/tcp")
@@ -33,9 +33,9 @@
       return all
     }
 
-    /// A descriptor of this process for it; nil where its server has ended.
+    /// Duplicates the socket into this process, or returns nil if its server has exited.
     ///
-    /// To be closed soon: while it is open, the socket outlives its server.
+    /// The caller must close the descriptor promptly, because it keeps the socket open even after the server exits.
     func open() throws(RouterError) -> Int32? {
       let files = FileManager.default
       let wanted = "socket:[\(inode)]"

@@ -44,7 +44,7 @@
       _ cluster: Cluster, domain: String = "cluster.local", host: String = "127.0.0.1", port: UInt16 = 0,
       ttlSeconds: UInt32 = 1
     ) async throws(RouterError) -> NameServer {
-      // RFC 7766 §6.2.3: who asks nothing is not kept for long.
+      // Idle TCP connections are closed after a short timeout (RFC 7766 §6.2.3).
       try await start(
         cluster, domain: domain, host: host, port: port, ttlSeconds: ttlSeconds, idle: .seconds(10))
     }
@@ -54,7 +54,7 @@
     ) async throws(RouterError) -> NameServer {
       let names = ClusterNames(cluster, domain: domain, ttlSeconds: ttlSeconds)
       let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-      // A port that is free for one protocol may be taken for the other: with any port, some are tried.
+      // A port that is free for UDP may be in use for TCP, so automatic selection makes several attempts.
       var tries = port == 0 ? 10 : 1
       while true {
         tries -= 1
@@ -103,7 +103,7 @@
     }
   }
 
-  /// The names of a cluster and what they stand for at the moment.
+  /// Resolves the DNS names of a cluster to the current addresses of its instances.
   struct ClusterNames: Sendable {
     let cluster: Cluster
     let domain: [String]
@@ -117,14 +117,14 @@
     }
 
     enum Answer: Equatable {
-      /// IPv4 addresses; none: the name is there, and leads nowhere now.
+      /// The IPv4 addresses, which are empty if the name exists but has no address to return.
       case addresses([[UInt8]])
       case noSuchName
-      /// Not under the domain.
+      /// The name is outside the domain.
       case notOurs
     }
     func resolve(_ name: [String], wantsAddress: Bool) -> Answer {
-      /// One address, as Aurora's endpoints answer: balancing is by who asks next.
+      /// Returns a single address, as Aurora's endpoints do, so that load is balanced across successive queries.
       func first(_ endpoint: ClusterEndpoint) -> Answer { wantsAddress ? address(of: endpoint) : .addresses([]) }
       guard name.count >= domain.count, Array(name.suffix(domain.count)) == domain else { return .notOurs }
       let own = Array(name.dropLast(domain.count))
@@ -144,8 +144,9 @@
       default: return .noSuchName
       }
     }
-    /// Calls `body` on the loop of a channel when the cluster is awake: who gets an address connects to a server at
-    /// once.
+    /// Resumes a paused cluster, and then calls `body` on the channel's event loop.
+    ///
+    /// The response must wait, because a client connects as soon as it has an address.
     func whenAwake(_ context: ChannelHandlerContext, _ body: @escaping () -> Void) {
       guard cluster.isDormant else { return body() }
       let bound = NIOLoopBound(body, eventLoop: context.eventLoop)
@@ -163,7 +164,7 @@
     }
   }
 
-  /// What was told of each endpoint last: a cluster has a few dozen at most.
+  /// The last address returned for each endpoint, which needs no eviction because a cluster has at most a few dozen.
   private final class LastAddresses: Sendable {
     private let known = Mutex<[String: [UInt8]]>([:])
     subscript(endpoint: String) -> [UInt8]? {
@@ -188,7 +189,7 @@
       context.writeAndFlush(
         wrapOutboundOut(AddressedEnvelope(remoteAddress: query.remoteAddress, data: buffer)), promise: nil)
     }
-    // A datagram that cannot be sent concerns the one who asked, and nobody else.
+    // A failed send affects only one client, so the shared channel stays open.
     func errorCaught(context: ChannelHandlerContext, error: any Error) {}
   }
 
@@ -215,7 +216,7 @@
         buffer.writeInteger(UInt16(answer.count))
         buffer.writeBytes(answer)
         context.writeAndFlush(wrapOutboundOut(buffer), promise: nil)
-        // Who asks and asks, and does not take the answers, gets no more of them.
+        // A client that sends queries without reading the responses is disconnected.
         guard context.channel.isWritable else { return context.close(promise: nil) }
       }
       received.discardReadBytes()

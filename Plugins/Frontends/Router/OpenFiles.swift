@@ -3,28 +3,28 @@
   import NIOCore
   import Synchronization
 
-  /// How many files this process may still open for clients.
+  /// Decides whether the process has enough free file descriptors for more clients.
   ///
-  /// Some are left to the cluster: a failover that finds none can start no server, and those who wait for it would
-  /// keep it from happening.
+  /// Some descriptors are reserved for the cluster. Otherwise, the clients that wait for a failover could use all of
+  /// them, and the failover could not start a server.
   enum OpenFiles {
-    /// Left to the cluster; an eighth of the limit, where that is less.
+    /// The number of descriptors reserved for the cluster, unless an eighth of the limit is less.
     private static let reserve = 200
-    /// Clients who wait for an instance: each takes a second file when there is one.
+    /// The number of clients that are waiting for an instance, each of which will need a second descriptor.
     static let waiting = Atomic<Int>(0)
 
-    /// Whether a client can be led to an instance.
+    /// Whether a descriptor is available for a connection to an instance.
     static var sufficeToConnect: Bool { areLeft(1) }
-    /// Whether one client more can be accepted, and led on with those who wait.
+    /// Whether one more client can be accepted, and then connected to an instance along with all waiting clients.
     static var sufficeToAccept: Bool { areLeft(2 + waiting.load(ordering: .relaxed)) }
-    /// What the system would say without a reserve.
+    /// The error that is reported when only reserved descriptors remain.
     static var none: IOError {
       IOError(errnoCode: EMFILE, reason: "the remaining file descriptors are reserved for the cluster")
     }
 
     private static func areLeft(_ count: Int) -> Bool {
       let limit = sysconf(Int32(_SC_OPEN_MAX))
-      // The system gives the lowest number that is free: clients take none above the reserve's first.
+      // `open` returns the lowest free descriptor, so the reserve consists of the highest descriptor numbers.
       let next = open("/dev/null", O_RDONLY | O_CLOEXEC)
       guard next >= 0 else { return errno != EMFILE && errno != ENFILE }
       close(next)

@@ -2,42 +2,44 @@
   import NIOCore
   import Synchronization
 
-  /// Bytes that have gone one way.
+  /// A thread-safe count of the bytes relayed in one direction.
   final class ByteCounter: Sendable {
     private let count = Atomic<UInt64>(0)
     var value: UInt64 { count.load(ordering: .relaxed) }
     func add(_ bytes: Int) { count.wrappingAdd(UInt64(bytes), ordering: .relaxed) }
   }
 
-  /// Hands what comes in on its channel to its partner's; both are on one event loop.
+  /// Relays the input of its channel to a partner channel on the same event loop.
   ///
-  /// It reads only while the partner takes more: what is under way is bounded by the channels' buffers. What comes in
-  /// before there is a partner is kept: a client may say all that it has to say, and end, while it waits for a server
-  /// (as those do that cancel a query). When one side has ended, all that it has said goes to the other side before
-  /// that is ended too.
+  /// It reads only while the partner is writable, so the channels' buffers bound the data in flight. Input that arrives
+  /// before there is a partner is buffered, because a client may send a whole request and close while it waits for a
+  /// server, as a query cancellation does. When one side closes, all of its data is delivered before the other side is
+  /// closed.
   final class RelayHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// Whom the channel leads to.
+    /// The kind of peer at the other end of the channel.
     enum Side { case client, server }
 
     private let side: Side
     private let counter: ByteCounter
-    /// How long the rest of a connection may stand still once its server has ended, or one side is gone.
+    /// The inactivity timeout of a connection whose server has finished sending, or of which one side is closed.
     private let linger: TimeAmount
     private var partner: RelayHandler?
     private var context: ChannelHandlerContext?
     private var isReadWanted = false
-    /// What came in before there was a partner: at most what the socket held when its other side ended.
+    /// The input that arrived before there was a partner, or during a hold.
+    ///
+    /// Reading pauses meanwhile, so it is bounded by what the socket had buffered.
     private var early: [NIOAny] = []
     private var hasInputEnded = false
-    /// The partner has ended: nothing more will be written here.
+    /// Whether nothing more will be written to this channel.
     private var isOutputEnding = false
-    /// And all of it has gone out.
+    /// Whether the final output has been flushed.
     private var hasOutputEnded = false
-    /// The channel is closed, both ways.
+    /// Whether the channel is closed in both directions.
     private var isOver = false
     private var isWatched = false
     private var received = 0
@@ -55,7 +57,7 @@
       self.linger = linger
     }
 
-    /// From here on what comes in on one goes out on the other; where one is over already, both are.
+    /// Starts relaying between two handlers, or closes both channels if either is already closed.
     func join(_ other: RelayHandler) {
       guard !isOver, !other.isOver else {
         context?.close(promise: nil)
@@ -134,13 +136,13 @@
       if context.channel.isWritable { partner?.readIfWanted() }
     }
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-      // One side has said all that it had to say, and may listen on.
+      // The peer has finished sending, but may still be reading.
       if let event = event as? ChannelEvent, event == .inputClosed {
         hasInputEnded = true
         if let partner {
           if early.isEmpty { partner.endOutput() }
         } else if early.isEmpty {
-          // It has said nothing, and will not.
+          // The peer sent nothing, so there is nothing to relay.
           context.close(promise: nil)
         }
       }
@@ -153,7 +155,7 @@
     }
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 
-    // MARK: Asked by the partner
+    // MARK: Calls from the partner
 
     private func write(_ data: NIOAny) {
       written += unwrapInboundIn(data).readableBytes
@@ -164,22 +166,21 @@
       isReadWanted = false
       context.read()
     }
-    /// The partner's side has said all: this side is told, after everything that was said before.
+    /// Closes this channel's output after all pending data has been written.
     private func endOutput() {
       guard !isOutputEnding, !isOver, let context else { return }
       isOutputEnding = true
-      // Not by `close` alone: where the other direction has ended already, that would drop what still waits to go out.
+      // The close waits for an empty write, because it would drop pending output if the input is already closed.
       let gone = context.eventLoop.makePromise(of: Void.self)
       gone.futureResult.assumeIsolated().whenSuccess { [self] in
         hasOutputEnded = true
         self.context?.close(mode: partner?.isOver ?? true ? .all : .output, promise: nil)
       }
       context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: gone)
-      // A client that has ended may wait for an answer as long as it likes; one whose server has ended waits for
-      // nothing.
+      // A half-closed client may wait indefinitely for a response. The timeout applies once the server has finished.
       if side == .client { watch() }
     }
-    /// The partner's channel is closed both ways: so is this one, once everything has gone out.
+    /// Closes this channel after its pending output, because the partner's channel is fully closed.
     private func end() {
       guard !isOver else { return }
       if hasOutputEnded {
@@ -190,13 +191,13 @@
       }
     }
 
-    // MARK: Those who never come to an end
+    // MARK: Inactivity timeout
 
     private var progress: Int {
       let waiting = try? context?.channel.syncOptions?.getOption(.bufferedWritableBytes)
       return received + written - (waiting ?? 0)
     }
-    /// Closes the channel, and so the partner's, when nothing has gone in or out for a while.
+    /// Closes the channel, and thereby its partner, once no data has been transferred for `linger`.
     private func watch() {
       guard !isWatched else { return }
       isWatched = true

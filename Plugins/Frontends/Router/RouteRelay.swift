@@ -7,15 +7,16 @@
   import NIOPosix
   import Synchronization
 
-  /// One route: brings each client to an instance, and knows which connection leads where.
+  /// Connects the clients of one route to instances, and closes a connection when its instance is no longer current.
   final class RouteRelay: Sendable {
-    /// Milliseconds between two looks for an instance, while there is none: doubling, for many may wait; an event ends
-    /// it.
+    /// The first and the longest delay in milliseconds between attempts to find an instance.
+    ///
+    /// The delay doubles, because many clients may be waiting. A cluster event triggers an immediate attempt.
     private static let retry = (first: Int64(20), last: Int64(320))
-    /// Time between two reports of trouble.
+    /// The minimum interval between two error reports.
     private static let troubleInterval = TimeAmount.seconds(1)
 
-    /// A client that has not been brought to an instance yet.
+    /// A client that is not connected to an instance yet.
     private struct Arrival: Sendable {
       let client: any Channel
       let relay: NIOLoopBound<RelayHandler>
@@ -32,16 +33,16 @@
     private struct State: Sendable {
       var route: Route
       var statistics = RouteStatistics()
-      /// By client channel.
+      /// The open connections, keyed by client channel or lease.
       var links: [ObjectIdentifier: Link] = [:]
-      /// Those who wait for an instance, by client channel.
+      /// The promises that wake waiting clients, keyed by client channel.
       var waiting: [ObjectIdentifier: EventLoopPromise<Void>] = [:]
       /// Since when the endpoint has had no instance; nil while it has one, or is resuming.
       var emptySince: NIODeadline?
       var nextReport = NIODeadline.uptimeNanoseconds(0)
-      /// The number of open connections from which further clients wait.
+      /// The number of open connections at which new clients must wait.
       var linksMax = Int.max
-      /// Nobody is brought anywhere any more.
+      /// Whether the relay has stopped and rejects all clients.
       var isOver = false
     }
     private let state: Mutex<State>
@@ -62,11 +63,11 @@
       state.withLock { $0.route = $0.route.leading(to: endpoint) }
       wake()
     }
-    /// Makes new clients wait while so many connections are open; those that are open stay.
+    /// Sets the number of open connections at which new clients must wait, without closing any.
     func limit(connections: Int) {
       if state.withLock({ exchange(&$0.linksMax, with: connections) }) < connections { wake() }
     }
-    /// Whether nobody is connected.
+    /// Whether no client is connected or waiting.
     var isIdle: Bool { state.withLock { $0.links.isEmpty && $0.waiting.isEmpty } }
     var statistics: RouteStatistics {
       var all = state.withLock { state in
@@ -80,12 +81,12 @@
       return all
     }
 
-    /// A client has connected: nothing is read from it before there is an instance.
+    /// Accepts a client, and defers reading from it until an instance is available.
     func accept(_ client: any Channel) -> EventLoopFuture<Void> {
       state.withLock { $0.statistics.accepted += 1 }
       return client.eventLoop.makeCompletedFuture {
         let relay = RelayHandler(.client, self.toServers, linger: self.limits.linger)
-        // Not before: a connection that is not active yet looks like one that has ended.
+        // Routing waits for activation, because a channel that is not active yet would be mistaken for a closed one.
         relay.onActive = { relay in
           let wait = Int64(clamping: self.route.waitMilliseconds)
           let arrival = Arrival(
@@ -134,8 +135,8 @@
           }
           return self.again(arrival)
         }
-        // The role was changed while it was connected to, or the client has gone.
-        // Both are closed, because output for an unreachable server would otherwise remain forever.
+        // The link closes both channels, because output for an unreachable server would otherwise remain forever. The
+        // guard handles a role change or a client disconnect during the connection attempt.
         let link = Link(target: target) { for channel in [client, server] { channel.close(promise: nil) } }
         guard client.isActive, self.enter(link, of: client) else {
           server.close(promise: nil)
@@ -160,7 +161,7 @@
       if let bytes = limits.sendBufferBytes {
         bootstrap = bootstrap.channelOption(.socketOption(.so_sndbuf), value: bytes)
       }
-      // What is a number needs no resolver, and so no other thread.
+      // A numeric address bypasses the resolver, which would need another thread.
       if let number = try? SocketAddress(ipAddress: address.host, port: Int(address.port)) {
         return bootstrap.connect(to: number)
       }
@@ -193,7 +194,7 @@
       }
       if isOver { ready.succeed(()) }
     }
-    /// Whether a client is better off with another host than with the rest of its waiting time.
+    /// Returns whether a client should be refused before its deadline, so that it can try another host.
     private func isPointlessToWait(_ arrival: Arrival) -> Bool {
       let (route, now) = (route, NIODeadline.now())
       guard let since = noteEmptiness() else { return false }
@@ -219,12 +220,14 @@
         arrival.client.eventLoop.execute { arrival.relay.value.refuse(with: dialogue) }
       }
     }
-    /// Those who wait look again: something has changed.
+    /// Makes all waiting clients retry immediately.
     private func wake() {
       for ready in state.withLock({ $0.waiting }).values { ready.succeed(()) }
     }
 
-    /// Notes a connection, unless its instance is no longer what it was: the sweep that found that may be over.
+    /// Registers a connection, and returns false if the relay is stopped or full, or the instance is no longer current.
+    ///
+    /// The instance is checked after the registration, because `follow()` may already have processed its change.
     private func enter(_ link: Link, of client: AnyObject) -> Bool {
       let (endpoint, isAdmitted) = state.withLock { state in
         state.links[ObjectIdentifier(client)] = link
@@ -241,21 +244,21 @@
       if wasFull { wake() }
     }
 
-    /// The cluster may have changed: cuts the connections whose instance is no longer what it was, and has others look.
+    /// Closes the connections whose instance has failed or changed its role, and makes waiting clients retry.
     func follow() {
       let endpoint = route.endpoint
       cut { !endpoint.isCurrent($0) }
       noteEmptiness()
       wake()
     }
-    /// Cuts all, and turns away whoever comes.
+    /// Closes all connections, and rejects waiting and future clients.
     func end() {
       state.withLock { $0.isOver = true }
       cut { _ in true }
       wake()
     }
     private func cut(_ condition: (EndpointTarget) -> Bool) {
-      // The endpoint's state has a lock of its own: it is not asked under this one.
+      // The condition takes the endpoint's lock, so it is evaluated outside this one.
       let links = state.withLock { $0.links }
       for (id, link) in links where condition(link.target) {
         let isFound = state.withLock { state in
@@ -268,13 +271,13 @@
       }
     }
 
-    // MARK: Trouble
+    // MARK: Error reporting
 
-    /// Whether an error says something about this machine, and not about the one connected to.
+    /// Returns whether an error indicates a shortage of local resources rather than a problem with the server.
     private static func isOfThisMachine(_ error: IOError) -> Bool {
       [EMFILE, ENFILE, ENOBUFS, ENOMEM, EADDRNOTAVAIL].contains(error.errnoCode)
     }
-    /// Counts what could not be done, and tells of it, not too often.
+    /// Counts a failure, and reports at most one per second.
     func note(_ code: RouterError.Code, _ error: IOError, _ server: EngineAddress? = nil) {
       let now = NIODeadline.now()
       let (isDue, address) = state.withLock { state in

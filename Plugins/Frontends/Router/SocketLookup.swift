@@ -3,17 +3,17 @@
   import CBorealisSocketLookup
   import Foundation
 
-  /// Linux's choice of the listening socket for new connections: which servers the clients of an address go to.
+  /// A BPF socket lookup program, which selects the listening socket for each new connection to an address.
   ///
-  /// It ends with the process, also with one that is killed.
+  /// The kernel detaches the program when the process exits, even if it is killed.
   struct SocketLookup: ~Copyable {
-    /// Addresses and servers are numbered, below this.
+    /// The valid numbers for address counters and servers.
     static let numbers = 0..<UInt32(BOREALIS_LOOKUP_ENTRIES)
-    /// The most servers that the clients of one address take turns at.
+    /// The maximum number of servers among which one address is balanced.
     static let serversMax = Int(BOREALIS_LOOKUP_SERVERS)
     private var lookup = borealis_lookup()
 
-    /// A choice that changes nothing yet.
+    /// Loads the program with no addresses registered.
     init() throws(RouterError) {
       guard borealis_lookup_open(&lookup) == 0 else {
         throw Self.cannot(
@@ -26,7 +26,7 @@
       borealis_lookup_close(&lookup)
     }
 
-    /// Has the clients of an address go to these servers in turn; to whoever listens there where there are none.
+    /// Forwards an address to `servers` in round-robin order, or to its own listener if `servers` is empty.
     func lead(_ address: IPv4Address, counter: UInt32, to servers: [UInt32]) throws(RouterError) {
       var lookup = lookup
       let count = UInt32(servers.count)
@@ -35,20 +35,20 @@
       }
       guard result == 0 else { throw Self.cannot("could not register an address (\(Self.reason))") }
     }
-    /// Has `number` stand for a listening socket until that is closed; then clients go to whoever listens at their
-    /// address.
+    /// Registers a listening socket under `number`.
+    ///
+    /// After the socket is closed, its share of new clients goes to the listener of the address that they connect to.
     func add(_ number: UInt32, _ socket: Int32) throws(RouterError) {
       var lookup = lookup
       guard borealis_lookup_add(&lookup, number, socket) == 0 else {
         throw Self.cannot("could not register a server's socket (\(Self.reason))")
       }
     }
-    /// Clients led on so far, by the number of their address's counter.
+    /// Returns the number of forwarded connections that an address's counter has recorded.
     func count(_ counter: UInt32) -> UInt64 {
       var (lookup, count) = (lookup, UInt64(0))
       return borealis_lookup_count(&lookup, counter, &count) == 0 ? count : 0
     }
-    /// Begins a counter again.
     func reset(_ counter: UInt32) {
       var lookup = lookup
       _ = borealis_lookup_reset(&lookup, counter)
@@ -61,14 +61,14 @@
     static func cannot(_ detail: String) -> RouterError { RouterError(.cannotForward, "socket lookup", detail) }
   }
 
-  /// An address as the kernel has it: the host in network order, 0 for any.
+  /// An IPv4 address and port, with the host in network byte order and 0 as the wildcard.
   struct IPv4Address: Hashable {
     var host: UInt32
     var port: UInt16
 
-    /// nil where the host is no IPv4 address in figures.
+    /// Returns nil unless the host is a numeric IPv4 address.
     init?(_ address: EngineAddress) {
-      // Not `in_addr`: which module its members belong to differs between debug and release builds.
+      // `in_addr` is avoided, because the module of its members differs between debug and release builds.
       var host: UInt32 = 0
       guard inet_pton(AF_INET, address.host, &host) == 1 else { return nil }
       (self.host, port) = (host, address.port)

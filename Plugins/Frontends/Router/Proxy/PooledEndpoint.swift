@@ -14,13 +14,13 @@
   final class PooledEndpoint: Sendable {
     /// The server connections that no pool gets, so that logins and cancellations never wait.
     private static let spareConnections = 3
-    /// What the pooler is told.
+    /// The limits that are sent to the pooler.
     private struct Limits: Equatable {
       let poolSize: Int
       let isReusing: Bool
     }
     private struct State: Sendable {
-      /// The connections that one instance offers, and when it is asked again.
+      /// The connection limit of one instance, and the time after which it is queried again.
       var offered: (connections: Int, until: Instant)
       var connectionsMax = 1
       var isHeld = false
@@ -84,7 +84,7 @@
       status.serverConnectionsMax += known.connectionsMax
     }
 
-    /// Asks the pooler what it is doing, and divides `share` of the instances' connections among its pools.
+    /// Reads the pooler's statistics, and divides `share` of the instances' connections among its pools.
     func review(share: Double) async throws(ProxyError) {
       let statistics = try await pool.statistics()
       askForLimit()

@@ -19,8 +19,8 @@
     /// Describes a proxy with the engine's own pooler.
     ///
     /// - Parameters:
-    ///   - port: The port that leads to the writer, or 0 for any free port.
-    ///   - readerPort: The port that leads to the readers, 0 for any free port, or nil for none.
+    ///   - port: The port that routes to the writer, or 0 for any free port.
+    ///   - readerPort: The port that routes to the readers, 0 for any free port, or nil for none.
     ///   - mode: For how long a client keeps a server connection.
     ///   - sessionRoles: The roles whose clients always keep their server connections.
     public init(

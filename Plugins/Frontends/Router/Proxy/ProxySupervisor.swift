@@ -35,7 +35,7 @@
         }
       }
     }
-    /// The silence after which a pooler is reported, and after which it is restarted.
+    /// How long a pooler may be unresponsive before it is reported, and before it is restarted.
     private static let (silenceReported, silenceMax) = (Duration.seconds(10), Duration.seconds(60))
 
     private let cluster: Cluster
@@ -154,7 +154,7 @@
     private func review(_ endpoint: ClusterEndpoint, _ settings: ProxySettings) async throws(ProxyError) {
       let pooled = try await running(endpoint, settings)
       await applyHolds()
-      // Without a reader, both pools lead to the writer.
+      // Without a reader, both pools connect to the writer.
       let isShared = settings.readerPort != nil && cluster.reader.targets.contains { $0.role == .writer }
       let share = Double(settings.maxConnectionsPercent) / 100 / Double(max(1, peers.count())) / (isShared ? 2 : 1)
       let outcome = await withTimeLimit(milliseconds: 3000) { () -> Result<Void, ProxyError> in
