@@ -2,10 +2,10 @@ public import BorealisComputeEngine
 public import Foundation
 
 extension Date: SQLConvertible {
-  /// TEXT in UTC with microseconds, `2026-03-01 12:00:00.250000Z`: a `timestamptz` for PostgreSQL, and what SQLite's
-  /// date functions read.
+  /// The date as TEXT in UTC with microseconds, such as `2026-03-01 12:00:00.250000Z`.
   ///
-  /// Texts of different moments compare as the moments do, in the years 0 to 9999.
+  /// PostgreSQL accepts it as a `timestamptz`, and SQLite's date functions can read it. For the years 0 to 9999, the
+  /// texts sort in chronological order.
   public var sqlValue: SQLValue {
     let micros = Int64((timeIntervalSince1970 * 1_000_000).rounded())
     let (second, fraction) = micros.quotientAndRemainderFloored(by: 1_000_000)
@@ -20,8 +20,9 @@ extension Date: SQLConvertible {
       "\(padded(year, 4))-\(two(month))-\(two(day)) \(two(time / 3600)):\(two(time / 60 % 60)):\(two(time % 60))"
         + ".\(padded(fraction, 6))Z")
   }
-  /// From such a text, with or without a fraction and an offset (none: UTC), from a date alone, or from seconds since
-  /// 1970.
+  /// Creates a date from a timestamp in text form, a date without a time, or a number of seconds since 1970.
+  ///
+  /// A timestamp's fraction and offset are optional, and the default time zone is UTC.
   public init?(sqlValue: SQLValue) {
     switch sqlValue {
     case .integer(let seconds): self.init(timeIntervalSince1970: Double(seconds))
@@ -34,9 +35,9 @@ extension Date: SQLConvertible {
   }
 }
 
-/// Days and dates of the Gregorian calendar.
+/// Converts between day numbers and dates of the Gregorian calendar.
 enum CivilDate {
-  /// The date that is so many days after 1970-01-01.
+  /// Returns the date that is `days` days after 1970-01-01.
   static func of(days: Int64) -> (year: Int64, month: Int64, day: Int64) {
     // Years begin in March here, so that the leap day is the last one, and four centuries have 146,097 days.
     let (era, dayOfEra) = (days + 719_468).quotientAndRemainderFloored(by: 146_097)
@@ -53,7 +54,7 @@ enum CivilDate {
     return era * 146_097 + yearOfEra * 365 + yearOfEra / 4 - yearOfEra / 100 + dayOfYear - 719_468
   }
 
-  /// Seconds since 1970 of a text such as PostgreSQL, SQLite and ISO 8601 write it; nil where it is none.
+  /// Parses a PostgreSQL, SQLite or ISO 8601 timestamp into seconds since 1970, or returns nil if it is invalid.
   static func seconds(in text: String) -> Double? {
     var rest = Substring(text)
     func number(_ digits: Int) -> Int64? {
@@ -101,7 +102,7 @@ enum CivilDate {
 }
 
 extension Int64 {
-  /// Quotient and remainder, which is never negative.
+  /// Returns the floored quotient and the remainder, which is never negative.
   fileprivate func quotientAndRemainderFloored(by divisor: Int64) -> (Int64, Int64) {
     let (quotient, remainder) = quotientAndRemainder(dividingBy: divisor)
     return remainder < 0 ? (quotient - 1, remainder + divisor) : (quotient, remainder)

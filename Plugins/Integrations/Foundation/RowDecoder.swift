@@ -2,15 +2,15 @@ public import BorealisCluster
 public import BorealisComputeEngine
 
 extension SQLRow {
-  /// The row as a type whose properties have the names of its columns.
+  /// Decodes the row into a type whose properties are named after the columns.
   ///
-  /// NULL, and a column that is not there, are nil for an optional property.
+  /// An optional property is nil if its column is NULL or missing.
   ///
-  /// - Throws: `SQLError`, `.mismatch` where a column holds something else, `.invalidArgument` where it is missing.
+  /// - Throws: `SQLError` with `.mismatch` if a column has the wrong type, or `.invalidArgument` if it is missing.
   public func decode<T: Decodable>(_ type: T.Type = T.self) throws -> T { try T(from: RowDecoder(row: self)) }
 }
 extension ClusterEndpoint {
-  /// Runs a statement and gives all its rows as a type whose properties have the names of the columns.
+  /// Runs a statement, and decodes each row into a type whose properties are named after the columns.
   public func rows<T: Decodable>(
     as type: T.Type, _ sql: String, _ parameters: any SQLConvertible...
   ) async throws -> [T] {
@@ -18,7 +18,7 @@ extension ClusterEndpoint {
   }
 }
 
-/// Gives the columns of a row to a type's own decoding.
+/// A decoder that exposes the columns of a row by name.
 private struct RowDecoder: Decoder {
   let row: SQLRow
   var codingPath: [any CodingKey] { [] }
@@ -80,7 +80,7 @@ private struct Column: SingleValueDecodingContainer, Decoder {
     }
     return try T(from: self)
   }
-  // Numbers that are no columns of their own.
+  // These integer types are converted from a 64-bit integer, with a range check.
   func decode(_ type: Int8.Type) throws -> Int8 { try exactly() }
   func decode(_ type: Int16.Type) throws -> Int16 { try exactly() }
   func decode(_ type: UInt.Type) throws -> UInt { try exactly() }

@@ -2,9 +2,9 @@ public import BorealisComputeEngine
 public import Foundation
 
 extension UUID: SQLConvertible {
-  /// TEXT in small letters, as PostgreSQL's `uuid` is written.
+  /// The UUID as lowercase TEXT, which is the format of PostgreSQL's `uuid`.
   public var sqlValue: SQLValue { .text(uuidString.lowercased()) }
-  /// From TEXT, or a BLOB of 16 bytes.
+  /// Creates a UUID from TEXT or from a BLOB of 16 bytes.
   public init?(sqlValue: SQLValue) {
     switch sqlValue {
     case .text(let text): self.init(uuidString: text)
@@ -15,9 +15,9 @@ extension UUID: SQLConvertible {
   }
 }
 extension Data: SQLConvertible {
-  /// BLOB.
+  /// The data as a BLOB.
   public var sqlValue: SQLValue { .blob([UInt8](self)) }
-  /// From BLOB.
+  /// Creates data from a BLOB.
   public init?(sqlValue: SQLValue) {
     guard case .blob(let bytes) = sqlValue else { return nil }
     self.init(bytes)

@@ -2,42 +2,42 @@
   public import BorealisSQLite
   public import GRDB
 
-  // What an application changes to run on a cluster: how it opens its database.
+  // To run on a cluster, an application changes only how it opens its database.
   extension DatabaseQueue {
-    /// Opens a database on a volume; the writer makes it where there is none.
+    /// Opens a database on a volume; on the writer, a missing database is created.
     ///
-    /// Everything else of the application stays: records, migrations, observations, savepoints. A write returns when
-    /// it is durable on a write quorum; a read sees one moment and waits for nobody. On a reader instance the queue
-    /// is read-only, and each read sees what is durable when it begins.
+    /// Records, migrations, observations and savepoints work unchanged. A write returns when it is durable on a write
+    /// quorum. A read uses a snapshot and does not wait for other transactions. On a reader instance, the queue is
+    /// read-only, and each read sees the data that is durable when it begins.
     ///
     ///     let queue = try DatabaseQueue(borealis: vfs, "/orders.db")      // was: DatabaseQueue(path: "orders.db")
     ///     try queue.write { db in try Order(what: "tea").insert(db) }
     ///
-    /// - Parameter configuration: as for a file, but for what `Configuration.onVolume()` changes.
-    /// - Throws: `DatabaseError`: `SQLITE_CANTOPEN` where there is no such database (reader), or its path is no file.
+    /// - Parameter configuration: The GRDB configuration, to which `Configuration.onVolume()` is applied.
+    /// - Throws: `DatabaseError` with `SQLITE_CANTOPEN` if a reader finds no such database, or the path is not a file.
     public convenience init(
       borealis vfs: SQLiteVFS, _ path: String, configuration: Configuration = Configuration()
     ) throws {
       try SQLiteVFS.requireURIs()
       var configuration = configuration.onVolume()
       if vfs.isReadOnly { configuration.readonly = true }
-      // SQLite holds the VFS from here on, since a file of it is open.
+      // SQLite retains the VFS while one of its files is open.
       try self.init(path: vfs.uri(path), configuration: configuration)
     }
   }
 
   extension Configuration {
-    /// How long a write waits for its turn where the configuration says nothing.
+    /// The default time that a write waits for the write lock.
     static let waitSeconds = 5.0
 
-    /// The same configuration as it makes sense on a volume.
+    /// Returns the configuration adapted to a volume.
     ///
-    /// - `busyMode`: GRDB's default, to fail at once, becomes a wait of five seconds, since sessions and programs of
-    ///   other kinds may write to the same database. Who wants to fail at once gives a callback that returns false.
-    /// - `journalMode`: always the default one. What WAL is for, readers that wait for nobody, is there without it.
+    /// - `busyMode`: GRDB's default of failing immediately becomes a timeout of five seconds, because other sessions
+    ///   and programs may write to the same database. To fail immediately, use a callback that returns false.
+    /// - `journalMode`: The default mode is always used. On a volume, reads do not wait for writes even without WAL.
     ///
-    /// Transactions that write begin with `BEGIN IMMEDIATE`, as GRDB has it: they wait for their turn, and are never
-    /// refused because somebody has written since they have read.
+    /// GRDB begins write transactions with `BEGIN IMMEDIATE`. They wait for the write lock, and never fail because
+    /// another connection has written since their first read.
     public func onVolume() -> Configuration {
       var result = self
       result.journalMode = .default
@@ -47,7 +47,7 @@
   }
 
   extension SQLiteVFS {
-    /// GRDB names a VFS by URI: without them it would open a local file instead.
+    /// Throws unless SQLite accepts URIs, without which GRDB could not select the VFS and would open a local file.
     static func requireURIs() throws {
       guard SQLiteVFS.readsURIs else {
         throw DatabaseError(

@@ -13,20 +13,20 @@
       self.number = number
       self.queue = queue
     }
-    /// Forgets what GRDB knows of the schema where another connection has changed it; takes the snapshot.
+    /// Starts the snapshot, and clears GRDB's schema cache if another connection has changed the schema.
     func refresh(_ db: Database) throws {
       let version = try Int.fetchOne(db, sql: "PRAGMA schema_version") ?? 0
       guard schemaVersion.load(ordering: .relaxed) != version else { return }
-      // SQLite itself finds out when it runs a statement, and GRDB has asked for its columns by then.
+      // SQLite detects a schema change only when it runs a statement, which is after GRDB has read the column list.
       _ = try Row.fetchOne(db, sql: "SELECT 1 FROM sqlite_master LIMIT 1")
       db.clearSchemaCache()
-      // Last: where something has failed, the next read tries again.
+      // The version is stored last, so that the next read retries after a failure.
       schemaVersion.store(version, ordering: .relaxed)
     }
   }
 
   extension Result where Success == Database, Failure == any Error {
-    /// The same connection with what it knows of the schema made new.
+    /// Returns the same connection after refreshing its schema cache.
     func refreshed(_ reader: PoolReader) -> Self {
       flatMap { db in
         Result {
@@ -37,7 +37,7 @@
     }
   }
 
-  /// Lends connections, in the order of asking.
+  /// Lends a pool's read connections to callers in FIFO order.
   final class PoolReaders: Sendable {
     private struct Waiter: Sendable {
       let count: Int
@@ -56,16 +56,16 @@
       state = Mutex(State(free: readers))
     }
 
-    /// From now on nobody reads; who closes has all connections.
+    /// Rejects all further reads; the caller must hold all connections.
     func close() { isClosed.store(true, ordering: .relaxed) }
-    /// To be asked with a connection in hand: GRDB reads through a closed one without looking.
+    /// Throws if the pool is closed, which GRDB does not check before it reads; the caller must hold a connection.
     func requireOpen() throws {
       if isClosed.load(ordering: .relaxed) {
         throw DatabaseError(resultCode: .SQLITE_MISUSE, message: "Connection is closed")
       }
     }
 
-    /// Calls `body` with `count` connections when it is its turn, at once where they are free.
+    /// Calls `body` with `count` connections as soon as they are free and all earlier requests have been served.
     private func take(_ count: Int, _ body: @escaping @Sendable ([PoolReader]) -> Void) {
       state.withLock { $0.waiters.append(Waiter(count: count, take: body)) }
       serve()

@@ -3,38 +3,36 @@
   import Dispatch
   public import GRDB
 
-  /// What `DatabasePool` is for a file, on a volume: one connection that writes and several that read, none of which
-  /// waits for it.
+  /// The equivalent of `DatabasePool` for a volume, with one write connection and several concurrent read connections.
   ///
-  /// GRDB's own pool needs WAL and says so on a volume. This one needs nothing, since every transaction there sees one
-  /// moment: reads run side by side, each on a snapshot, while the writer commits.
+  /// GRDB's own pool requires WAL mode, and fails on a volume. This pool does not need WAL, because every transaction
+  /// on a volume uses a snapshot, so reads continue while the writer commits.
   ///
   ///     let pool = try VolumeDatabasePool(vfs, "/orders.db")     // was: DatabasePool(path: "orders.db")
   ///     try pool.write { db in try Order(what: "tea").insert(db) }
   ///     let count = try pool.read { db in try Order.fetchCount(db) }
   ///
-  /// On a reader instance all connections read, and a write fails with `SQLITE_READONLY`. Observations
-  /// (`ValueObservation`) see there what the writer commits, and on the writer's instance what other connections
-  /// commit, since the pool looks every `observationIntervalMilliseconds` whether anything has changed while there are
-  /// any.
+  /// On a reader instance, all connections are read-only, and a write fails with `SQLITE_READONLY`. On any instance, a
+  /// `ValueObservation` sees the commits of other connections, because the pool polls for changes every
+  /// `observationIntervalMilliseconds` while observations exist.
   ///
   /// Differences from `DatabasePool`: no `makeSnapshot` (use a `read`), and observations fetch on the writing
   /// connection, as those of a `DatabaseQueue` do.
   public final class VolumeDatabasePool: Sendable {
-    /// How often observations look for what other connections have committed.
+    /// The interval at which observations poll for commits of other connections.
     public static let observationIntervalMilliseconds = 50
 
     let writer: DatabaseQueue
     let readers: PoolReaders
     let watch: ChangeWatch
-    /// Tells on which of the pool's connections code runs.
+    /// The dispatch key that identifies the connection on whose queue the caller runs.
     let place = DispatchSpecificKey<PoolPlace>()
 
-    /// Opens a database on a volume; the writer makes it where there is none.
+    /// Opens a database on a volume; on the writer, a missing database is created.
     ///
-    /// - Parameter configuration: as for `DatabaseQueue(borealis:_:configuration:)`; `maximumReaderCount` connections
-    ///   are opened for reading.
-    /// - Throws: `DatabaseError`: `SQLITE_CANTOPEN` where there is no such database (reader), or its path is no file.
+    /// - Parameter configuration: The same as for `DatabaseQueue(borealis:_:configuration:)`. The pool opens
+    ///   `maximumReaderCount` read connections.
+    /// - Throws: `DatabaseError` with `SQLITE_CANTOPEN` if a reader finds no such database, or the path is not a file.
     public init(_ vfs: SQLiteVFS, _ path: String, configuration: Configuration = Configuration()) throws {
       try SQLiteVFS.requireURIs()
       let configuration = configuration.onVolume()
@@ -53,7 +51,8 @@
         own.label = (configuration.label ?? "Borealis") + "." + name
         return try DatabaseQueue(path: uri, configuration: own)
       }
-      // Not "readonly" on a reader instance either: GRDB observes nothing on such a connection. The VFS refuses writes.
+      // GRDB does not observe a `readonly` connection, so the flag is not set even on a reader instance. The VFS
+      // rejects writes there.
       writer = try queue(configuration, "writer", .writer)
       var reading = configuration
       reading.readonly = true
@@ -65,18 +64,18 @@
     }
   }
 
-  /// Where code runs.
+  /// Identifies one connection of a pool.
   enum PoolPlace: Equatable, Sendable {
     case writer
     case reader(Int)
   }
 
   extension VolumeDatabasePool: DatabaseReader {
-    /// That of the writing connection.
+    /// The configuration of the writing connection.
     public var configuration: Configuration { writer.configuration }
     /// The database as a URI, which other GRDB types open.
     public var path: String { writer.path }
-    /// Closes all connections, when the reads under way are over.
+    /// Closes all connections after the reads in progress have finished.
     public func close() throws {
       watch.end()
       let all = readers.takeAll()
@@ -85,7 +84,7 @@
       readers.close()
       for reader in all { try reader.queue.close() }
     }
-    /// Ends the statements that run on any connection.
+    /// Interrupts the running statements of all connections.
     public func interrupt() {
       writer.interrupt()
       for reader in readers.all { reader.queue.interrupt() }
@@ -115,7 +114,7 @@
         return try value(db)
       }
     }
-    /// Runs `value` on a snapshot, later.
+    /// Runs `value` asynchronously on a snapshot.
     public func asyncRead(_ value: @escaping @Sendable (Result<Database, any Error>) -> Void) {
       readers.take { [readers] reader in
         do { try readers.requireOpen() } catch {
@@ -128,7 +127,7 @@
         }
       }
     }
-    /// Runs `value` on a reading connection without a transaction: each statement sees a moment of its own.
+    /// Runs `value` on a reading connection without a transaction: each statement uses its own snapshot.
     @_disfavoredOverload
     public func unsafeRead<T>(_ value: (Database) throws -> T) throws -> T {
       requireOutsideReader()
@@ -140,7 +139,7 @@
         return try value(db)
       }
     }
-    /// Runs `value` on a reading connection without a transaction: each statement sees a moment of its own.
+    /// Runs `value` on a reading connection without a transaction: each statement uses its own snapshot.
     public func unsafeRead<T: Sendable>(_ value: @Sendable (Database) throws -> T) async throws -> T {
       let reader = await readers.take()
       defer { readers.give([reader]) }
@@ -150,7 +149,7 @@
         return try value(db)
       }
     }
-    /// Runs `value` on a reading connection without a transaction, later.
+    /// Runs `value` asynchronously on a reading connection without a transaction.
     public func asyncUnsafeRead(_ value: @escaping @Sendable (Result<Database, any Error>) -> Void) {
       readers.take { [readers] reader in
         do { try readers.requireOpen() } catch {
@@ -180,7 +179,7 @@
     // MARK: Observations
 
     // swift-format-ignore: NoLeadingUnderscores
-    /// Starts an observation, for GRDB, whose name this is.
+    /// Starts an observation; GRDB's protocol requires the underscore in the name.
     public func _add<Reducer: ValueReducer>(
       observation: ValueObservation<Reducer>, scheduling scheduler: some ValueObservationScheduler,
       onChange: @escaping @Sendable (Reducer.Value) -> Void
@@ -219,7 +218,7 @@
       defer { readers.give(all) }
       return try await writer.writeWithoutTransaction(updates)
     }
-    /// Runs `updates` on the writing connection while no connection of the pool reads, later.
+    /// Runs `updates` asynchronously on the writing connection while no connection of the pool reads.
     public func asyncBarrierWriteWithoutTransaction(
       _ updates: @escaping @Sendable (Result<Database, any Error>) -> Void
     ) {
@@ -230,7 +229,7 @@
         }
       }
     }
-    /// Runs `updates` on the writing connection, later.
+    /// Runs `updates` asynchronously on the writing connection.
     public func asyncWriteWithoutTransaction(_ updates: @escaping @Sendable (Database) -> Void) {
       writer.asyncWriteWithoutTransaction(updates)
     }
@@ -238,7 +237,7 @@
     public func unsafeReentrantWrite<T>(_ updates: (Database) throws -> T) rethrows -> T {
       try writer.unsafeReentrantWrite(updates)
     }
-    /// Runs `value` on a snapshot of what the writing connection has committed, beside what it does next.
+    /// Runs `value` on a snapshot of the writing connection's last commit, concurrently with later writes.
     ///
     /// Must be called on the writing connection, outside of a transaction.
     public func spawnConcurrentRead(_ value: @escaping @Sendable (Result<Database, any Error>) -> Void) {
@@ -248,9 +247,9 @@
       }
       let isolated = DispatchSemaphore(value: 0)
       readers.take { [readers] reader in
-        // No check for a pool that was closed: this runs on its writing connection.
+        // The pool cannot be closed, because the caller is running on its writing connection.
         reader.queue.asyncRead { result in
-          // Reads the version of the schema, so that the snapshot is taken before the writer goes on.
+          // Reading the schema version starts the snapshot before the writer continues.
           let result = result.refreshed(reader)
           isolated.signal()
           value(result)
@@ -261,7 +260,7 @@
     }
   }
 #else
-  /// Is there with the trait `GRDB`.
+  /// A placeholder for the type that the package trait `GRDB` enables.
   @available(*, unavailable, message: "add traits: [\"GRDB\"] to the .package line of borealis")
   public enum VolumeDatabasePool {}
 #endif

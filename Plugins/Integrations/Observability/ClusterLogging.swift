@@ -5,19 +5,18 @@
   public import Logging
 
   extension Cluster {
-    /// Writes what happens in the cluster to a logger, until the cluster ends or the task is cancelled.
+    /// Writes the cluster's events to a logger until the cluster stops or the task is cancelled.
     ///
     ///     async let logging: Void = cluster.log(to: Logger(label: "orders"))
     ///
-    /// Begins with what has happened already: the last thousand events. Each entry has the metadata `cluster`, `event`
-    /// and `time` (when it happened, in nanoseconds since 1970), and those of its kind: `instance`, `reason`, `epoch`,
-    /// …
+    /// The output begins with the last 1,000 events. Each entry has the metadata `cluster`, `event` and `time` (in
+    /// nanoseconds since 1970), and fields that depend on the event, such as `instance`, `reason` and `epoch`.
     ///
-    /// Where the engine is a server, so are the lines of the instances' own logs: `event` is `serverLog`, and
-    /// `instance` who wrote it. Statements may be in them.
+    /// With a server engine, the instances' server logs are included. For those lines, `event` is `serverLog` and
+    /// `instance` names the source. They may contain SQL statements.
     public nonisolated func log(to logger: Logger) async {
       async let servers: Void = logServers(to: logger)
-      // Listened to before the past is asked for: what comes in between is in both, and is written once.
+      // Subscribing before reading the history ensures that no event is missed. An event in both is written once.
       let stream = events
       let past = recentEvents
       for event in past { write(event, to: logger) }
@@ -56,7 +55,7 @@
   }
 
   extension ClusterEvent.Kind {
-    /// The text of an entry, where the event's own has more than one line.
+    /// A one-line message for an event whose description has several lines, and otherwise nil.
     var message: String? {
       guard case .failoverCompleted(let report) = self else { return nil }
       return "failover from \(report.oldWriter) to \(report.newWriter) has completed: \(report.cause.rawValue)"

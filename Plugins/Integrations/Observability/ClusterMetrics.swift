@@ -2,12 +2,12 @@
   public import BorealisCluster
   public import CoreMetrics
 
-  /// Reports a cluster's figures through swift-metrics, read from its status at an interval.
+  /// Periodically reads a cluster's status and reports it through swift-metrics.
   ///
   ///     let metrics = ClusterMetrics(cluster)
   ///     async let reporting: Void = metrics.run()
   ///
-  /// All have the dimension `cluster`; those of an instance `instance`, those of a storage node `node`:
+  /// All metrics have the dimension `cluster`. Instance metrics also have `instance`, and node metrics have `node`.
   ///
   /// - counters `borealis_commits_total`, `borealis_queries_total` (instance), `borealis_failovers_total` (`cause`);
   ///   `borealis_node_damage_found_total`, `borealis_node_damage_repaired_total` (node): places on its disk;
@@ -28,14 +28,14 @@
     private let interval: Duration
     private let factory: any MetricsFactory
 
-    /// Reports of `cluster` every `interval`, to `factory` or where the process's metrics go.
+    /// Creates a reporter that sends metrics to `factory`, or by default to the process's metrics backend.
     public init(_ cluster: Cluster, interval: Duration = .seconds(1), factory: (any MetricsFactory)? = nil) {
       self.cluster = cluster
       self.interval = interval
       self.factory = factory ?? MetricsSystem.factory
     }
 
-    /// Reports until the task is cancelled or the cluster has ended; then its metrics are given back to the factory.
+    /// Reports until the task is cancelled or the cluster stops, and then destroys the metrics.
     public func run() async {
       var series = MetricSeries(cluster: cluster.identifier, factory: factory)
       while !Task.isCancelled {
@@ -48,7 +48,7 @@
     }
   }
 #else
-  /// Is there with the trait `Observability`.
+  /// A placeholder for the type that the package trait `Observability` enables.
   @available(*, unavailable, message: "add traits: [\"Observability\"] to the .package line of borealis")
   public enum ClusterMetrics {}
 #endif

@@ -4,12 +4,12 @@
   import BorealisCost
   import CoreMetrics
 
-  /// The metrics of one cluster, and what was reported of it last.
+  /// The metrics of one cluster, with the last reported totals from which increments are computed.
   struct MetricSeries {
-    /// What a metric is about.
+    /// Identifies one time series.
     private struct Key: Hashable {
       var label: String
-      /// `instance`, `node`, `cause`, or empty: of the cluster.
+      /// The dimension's name, which is `instance`, `node` or `cause`, or empty for a cluster-wide metric.
       var dimension = ""
       var value = ""
     }
@@ -86,7 +86,7 @@
       }
       let now = (commits: instance.commits, nanoseconds: instance.commitNanoseconds)
       var last = commitTotals[instance.identifier] ?? (0, 0)
-      // Started anew, an instance counts from 0.
+      // An instance's counters are reset when it restarts.
       if now.commits < last.commits || now.nanoseconds < last.nanoseconds { last = (0, 0) }
       commitTotals[instance.identifier] = now
       guard now.commits > last.commits else { return }
@@ -127,7 +127,7 @@
       gauges = gauges.filter { !isGone($0.key) }
       timers = timers.filter { !isGone($0.key) }
     }
-    /// Gives all metrics back.
+    /// Destroys all metrics.
     mutating func removeAll() { remove { _ in true } }
   }
 #endif

@@ -2,14 +2,14 @@
   public import BorealisCluster
   public import ServiceLifecycle
 
-  /// A cluster as a service of a `ServiceGroup`: it ends in good order with the group, after the services that use it.
+  /// A service that stops a cluster gracefully with its `ServiceGroup`, after the services that are listed later.
   ///
   ///     let cluster = try await Cluster.start(orders)
   ///     try await ServiceGroup(services: [ClusterService(cluster), server], logger: logger).run()
   public struct ClusterService: Service {
     private let cluster: Cluster
 
-    /// A service that ends `cluster`.
+    /// Creates a service that stops `cluster` at shutdown.
     public init(_ cluster: Cluster) { self.cluster = cluster }
     /// Waits until the group ends, or the task is cancelled, and stops the cluster.
     public func run() async throws {
@@ -18,7 +18,7 @@
     }
   }
 #else
-  /// Is there with the trait `ServiceLifecycle`.
+  /// A placeholder for the type that the package trait `ServiceLifecycle` enables.
   @available(*, unavailable, message: "add traits: [\"ServiceLifecycle\"] to the .package line of borealis")
   public enum ClusterService {}
 #endif
