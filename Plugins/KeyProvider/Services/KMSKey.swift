@@ -16,7 +16,7 @@
 
     /// Uses the key with an ID, an ARN or an alias such as `alias/orders`.
     ///
-    /// To rotate, prefer an ID or an ARN: after an alias has been moved, it no longer opens what it wrapped before.
+    /// To rotate keys, prefer an ID or an ARN, because a reassigned alias can no longer unwrap earlier data keys.
     public init(_ key: String, environment: [String: String] = ProcessInfo.processInfo.environment) {
       (self.key, client) = (key, ServiceClient(environment: environment, timeout: .seconds(4)))
     }
