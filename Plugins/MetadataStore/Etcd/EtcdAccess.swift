@@ -3,7 +3,7 @@
   import BorealisSystem
   import Foundation
 
-  /// Where the members of an etcd are, and how they and the client know each other.
+  /// The validated endpoints of an etcd cluster, and the credentials for mutual TLS.
   struct EtcdAccess: Equatable, Sendable {
     /// The parts of a bundle, each as PEM.
     struct Credentials: Equatable, Sendable {
@@ -12,7 +12,7 @@
       let authority: String
     }
 
-    /// Each is `scheme://host:port`.
+    /// The endpoints, each in the form `scheme://host:port`.
     let addresses: [String]
     let credentials: Credentials?
 
@@ -40,7 +40,7 @@
       return "\(given ?? scheme[...])://\(host):\(port)"
     }
 
-    /// Takes the bundle apart, since libcurl would trust the client's own certificate along with the authority's.
+    /// Splits the bundle, because libcurl would otherwise trust the client's own certificate as a CA.
     private static func credentials(at path: String) throws(MetadataStoreError) -> Credentials {
       guard let text = Files.text(of: path) else {
         throw MetadataStoreError(.unavailable, "could not read the etcd certificate bundle \(path)")

@@ -11,9 +11,11 @@
     private let multi: UnsafeMutableRawPointer
     private let transfers: [Transfer]
 
-    /// Whether a try may take as long as the whole call.
+    /// Whether a single attempt may use the timeout of the whole call.
     var isPatient = false
-    /// Sets libcurl up, which has to come first: OpenSSL cleans up at exit unless its first user forbids that.
+    /// Whether libcurl was initialized.
+    ///
+    /// This must be evaluated early, because OpenSSL registers cleanup at exit unless its first user disables that.
     static let isReady = borealis_etcd_begin() == CURLE_OK
 
     init?(_ access: EtcdAccess) {
@@ -25,13 +27,13 @@
 
     deinit { curl_multi_cleanup(multi) }
 
-    /// Begins a try at a member that has none under way.
+    /// Starts a request to a member, which must have no request in progress.
     func send(_ request: EtcdRequest, to member: Int) {
       transfers[member].prepare(request, isPatient: isPatient)
       curl_multi_add_handle(multi, transfers[member].easy)
     }
 
-    /// Drives all tries until one of them is over; nil where `end` comes first.
+    /// Runs all requests until one completes, or returns nil at the deadline `end`.
     func nextOutcome(before end: ContinuousClock.Instant) -> Outcome? {
       var count: Int32 = 0
       while true {
@@ -52,7 +54,7 @@
     /// The body of a member's last response, whatever its outcome was.
     func lastBody(from member: Int) -> Data { transfers[member].body }
 
-    /// Gives up the tries that are under way; libcurl closes their connections.
+    /// Cancels the requests in progress; libcurl closes their connections.
     func abandon() {
       for transfer in transfers { curl_multi_remove_handle(multi, transfer.easy) }
     }
@@ -66,7 +68,7 @@
 
     let easy: UnsafeMutableRawPointer
     private let address: String
-    // Without the empty `Expect`, libcurl asks for leave before it sends a large body.
+    // Without the empty `Expect`, libcurl waits for "100 Continue" before it sends a large body.
     private let headers = curl_slist_append(curl_slist_append(nil, "Content-Type: application/json"), "Expect:")
     private let message = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
     private(set) var body = Data()
@@ -86,7 +88,7 @@
     private func configure() -> [CURLcode] {
       [
         borealis_etcd_number(easy, CURLOPT_NOSIGNAL, 1),
-        // libcurl would otherwise wait for a silent name server after the time of the try is over.
+        // libcurl would otherwise keep waiting for an unresponsive DNS server after the request has timed out.
         borealis_etcd_number(easy, CURLOPT_QUICK_EXIT, 1),
         borealis_etcd_number(easy, CURLOPT_HTTP_VERSION, Int(CURL_HTTP_VERSION_1_1)),
         borealis_etcd_number(easy, CURLOPT_TCP_KEEPALIVE, 1),
@@ -110,7 +112,7 @@
       func set(_ option: CURLoption, _ text: String) -> CURLcode {
         borealis_etcd_bytes(easy, option, Array(text.utf8), text.utf8.count)
       }
-      // The system's authorities are not trusted. A libcurl that refuses these options has none in such places.
+      // The system's CAs are not trusted. A libcurl that rejects these options loads no CAs from such paths.
       for option in [CURLOPT_CAINFO, CURLOPT_CAPATH] { borealis_etcd_text(easy, option, nil) }
       return [
         set(CURLOPT_SSLKEY_BLOB, credentials.key), set(CURLOPT_SSLCERT_BLOB, credentials.certificate),
@@ -118,7 +120,7 @@
       ]
     }
 
-    /// Gives the number of bytes taken; with fewer than it has offered, libcurl ends the transfer.
+    /// Returns the number of bytes consumed; libcurl aborts the transfer if that is fewer than it passed.
     private func take(_ bytes: UnsafeRawBufferPointer) -> Int {
       guard body.count + bytes.count <= Self.answerBytesMax else { return 0 }
       body.append(bytes.assumingMemoryBound(to: UInt8.self))

@@ -16,7 +16,7 @@
     private static let key = "/borealis"
     private let store: EtcdStore
 
-    /// Describes the members that are asked, without connecting.
+    /// Creates a client for the given endpoints, without connecting.
     package init(endpoints: [String], bundle: String?) throws(MetadataStoreError) {
       store = try EtcdStore(endpoints: endpoints, bundle: bundle)
     }
@@ -31,7 +31,7 @@
     package func add(peerURL: String) throws(MetadataStoreError) {
       _ = try post("add", #"{"peerURLs":["\#(peerURL)"]}"#)
     }
-    /// Removes a member for good.
+    /// Removes a member permanently.
     package func remove(_ member: Member) throws(MetadataStoreError) {
       _ = try post("remove", #"{"ID":"\#(UInt64(member.identifier) ?? 0)"}"#)
     }

@@ -18,7 +18,7 @@
       EtcdRequest(path: "/v3/kv/range", body: #"{"key":"\#(encoded(key))","count_only":true}"#)
     }
 
-    /// A swap that compares values: an etcd that has lost its data gives the same revisions out again.
+    /// A compare-and-swap on the value rather than the revision, because etcd reuses revisions after it loses its data.
     static func swap(_ key: String, from old: String?, to new: String) -> EtcdRequest {
       let key = #""key":"\#(encoded(key))""#
       let target = old.map { #""target":"VALUE","value":"\#(encoded($0))""# } ?? #""target":"VERSION","version":"0""#
@@ -30,7 +30,7 @@
     private static func encoded(_ text: String) -> String { Data(text.utf8).base64EncodedString() }
   }
 
-  /// What etcd answers to a read or a swap; it leaves out whatever is empty or false.
+  /// A successful response from etcd, which omits fields that are empty or false.
   struct EtcdAnswer: Decodable {
     struct Entry: Decodable { let value: Data? }
     struct Header: Decodable {
@@ -40,7 +40,7 @@
       let member: String?
     }
 
-    /// Without it, any server's `{}` would pass for a key that is missing.
+    /// The header is required, so that `{}` from an unrelated server is not mistaken for a missing key.
     let header: Header
     let kvs: [Entry]?
     let succeeded: Bool?

@@ -12,7 +12,7 @@
   /// next call starts by asking all members, with the full timeout for each. Calls block and are thread-safe.
   public final class EtcdStore: ClusterStore {
     private static let callLimit = Duration.seconds(4)
-    /// How long a member that has failed is left alone, so that one which refuses at once is not flooded.
+    /// The delay before a failed member is retried, so that a member that fails immediately is not flooded.
     private static let rest = Duration.milliseconds(50)
     private static let idleMax = 8
 
@@ -22,7 +22,9 @@
     private let lastMember = Atomic(0)
     /// The index of the endpoint that the next call tries first.
     package var preferredMember: Int { lastMember.load(ordering: .relaxed) }
-    /// Whether the last call has failed: members that are busy never recover from handshakes that are all given up.
+    /// Whether the last call failed, in which case the next call does not use the short timeouts.
+    ///
+    /// Overloaded members would never recover if every handshake were abandoned and repeated.
     private let hasFailed = Atomic(false)
     private let idle = Mutex<[EtcdConnections]>([])
 
@@ -41,7 +43,7 @@
       _ = EtcdConnections.isReady
     }
 
-    /// The members and the credentials of now; a bundle that has become unreadable leaves the earlier credentials.
+    /// The current endpoints and credentials; if the bundle becomes unreadable, the previous credentials stay in use.
     var access: EtcdAccess {
       let version = bundle.flatMap(Files.version)
       return loaded.withLock { loaded in
@@ -62,7 +64,7 @@
     /// - Throws: `.unavailable` if etcd cannot serve the request, or `.corrupt` if the value is not valid UTF-8.
     public func value(of key: String) throws(MetadataStoreError) -> String? {
       guard let entry = try call(.read(key), about: key).kvs?.first else { return nil }
-      // A mended text would never compare equal, and a caller would try to swap it for ever.
+      // A string with replacement characters would never match, so a caller would retry its compare-and-swap forever.
       guard let text = String(validating: entry.value ?? Data(), as: UTF8.self) else {
         throw MetadataStoreError(.corrupt, "the value of the etcd key \(key) is not valid UTF-8")
       }
@@ -107,7 +109,7 @@
         case .failure(let failure):
           reasons[member] = failure.reason
           next = firstToServe(.probe(key), on: connections, after: member, before: end, &reasons)
-          // A member that lives and was only slow would be as slow again.
+          // The member is reachable but slow, so it would exceed the short timeout again.
           if next == member { connections.isPatient = true }
         case nil: next = nil
         }
@@ -119,16 +121,16 @@
         advice: "check that a majority of the etcd members are running and reachable from this machine")
     }
 
-    /// Asks all members again and again until one serves the probe; nil where `end` comes first.
+    /// Probes all members concurrently and repeatedly, and returns the first to respond, or nil at the deadline `end`.
     ///
-    /// During an election a member that lives is as silent as one that has vanished. Taking them in turn would spend
-    /// whole tries on the vanished one after the election is over.
+    /// During an election, a healthy member is as unresponsive as a failed one. Sequential probes would waste whole
+    /// timeouts on the failed member after the election has ended.
     private func firstToServe(
       _ probe: EtcdRequest, on connections: EtcdConnections, after failed: Int, before end: ContinuousClock.Instant,
       _ reasons: inout [String]
     ) -> Int? {
       defer { connections.abandon() }
-      // This says when each member is asked next; a member whose try is under way is not in it.
+      // This holds the time of each member's next probe. A member with a probe in progress has no entry.
       var due = Dictionary(uniqueKeysWithValues: reasons.indices.map { ($0, ContinuousClock.now) })
       due[failed] = .now + Self.rest
       while ContinuousClock.now < end {

@@ -10,7 +10,7 @@ import BorealisSystem
 public final class FileMetadataStore: MetadataStore, UpgradableMetadataStore {
   private let directory: String
   private var path: String { directory + "/volume.meta" }
-  /// What was read or written last: to write it anew where somebody has deleted it.
+  /// The metadata that was last read or written, from which a deleted file is restored.
   private let known = Mutex<VolumeMetadata?>(nil)
 
   /// Creates a store in `directory`, which must already exist.
@@ -50,11 +50,11 @@ public final class FileMetadataStore: MetadataStore, UpgradableMetadataStore {
     }
   }
 
-  /// How long the lock is waited for: it is held for two flushes of the disk.
+  /// The timeout for acquiring the lock, which is normally held for two disk flushes.
   private static let lockWait = Duration.seconds(30)
 
   private func locked<T>(_ body: () throws(MetadataStoreError) -> T) throws(MetadataStoreError) -> T {
-    // Whoever can read it can lock it, and keep every opener out.
+    // The file is private, because any user who can read it could lock it and prevent the volume from being opened.
     let descriptor = open(directory + "/volume.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else { throw unavailable("could not open \(directory)/volume.lock") }
     defer { Files.closeLocked(descriptor) }
@@ -80,9 +80,9 @@ public final class FileMetadataStore: MetadataStore, UpgradableMetadataStore {
     known.withLock { $0 = m }
   }
 
-  /// Writes the metadata anew where the file was deleted since this object read or wrote it; the file's path if so.
+  /// Restores the file if it was deleted since this store last read or wrote it, and returns its path in that case.
   ///
-  /// For who has the volume open: nobody else has changed them meanwhile.
+  /// The caller must have the volume open, so that no other process has changed the metadata in the meantime.
   package func restoreIfDeleted() throws(MetadataStoreError) -> String? {
     guard let last = known.withLock({ $0 }), access(path, F_OK) != 0, errno == ENOENT else { return nil }
     return try locked { () throws(MetadataStoreError) in
