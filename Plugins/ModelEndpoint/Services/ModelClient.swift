@@ -4,11 +4,11 @@
   import BorealisS3
   import Foundation
 
-  /// The HTTP requests of a model, and the meaning of their failures.
+  /// Sends the HTTP requests of a model endpoint, and classifies their failures as transient or permanent.
   struct ModelClient: Sendable {
     private let url: String
     private let client: ServiceClient
-    /// The AWS service for which requests are signed, and its Region unless the AWS settings have that.
+    /// The AWS service for which requests are signed, and its Region, which defaults to that of the AWS settings.
     private let service: (name: String, region: String?)?
 
     init(_ url: String, service: (name: String, region: String?)? = nil, environment: [String: String] = [:]) {
