@@ -17,7 +17,9 @@ public struct ClusterAuthority: Sendable {
   }
   private let path: String
 
-  /// Takes the authority in a file, or makes it there, for ten years; durable on return, and for its owner alone.
+  /// Uses the authority at `path`, or creates one that is valid for ten years.
+  ///
+  /// A new file is durable on return, and only its owner can read it.
   public init(at path: String) throws(TCPError) {
     self.path = path
     guard !Files.exists(path) else { return }
@@ -25,19 +27,21 @@ public struct ClusterAuthority: Sendable {
     do { try Files.writeOnce(text, to: path, mode: 0o600) } catch { throw TCPError(.certificates, path, error.detail) }
   }
 
-  /// Writes a new key, its certificate and the authority's to one file; durable on return, and for its owner alone.
+  /// Writes a bundle with a new key, its certificate and the authority's certificate.
+  ///
+  /// The file is durable on return, and only its owner can read it.
   ///
   /// - Parameters:
-  ///   - role: what its holder may be.
-  ///   - name: for people, up to 59 characters.
-  ///   - bundle: the file, for `TCPOptions.Security.mutualTLS`.
-  ///   - addresses: what clients of other programs, such as etcd's, call its machine; the ports do not count.
+  ///   - role: The role in which the holder may act.
+  ///   - name: A display name, of which the first 59 characters are kept.
+  ///   - bundle: The path of the file, for `TCPOptions.Security.mutualTLS`.
+  ///   - addresses: The addresses at which other clients, such as those of etcd, reach the machine. Ports are ignored.
   public func makeBundle(for role: Role, named name: String, at bundle: String, addresses: [TCPAddress] = [])
     throws(TCPError)
   {
     var names: [String] = []
     for address in addresses {
-      // What was not read from a text may hold anything.
+      // The address is parsed again, because `TCPAddress(host:port:)` does not validate the host.
       let host = try TCPAddress(address.description).host
       names.append((host.contains(":") || host.allSatisfy { $0.isNumber || $0 == "." } ? "IP:" : "DNS:") + host)
     }

@@ -5,22 +5,24 @@ import BorealisWire
 import CBorealisRelease
 import CBorealisTCP
 
-/// One connection, from its handshake to its end, on a thread of its own: it greets, reads and delivers, sends what
-/// others have left in the outbox, and watches for signs of life.
+/// Runs one connection on a dedicated thread, from the handshake until it closes.
+///
+/// It exchanges greetings (`Hello` frames), delivers incoming messages, sends the data that other threads have left in
+/// the outbox, and monitors heartbeats.
 struct Connection {
-  /// Signs of life that may be missed.
+  /// The number of consecutive heartbeats that the other end may miss.
   private static let patience: UInt64 = 5
-  /// Bytes that somebody may send before having greeted, with the handshake of TLS.
+  /// The maximum number of bytes that the other end may send before its greeting, including the TLS handshake.
   private static let strangerBytesMax = 32 << 10
 
   private let socket: Int32
   private let outlet: Outlet
   private let exchange: Exchange
-  /// The address and the lane that were dialled; nil where the other end has dialled.
+  /// The address and lane of an outgoing connection, or nil for an incoming one.
   private let dialled: (address: TCPAddress, lane: Lane)?
   private var reader = FrameReader()
   private var hasSaidHello = false
-  /// Whether the other end has greeted, and whether it has named its peers.
+  /// Whether the other end's greeting has arrived; `isReady` is set once it has also announced its peers.
   private var isGreeted = false
   private var isReady = false
   /// The name in the other end's certificate; nil without TLS.
@@ -29,10 +31,12 @@ struct Connection {
   private var verifiedBy: TLSContext?
   private var isApplication = false
   private var bytesOfStranger = 0
-  /// The peers that the next message is for, before the one in its own frame.
+  /// The recipients of the next message in addition to the one in its own frame.
   private var recipients: [PeerID] = []
 
-  /// Takes the socket over, and returns when the connection has ended: why, and whether it had been of use.
+  /// Takes ownership of the socket, and blocks until the connection ends.
+  ///
+  /// - Returns: The reason, and whether the connection had become ready and ended without a refusal.
   static func run(_ socket: Int32, dialled: (address: TCPAddress, lane: Lane)?, _ exchange: Exchange)
     -> (reason: TCPError, wasReady: Bool)
   {
@@ -65,7 +69,7 @@ struct Connection {
     (self.socket, self.outlet, self.exchange, self.dialled) = (socket, outlet, exchange, dialled)
   }
 
-  /// Returns why the connection was lost; throws why one end has refused the other.
+  /// Runs the I/O loop and returns the reason why the connection was lost, or throws if either end refuses the other.
   private mutating func serve() throws(FrameError) -> String {
     let interval = exchange.options.pingMilliseconds
     if exchange.options.security == .loopback {
@@ -75,7 +79,7 @@ struct Connection {
     }
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 256 << 10, alignment: 16)
     defer { buffer.deallocate() }
-    // Rounds are counted and not time: a process that did not run has heard nothing by its own fault.
+    // The timeout counts rounds instead of elapsed time, so that a stall of this process does not trigger it.
     var (silentRounds, nextRound) = (UInt64(0), SystemClock.now.advanced(byMilliseconds: interval))
     var waits = [
       pollfd(fd: socket, events: 0, revents: 0), pollfd(fd: outlet.alarm, events: Int16(POLLIN), revents: 0),
@@ -91,7 +95,7 @@ struct Connection {
         if count == 0 { return "the peer closed the connection" }
         if count < 0, errno != EAGAIN, errno != EINTR { return Files.reason() }
         if count > 0 { try take(UnsafeRawBufferPointer(rebasing: buffer[..<count])) }
-        // A stranger cannot stay by sending a byte now and then.
+        // Input resets the timeout only after the greeting, so that a trickle of bytes cannot prolong the handshake.
         if count > 0, isGreeted { silentRounds = 0 }
       }
       guard SystemClock.now >= nextRound else { continue }
@@ -123,7 +127,7 @@ struct Connection {
       hasSaidHello = true
     }
     var messages: [Outgoing] = []
-    // All that has come is one burst: a node flushes once for it.
+    // The messages are delivered together, so that a storage node flushes its log once for all of them.
     defer { if !messages.isEmpty { exchange.deliver(messages, from: outlet) } }
     while let frame = try reader.next() {
       if frame.kind == .refuse {
@@ -189,7 +193,9 @@ struct Connection {
     }
   }
 
-  /// Tells the other end why, and gives that a moment: a socket that is closed with unread bytes takes it back.
+  /// Sends the reason for a refusal, and briefly drains the input.
+  ///
+  /// Closing a socket with unread input resets the connection, which could discard the reason.
   private func refuse(_ error: FrameError) {
     guard !error.isTheirs else { return }
     if hasSaidHello || outlet.tls == nil {
@@ -200,7 +206,7 @@ struct Connection {
     var (wait, rest) = (pollfd(fd: socket, events: Int16(POLLIN), revents: 0), [UInt8](repeating: 0, count: 4096))
     for _ in 0..<10 where poll(&wait, 1, 20) == 1 && recv(socket, &rest, rest.count, 0) <= 0 { return }
   }
-  /// What the other end has written stays text in a log.
+  /// Replaces all bytes other than printable ASCII, so that text from the other end is safe to log.
   static func printable(_ bytes: [UInt8]) -> String {
     String(decoding: bytes.map { (32..<127).contains($0) ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
   }

@@ -4,22 +4,22 @@ import BorealisTransport
 import BorealisWire
 import Synchronization
 
-/// What the threads of one transport share: who is here, and by which connections the others are reached.
+/// The state that the threads of one transport share: its local peers, its connections and the routes to remote peers.
 final class Exchange: Sendable {
-  /// How the dialling of an address has gone.
+  /// The outcome of the last attempt to connect to an address.
   enum Dialling: Sendable {
     case connected
     case failed(TCPError)
   }
   private struct Line: Sendable {
     let outlet: Outlet
-    /// The address that was dialled; nil where the other end has dialled.
+    /// The address of an outgoing connection, or nil for an incoming one.
     let dialled: TCPAddress?
     /// The greeting of the other end; nil until it has arrived.
     var hello: Hello?
     /// The number of volume messages of an unknown version or kind that have arrived.
     var unknownMessages: UInt64 = 0
-    /// Its lane; nil until the other end has greeted.
+    /// The connection's lane, or nil until the greeting has arrived.
     var lane: Lane?
     var peers: Set<PeerID> = []
     /// The name in the other end's certificate, if that is an application's.
@@ -28,13 +28,13 @@ final class Exchange: Sendable {
     var certificateName: String?
   }
   private struct State: Sendable {
-    /// The oldest first.
+    /// The open connections, oldest first.
     var lines: [Line] = [] { didSet { routes.removeAll(keepingCapacity: true) } }
-    /// The last answers of `outlet(to:)` since `lines` changed.
+    /// A cache of route lookups, which is cleared whenever `lines` changes.
     var routes: [(peer: PeerID, lane: Lane, line: Int)] = []
     var registered: [PeerID] = []
     var diallings: [TCPAddress: [Lane: Dialling]] = [:]
-    /// The number of the threads that dial each address, and the last number that was given out.
+    /// The generation number of the threads that dial each address; `lastDialler` is the last number assigned.
     var diallers: [TCPAddress: UInt64] = [:]
     var lastDialler: UInt64 = 0
     var cluster = ""
@@ -51,14 +51,16 @@ final class Exchange: Sendable {
       routes.append((peer, lane, line))
       return line
     }
-    /// Takes a peer number away from applications.
+    /// Reserves a peer number, and removes it from any application that has announced it.
     mutating func reserve(_ peer: PeerID) {
       for i in lines.indices where lines[i].application != nil { lines[i].peers.remove(peer) }
       let (lines, registered) = (self.lines, self.registered)
       reserved.insert(peer, keeping: registered + lines.filter { $0.application == nil }.flatMap(\.peers))
     }
   }
-  /// Connections of others that have not greeted yet; the oldest gives way, so that idle strangers keep nobody out.
+  /// The maximum number of incoming connections that have sent no greeting yet.
+  ///
+  /// Beyond it, the oldest is closed, so that idle unauthenticated connections cannot lock out valid peers.
   private static let strangersMax = 64
   private static let (linesMax, peersMax) = (1024, 4096)
   /// Applications may have only some of the connections, so that they cannot keep the cluster's own processes out.
@@ -69,7 +71,7 @@ final class Exchange: Sendable {
   var tls: TLSContext? { bundle?.context }
   /// Delivers to the peers of this process.
   let local = InProcessTransport()
-  /// Flushes the logs of this process's storage nodes on the thread that asks; nil where there are none.
+  /// The transport that flushes the logs of local storage nodes on the calling thread, or nil without such nodes.
   let flusher = Guarded<(any Transport)?>(nil)
   private let state = Guarded(State())
   private let level = Atomic(FormatLevel.first)
@@ -90,7 +92,7 @@ final class Exchange: Sendable {
 
   // MARK: Connections
 
-  /// Whether a new connection is taken.
+  /// Registers a new connection, or returns false if the transport is stopped or has too many connections.
   func enter(_ outlet: Outlet, dialled: TCPAddress?) -> Bool {
     state.withLock { state in
       guard !state.isStopped, dialled != nil || state.lines.count < Self.linesMax else { return false }
@@ -101,8 +103,9 @@ final class Exchange: Sendable {
       return true
     }
   }
-  /// The other end has greeted: it hears of all peers here, and from now on of each change; false where it belongs to
-  /// another cluster.
+  /// Accepts a greeting, or returns false if it is from another cluster.
+  ///
+  /// The other end is sent the list of local peers, and every later change to it.
   func admit(_ outlet: Outlet, lane: Lane, _ hello: Hello) -> Bool {
     state.withLock { state in
       guard Self.fit(hello.cluster, state.cluster) else { return false }
@@ -118,7 +121,7 @@ final class Exchange: Sendable {
     one.isEmpty || other.isEmpty || one.utf8.prefix(255).elementsEqual(other.utf8.prefix(255))
   }
   var cluster: String { state.withLock { $0.cluster } }
-  /// Belongs to a cluster from now on, and ends the connections of others.
+  /// Sets the cluster name, and closes the connections from other clusters.
   func adopt(_ cluster: String) {
     state.withLock { state in
       state.cluster = cluster
@@ -190,7 +193,7 @@ final class Exchange: Sendable {
       return state.lastDialler
     }
   }
-  /// Whether the threads with this number are still to dial an address.
+  /// Returns whether the threads with this generation number should continue to dial an address.
   func isDialling(_ address: TCPAddress, as dialler: UInt64) -> Bool {
     state.withLock { !$0.isStopped && $0.diallers[address] == dialler }
   }
@@ -204,7 +207,7 @@ final class Exchange: Sendable {
   func note(_ dialling: Dialling, of address: TCPAddress, _ lane: Lane) {
     state.withLock { $0.diallings[address]?[lane] = dialling }
   }
-  /// Connected where both lanes are; nil while a first try is under way, and none has failed.
+  /// Returns the failure of either lane, `.connected` if both are connected, and nil during the first attempt.
   func dialling(of address: TCPAddress) -> Dialling? {
     let lanes = state.withLock { state in Lane.allCases.compactMap { state.diallings[address]?[$0] } }
     for case .failed(let error) in lanes { return .failed(error) }
@@ -246,7 +249,7 @@ final class Exchange: Sendable {
 
   // MARK: Peers
 
-  /// Delivers what has come together; the thread that brings records flushes them itself, and so wakes no other.
+  /// Delivers messages that arrived together, and flushes their log records on this thread to avoid a thread switch.
   ///
   /// The nodes of this process finish that flush together, so their acknowledgements return to `outlet` in one packet.
   func deliver(_ messages: [Outgoing], from outlet: Outlet) {
@@ -255,7 +258,9 @@ final class Exchange: Sendable {
     outlet.gathering { flusher.flushingOnThisThread { local.send(messages) } }
   }
 
-  /// Tells all others that a peer is here, or no longer; within the lock, so that they hear of changes in order.
+  /// Announces to all connected processes that a local peer was registered or unregistered.
+  ///
+  /// The frames are sent under the lock, so that changes arrive in order.
   func announce(_ peer: PeerID, isHere: Bool) {
     state.withLock { state in
       state.registered.removeAll { $0 == peer }
@@ -268,13 +273,13 @@ final class Exchange: Sendable {
       }
     }
   }
-  /// The peers of other processes, in order; of the one at an address, where that is given.
+  /// Returns the sorted peers of all connected processes, or only those of the process at `address`.
   func peers(at address: TCPAddress?) -> [PeerID] {
     state.withLock { state in
       Set(state.lines.filter { address == nil || $0.dialled == address }.flatMap(\.peers)).sorted()
     }
   }
-  /// The newest connection that leads to a peer, on that lane where there is one.
+  /// Returns the newest connection to a peer, preferring the given lane.
   func outlet(to peer: PeerID, _ lane: Lane, includingApplications: Bool = true) -> Outlet? {
     state.withLock { state in
       guard let i = state.line(to: peer, lane), includingApplications || state.lines[i].application == nil else {

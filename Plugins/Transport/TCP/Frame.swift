@@ -1,18 +1,20 @@
 import BorealisCore
 import BorealisWire
 
-/// One unit of what travels on a connection; `Documentation/Internals/Network.md` has the bytes.
+/// The unit of transmission on a connection, whose format is specified in `Documentation/Internals/Network.md`.
 struct Frame: Hashable, Sendable {
   enum Kind: UInt8, CaseIterable, Sendable {
     /// The first frame of each end: a `Hello`.
     case hello = 1
-    /// Bytes for `peer`.
+    /// A message for `peer`.
     case message
-    /// `peer` is at the sender, or no longer.
+    /// The sending process has registered or unregistered `peer`.
     case register, unregister
-    /// A sign of life. The first one follows the peers that were there at the greeting.
+    /// A heartbeat.
+    ///
+    /// The first one marks the end of the initial list of peers.
     case ping
-    /// The last frame: why the sender ends the connection, for people.
+    /// The last frame, with a human-readable reason why the sender closes the connection.
     case refuse
     /// The next message is also for `peer`, so that the nodes of one process need only one copy of it.
     case recipient
@@ -20,7 +22,7 @@ struct Frame: Hashable, Sendable {
   static let headerBytes = 20
   /// The most frames of the kind `recipient` before one message.
   static let recipientsMax = 63
-  /// Bytes of a body: those of the largest envelope, and before the other end has greeted.
+  /// The maximum body sizes in bytes: for a message, and for control frames and any frame before the greeting.
   static let (bodyMax, strangerBodyMax) = (64 << 20, 1024)
 
   var kind: Kind
@@ -57,18 +59,18 @@ struct FrameBatch {
   }
 }
 
-/// Why bytes are no frames; the connection cannot go on.
+/// A protocol violation or a refusal, which ends the connection.
 struct FrameError: Error, Hashable {
   let reason: String
-  /// Whether the other end has said so, and needs not be told.
+  /// Whether the other end reported the error, so that no `refuse` frame needs to be sent.
   var isTheirs = false
 }
 
-/// Cuts a stream into frames.
+/// Splits a byte stream into frames and verifies their checksums.
 ///
-/// It keeps only what has come, whatever length a header claims.
+/// It allocates memory only for bytes that have arrived, regardless of the length in a header.
 struct FrameReader: Sendable {
-  /// The longest body that it takes.
+  /// The maximum accepted size of a message body, in bytes.
   var bodyMax = Frame.strangerBodyMax
   private var bytes: [UInt8] = []
   private var offset = 0
@@ -83,7 +85,7 @@ struct FrameReader: Sendable {
     bytes += more
   }
 
-  /// The next frame; nil where it has not all come yet.
+  /// Returns the next frame, or nil if it is still incomplete.
   mutating func next() throws(FrameError) -> Frame? {
     guard bytes.count - offset >= Frame.headerBytes else { return nil }
     func number<T: FixedWidthInteger & BitwiseCopyable>(at place: Int, _: T.Type) -> T {
@@ -108,13 +110,13 @@ struct FrameReader: Sendable {
   }
 }
 
-/// One of the two connections between two processes: an acknowledgement must not wait behind a megabyte of pages.
+/// One of the two connections between two processes, which keep acknowledgements from queuing behind page data.
 enum Lane: UInt8, CaseIterable, Sendable {
   case express, bulk
 
-  /// Pages, the questions for them, and what nodes copy from each other, are bulk.
+  /// Selects the bulk lane for pages, page requests and data that storage nodes copy from each other.
   ///
-  /// A question for pages would otherwise wait for the flush that the thread of the express lane performs.
+  /// A page request would otherwise wait for the log flush that the thread of the express lane performs.
   init(of message: [UInt8]) {
     switch EnvelopeKind(of: message) {
     case .readPage, .pageImage, .readPages, .pageRun, .records, .baseline, .comparedBaseline: self = .bulk
@@ -123,7 +125,7 @@ enum Lane: UInt8, CaseIterable, Sendable {
   }
 }
 
-/// The kinds of the volume's messages that a connection treats apart, by the values of `Message.kind`.
+/// The kinds of volume messages that the transport handles specially, with the values of `Message.kind`.
 enum EnvelopeKind: UInt8 {
   case append = 1
   case readPage = 5
@@ -134,7 +136,7 @@ enum EnvelopeKind: UInt8 {
   case pageRun = 34
   case comparedBaseline = 36
 
-  /// Reads the kind of an envelope; nil for all others, and for what is none.
+  /// Reads the kind of an envelope, or returns nil for any other kind or if the bytes are not an envelope.
   init?(of message: [UInt8]) {
     guard message.count > 5, message[0] == UInt8(ascii: "B") else { return nil }
     self.init(rawValue: message[5])

@@ -1,34 +1,34 @@
 import BorealisSystem
 import CBorealisTCP
 
-/// The sending half of a connection: any thread writes to the socket itself, and none waits for it.
+/// The sending half of a connection, through which any thread can write to the socket without blocking.
 ///
-/// What the socket does not take stays in the outbox, and the connection's own thread is woken for it.
+/// Data that does not fit in the socket's buffer stays in the outbox, and the connection's thread is woken to send it.
 final class Outlet: Sendable {
   private struct State: Sendable {
-    /// -1 once it is closed: its number may be another file's by then.
+    /// The descriptor, or -1 after it is closed, because its number may then be reused for another file.
     var socket: Int32
     var outbox: [UInt8] = []
-    /// Bytes of the outbox that the socket has taken.
+    /// The number of bytes of the outbox that have been written to the socket.
     var sent = 0
-    /// A frame before it is encrypted.
+    /// A reusable buffer for frames before encryption.
     var plain: [UInt8] = []
-    /// Whether the connection's thread knows that bytes wait.
+    /// Whether the connection's thread has been notified of pending output.
     var isWatched = false
     /// The thread that is in `gathering`, or 0.
     var gatherer: UInt = 0
   }
-  /// Bytes of a buffer that are kept for the next frame.
+  /// The largest buffer capacity that is kept for reuse.
   private static let keptBytes = 1 << 20
 
   let tls: TLSSession?
-  /// Becomes readable when bytes begin to wait.
+  /// The read end of a pipe that becomes readable when a flush leaves output pending.
   let alarm: Int32
   private let bell: Int32
   private let limit: Int
   private let state: Guarded<State>
 
-  /// Takes the socket over; nil where this process has no open files left.
+  /// Takes ownership of the socket, or returns nil if the process is out of file descriptors.
   init?(_ socket: Int32, tls: TLSSession?, limit: Int) {
     var ends: [Int32] = [-1, -1]
     guard pipe(&ends) == 0 else { return nil }
@@ -37,7 +37,7 @@ final class Outlet: Sendable {
     state = Guarded(State(socket: socket))
   }
 
-  /// Adds a frame to the outbox; false where a message finds no room, or the connection is over.
+  /// Adds a frame to the outbox, or returns false if a message does not fit or the connection is closed.
   @discardableResult
   func add(_ frame: Frame) -> Bool { add(CollectionOfOne(frame)) == 0 }
   /// Adds frames to the outbox and encrypts them together; returns how many were dropped.
@@ -53,7 +53,7 @@ final class Outlet: Sendable {
       let start = bytes.count
       for i in frames.indices where frames[i].kind != .recipient {
         let (queued, size) = (waiting + bytes.count - start, frames[i].body.count)
-        // Other frames are small and few, and the other end could not do without them.
+        // Control frames are exempt from the limit, because they are small and rare, and must not be lost.
         if size > Frame.bodyMax || frames[i].kind == .message && queued > 0 && queued + size > limit {
           dropped += frames[first...i].count
         } else {
@@ -80,7 +80,7 @@ final class Outlet: Sendable {
     flush()
   }
 
-  /// Gives the socket what it takes now; whether bytes are left.
+  /// Writes as much as the socket accepts without blocking, and returns whether output remains.
   @discardableResult
   func flush() -> Bool {
     state.withLock { state in
@@ -90,7 +90,7 @@ final class Outlet: Sendable {
       let count = state.outbox.withUnsafeBytes {
         borealis_tcp_send(socket, $0.baseAddress?.advanced(by: from), $0.count - from)
       }
-      // Where the connection is broken, its thread finds that out by reading.
+      // After a send error, the output is discarded. The connection's thread detects the failure when it reads.
       state.sent = count < 0 ? state.outbox.count : from + count
       guard state.sent < state.outbox.count else {
         state.outbox.removeAll(keepingCapacity: state.outbox.capacity <= Self.keptBytes)
@@ -108,7 +108,9 @@ final class Outlet: Sendable {
   }
   func send(_ frame: Frame) { if add(frame) { flush() } }
 
-  /// Gives a reader what has come on the socket; the name in the other end's certificate, once that is known.
+  /// Passes received bytes to `reader`, after decrypting them if TLS is used.
+  ///
+  /// - Returns: The name in the other end's certificate, if `naming` is set and the TLS handshake is complete.
   func take(_ bytes: UnsafeRawBufferPointer, into reader: inout FrameReader, naming: Bool) throws(FrameError)
     -> CertificateName?
   {
@@ -122,9 +124,9 @@ final class Outlet: Sendable {
     }
   }
 
-  /// Has the connection's thread end it; from any thread.
+  /// Shuts down the socket, which makes the connection's thread exit; any thread may call it.
   func cut() { state.withLock { if $0.socket >= 0 { shutDownSocket($0.socket) } } }
-  /// For the connection's own thread, once.
+  /// Closes the descriptors; only the connection's thread may call it, and only once.
   func close() {
     state.withLock { state in
       for descriptor in [state.socket, alarm, bell] { closeDescriptor(descriptor) }

@@ -51,20 +51,20 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
   }
   /// The host as other machines reach it, for a server that listens on one address; blocks while names are looked up.
   ///
-  /// A machine's own name may mean the loopback here. Then it is the address from which the first other machine among
-  /// `others` is reached, or else that of the default route.
+  /// If the machine's own name resolves to a loopback address, the result is the source address for reaching the first
+  /// remote machine in `others`, or else that of the default route.
   package func outwardHost(to others: [TCPAddress]) -> String {
     guard ownLoopback != nil else { return host }
     var text = [CChar](repeating: 0, count: 128)
-    // The last one is set aside for documentation (RFC 5737), so only a default route leads there.
+    // The last address is reserved for documentation (RFC 5737), so only a default route matches it.
     for other in others.map(\.host) + ["203.0.113.1"] where borealis_tcp_source(other, &text, 128) != 0 {
       return String(terminated: text)
     }
     return host
   }
-  /// A socket that listens here, or is connected to here; blocks for some seconds at most.
+  /// Returns a socket that listens on this address or is connected to it; blocks for a few seconds at most.
   ///
-  /// Where certificates protect it, the machine's own name stands for all its addresses if it means the loopback here.
+  /// With mutual TLS, a listener binds to all addresses if the host is the machine's own name and resolves to loopback.
   func open(listening: Bool, _ security: TCPOptions.Security) throws(TCPError) -> Int32 {
     if listening, case .mutualTLS = security, ownLoopback != nil {
       if let both = try? TCPAddress(host: "::", port: port).open(listening: true, security) { return both }
@@ -124,9 +124,9 @@ public struct TCPOptions: Sendable {
   public var outboxBytes = 16 << 20
   /// The format levels that the transport supports.
   package var versions = UInt16(FormatLevel.first)...UInt16(FormatLevel.supported)
-  /// Time between two signs of life on a connection, in milliseconds.
+  /// The interval between heartbeats on a connection, in milliseconds.
   ///
-  /// After five of them without any it is given up, and so is one that has not greeted by then.
+  /// A connection is closed after five intervals without input, or if its greeting has not arrived by then.
   package var pingMilliseconds: UInt64 = 1000
   /// Whether this process can do its work with an application's bundle, provided that it does not listen.
   package var allowsApplicationBundle = true

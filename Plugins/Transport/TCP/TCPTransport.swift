@@ -28,21 +28,21 @@ package struct RemoteProcess: Hashable, Sendable {
 /// The filter must pass the sender that the message names to `mayBeSender`.
 package typealias ApplicationFilter = @Sendable (_ message: Outgoing, _ mayBeSender: (PeerID) -> Bool) -> Bool
 
-/// Carries messages between processes over TCP, with mutual TLS 1.3 where they leave the machine.
+/// A transport that carries messages between processes over TCP, with mutual TLS 1.3 between machines.
 ///
 ///     var options = TCPOptions(cluster: "orders", security: .mutualTLS(bundle: "/etc/borealis/db1.pem"))
 ///     options.listening = TCPAddress(host: "10.0.0.1", port: 7400)
 ///     options.routes[.node(NodeID(1))] = TCPAddress(host: "10.0.0.2", port: 7400)
 ///     let transport = try TCPTransport(options)
 ///
-/// A sender writes to the socket on its own thread, and never waits for a peer: where too much waits for one, or there
-/// is no connection, the message is dropped and counted. Whoever needs an answer asks again, as on any transport. Peers
-/// of the same process get their messages by a call.
+/// A sender writes to the socket on its own thread, and never waits for a peer. If the send queue is full or there is
+/// no connection, the message is dropped and counted. As with any transport, a caller that needs a response must retry.
+/// Messages for peers in the same process are delivered by a direct call.
 public final class TCPTransport: Transport {
   /// The first and the longest pause before an address is dialled again, in milliseconds.
   private static let (pauseMin, pauseMax): (UInt64, UInt64) = (10, 1000)
 
-  /// Where it listens, with the port that it was given; nil where it does not.
+  /// The listening address with its assigned port, or nil if the transport does not listen.
   public let address: TCPAddress?
   private let exchange: Exchange
   private let acceptor = Mutex<(listener: Int32, thread: WorkerThread)?>(nil)
@@ -50,10 +50,11 @@ public final class TCPTransport: Transport {
   private let bytesSent = Atomic<UInt64>(0)
   private let dropped = Atomic<UInt64>(0)
 
-  /// Listens, and begins to dial; it does not wait for anybody, but blocks while its own name is looked up.
+  /// Starts listening and connecting to the routes.
   ///
-  /// - Throws: `.cannotListen`, `.certificates`; `.refused` for an address beyond the loopback without a word on
-  ///   security.
+  /// It does not wait for peers, but blocks while the listening address is resolved.
+  ///
+  /// - Throws: `.cannotListen` or `.certificates`, or `.refused` for a non-loopback address with `.loopback` security.
   public init(_ options: TCPOptions) throws(TCPError) {
     let exchange = try Exchange(options)
     self.exchange = exchange
@@ -68,9 +69,9 @@ public final class TCPTransport: Transport {
   }
   deinit { stop() }
 
-  /// Ends all connections, and dials no more; its port is free on return.
+  /// Closes all connections and stops reconnecting.
   ///
-  /// What waits in an outbox is lost.
+  /// The port is free on return. Messages that are still queued are lost.
   public func stop() {
     exchange.stop()
     guard let (listener, thread) = acceptor.withLock({ $0.take() }) else { return }
@@ -80,12 +81,12 @@ public final class TCPTransport: Transport {
     close(listener)
   }
 
-  /// Why there is no connection to an address of its routes; nil where there is one, or the first try is under way.
+  /// Returns why a dialled address has no connection, or nil if it is connected or the first attempt is in progress.
   public func trouble(with address: TCPAddress) -> TCPError? {
     if case .failed(let error)? = exchange.dialling(of: address) { error } else { nil }
   }
 
-  /// Dials an address from now on, as those of its routes; it does not wait.
+  /// Starts to maintain connections to an address, as for a configured route, and returns immediately.
   public func dial(_ other: TCPAddress) {
     guard other != address, let dialler = exchange.beginDialling(other) else { return }
     for lane in Lane.allCases {
@@ -94,7 +95,7 @@ public final class TCPTransport: Transport {
   }
   /// Stops dialling an address, and closes the connections that were made to it.
   package func hangUp(_ other: TCPAddress) { exchange.endDialling(other) }
-  /// Belongs to a cluster from now on, and ends the connections of others.
+  /// Sets the cluster name, and closes the connections from other clusters.
   package func adopt(cluster: String) { exchange.adopt(cluster) }
   /// The active format level.
   ///
@@ -104,7 +105,7 @@ public final class TCPTransport: Transport {
   package func raiseFormatLevel(to level: Int) { exchange.raiseFormatLevel(to: level) }
   /// The process behind each connected peer.
   package var remoteProcesses: [PeerID: RemoteProcess] { exchange.remoteProcesses }
-  /// Has the thread that receives records flush them, where `nodes`, the transport of this process's nodes, can.
+  /// Flushes log records on the receiving thread, if `nodes`, the transport of the local storage nodes, supports that.
   package func flush(through nodes: any Transport) { exchange.flusher.withLock { $0 = nodes } }
   /// The peers of all processes that it is connected to, or of the one that it has dialled at an address.
   package func peers(at address: TCPAddress? = nil) -> [PeerID] { exchange.peers(at: address) }
@@ -138,13 +139,13 @@ public final class TCPTransport: Transport {
     exchange.local.unregister(peer)
     exchange.announce(peer, isHere: false)
   }
-  /// Sends up to 64 MiB, or drops them.
+  /// Sends a message of up to 64 MiB, or drops it if it cannot be queued.
   public func send(_ bytes: [UInt8], to peer: PeerID) {
     count(bytes)
     guard !exchange.local.isListening(peer) else { return exchange.local.send(bytes, to: peer) }
     enqueue(bytes, for: peer)?.flush()
   }
-  /// Sends them with one system call for each connection, and the same bytes for several of its peers only once.
+  /// Sends messages with one system call per connection, on which consecutive identical messages share one body.
   public func send(_ messages: [Outgoing]) {
     var own: [Outgoing] = []
     var batches: [(outlet: Outlet, batch: FrameBatch)] = []
@@ -187,14 +188,16 @@ public final class TCPTransport: Transport {
     return nil
   }
 
-  /// What has been sent so far; dropped are also those that came for a peer that had gone.
+  /// The counters of sent messages; `dropped` also includes messages received for a peer that is not registered.
   public var statistics: TransportStatistics {
     TransportStatistics(
       messages: messages.load(ordering: .relaxed), bytes: bytesSent.load(ordering: .relaxed),
       dropped: dropped.load(ordering: .relaxed) + exchange.local.statistics.dropped)
   }
-  /// False where the peer's process says that it has none such, where nobody listens at its address, and where there is
-  /// neither a connection nor a route to it.
+  /// Returns false if the peer is known to be absent.
+  ///
+  /// That is the case if its process is connected but has not announced it, if no process listens at its address, or if
+  /// there is neither a connection nor a route to it.
   public func isListening(_ peer: PeerID) -> Bool {
     if exchange.local.isListening(peer) || exchange.outlet(to: peer, .express) != nil { return true }
     guard let route = exchange.options.routes[peer], route != address else { return false }
@@ -213,8 +216,8 @@ public final class TCPTransport: Transport {
       guard poll(&wait, 1, 5000) == 1, !exchange.isStopped else { continue }
       let socket = borealis_tcp_accept(listener)
       if socket >= 0 { _ = WorkerThread("tcp peer") { _ = Connection.run(socket, dialled: nil, exchange) } }
-      // A flood of connections must not make threads faster than they end; and without open files nothing helps but
-      // time.
+      // The short delay limits thread creation during a flood of connections. The long one avoids a busy loop while the
+      // process is out of file descriptors.
       usleep(socket >= 0 ? 1000 : 50_000)
     }
   }

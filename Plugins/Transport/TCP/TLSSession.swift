@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisSystem
 import CBorealisTCP
 
-/// The common name of a certificate, which is a role, a space, and a name for people.
+/// The common name of a certificate, which consists of a role, a space and a display name.
 ///
 /// Any other name, such as one from a user's own authority, has the rights of a host.
 struct CertificateName: Sendable {
@@ -63,7 +63,7 @@ final class TLSBundle: Sendable {
 
 /// A process's key and certificate, the authorities whose certificates it accepts, and their revocation lists.
 final class TLSContext: @unchecked Sendable {
-  // @unchecked: OpenSSL lets any thread make sessions of a context that nobody changes.
+  // @unchecked: OpenSSL lets any thread create sessions from a context that is no longer modified.
   fileprivate let context: OpaquePointer
   let name: CertificateName
   /// The time at which the certificate or its authority expires, in seconds since 1970.
@@ -102,7 +102,7 @@ final class TLSContext: @unchecked Sendable {
   }
 }
 
-/// One end of TLS between bytes in memory: it never touches a socket, and so never waits.
+/// One end of a TLS connection, which operates on memory buffers and therefore never blocks.
 final class TLSSession: @unchecked Sendable {
   // @unchecked: its connection uses it under a lock.
   private let session: OpaquePointer
@@ -130,9 +130,9 @@ final class TLSSession: @unchecked Sendable {
     borealis_tls_objection(context.context, SSL_get0_peer_certificate(session)).map { String(cString: $0) }
   }
 
-  /// Takes bytes of the socket, goes on with the handshake, and gives `reader` what they say.
+  /// Consumes bytes from the socket, advances the handshake, and passes the plaintext to `reader`.
   ///
-  /// - Parameter outbox: gets what the other end has to hear, also where this throws.
+  /// - Parameter outbox: Receives the TLS records for the other end, even if the call throws.
   func decrypt(_ bytes: UnsafeRawBufferPointer, into reader: inout FrameReader, outbox: inout [UInt8])
     throws(FrameError)
   {
@@ -153,7 +153,7 @@ final class TLSSession: @unchecked Sendable {
     }
   }
 
-  /// Appends bytes to the outbox as the socket has to get them; false where the session has failed.
+  /// Encrypts bytes and appends them to the outbox, or returns false if the session has failed.
   func encrypt(_ bytes: UnsafeRawBufferPointer, into outbox: inout [UInt8]) -> Bool {
     for start in stride(from: 0, to: bytes.count, by: 64 << 10) {
       let count = Int32(min(64 << 10, bytes.count - start))
