@@ -10,11 +10,11 @@
   /// All metrics have the dimension `cluster`. Instance metrics also have `instance`, and node metrics have `node`.
   ///
   /// - counters `borealis_commits_total`, `borealis_queries_total` (instance), `borealis_failovers_total` (`cause`);
-  ///   `borealis_node_damage_found_total`, `borealis_node_damage_repaired_total` (node): places on its disk;
+  ///   `borealis_node_damage_found_total`, `borealis_node_damage_repaired_total` (node): damaged disk locations;
   ///   `borealis_volume_write_ios_total`, `borealis_volume_read_ios_total`, `borealis_acu_seconds_total`: what is
   ///   billed
   /// - timers `borealis_commit_duration` (instance; the mean of an interval, where it had commits),
-  ///   `borealis_failover_duration` (`cause`; from the writer's last sign of life to the endpoint's move)
+  ///   `borealis_failover_duration` (`cause`; from the writer's last heartbeat until the endpoint is switched)
   /// - gauges `borealis_connections`, `borealis_connections_max`, `borealis_reader_lag_milliseconds`,
   ///   `borealis_reader_lag_records` (0 for the writer), `borealis_instance_available`, `borealis_instance_is_writer`
   ///   (instance; 1 or 0); `borealis_node_used_bytes`, `borealis_node_lag_records`, `borealis_node_running` (node);
