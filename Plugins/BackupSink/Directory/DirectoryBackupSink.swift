@@ -20,7 +20,7 @@ public final class DirectoryBackupSink: BackupSink {
     /// The total size of the writes in progress, in bytes.
     var reserved: UInt64 = 0
     /// The time of the last scan for temporary files of killed processes.
-    var tidied: ContinuousClock.Instant?
+    var lastCleanup: ContinuousClock.Instant?
   }
 
   /// The maximum total size of the objects in bytes, or nil for no limit.
@@ -34,7 +34,7 @@ public final class DirectoryBackupSink: BackupSink {
   ///
   /// It is taken only on threads that may block.
   private let usage = Guarded(Usage())
-  private let turnstile = ConcurrencyLimiter(admitting: 32)
+  private let limiter = ConcurrencyLimiter(admitting: 32)
 
   /// Creates a sink without accessing the disk.
   ///
@@ -86,7 +86,7 @@ public final class DirectoryBackupSink: BackupSink {
   private func blocking<Value: Sendable>(
     _ name: String, _ body: @escaping @Sendable () throws(BackupSinkError) -> Value
   ) async throws(BackupSinkError) -> Value {
-    try await turnstile.pass(for: name) { () throws(BackupSinkError) in
+    try await limiter.pass(for: name) { () throws(BackupSinkError) in
       try await onThread(throwing: { [mount] () throws(BackupSinkError) -> Value in
         if let problem = mount.problem() { throw BackupSinkError(.unavailable, "", problem) }
         return try body()
@@ -102,18 +102,18 @@ public final class DirectoryBackupSink: BackupSink {
       try reserve(size, for: name)
       var reserved = size
       defer { usage.withLock { $0.reserved -= reserved } }
-      var isThere = false
-      while !isThere {
+      var isStored = false
+      while !isStored {
         let file = try tree.writeTemporary(bytes, for: name)
         defer { file.discard() }
         try usage.withLock { usage throws(BackupSinkError) in
           guard try tree.publish(file, as: name) else { return }
           usage.stored = usage.stored.map { $0 + size }
           usage.reserved -= size
-          (reserved, isThere) = (0, true)
+          (reserved, isStored) = (0, true)
         }
         // A concurrent write created the object first. If the object has since been deleted, this write is retried.
-        if !isThere { isThere = try tree.holds(name, bytes) }
+        if !isStored { isStored = try tree.holds(name, bytes) }
       }
     }
     try tree.flushFolders(above: name)
@@ -121,16 +121,16 @@ public final class DirectoryBackupSink: BackupSink {
 
   private func reserve(_ size: UInt64, for name: String) throws(BackupSinkError) {
     try usage.withLock { usage throws(BackupSinkError) in
-      if usage.tidied.map({ $0.duration(to: .now) > .seconds(60) }) ?? true {
+      if usage.lastCleanup.map({ $0.duration(to: .now) > .seconds(60) }) ?? true {
         tree.removeAbandonedFiles()
-        usage.tidied = .now
+        usage.lastCleanup = .now
       }
-      if size > Self.exemptSizeMax { try checkRoom(for: usage.reserved + size, name, &usage) }
+      if size > Self.exemptSizeMax { try checkSpace(for: usage.reserved + size, name, &usage) }
       usage.reserved += size
     }
   }
 
-  private func checkRoom(for size: UInt64, _ name: String, _ usage: inout Usage) throws(BackupSinkError) {
+  private func checkSpace(for size: UInt64, _ name: String, _ usage: inout Usage) throws(BackupSinkError) {
     // Another process may have deleted objects, so the total is recomputed before a write is refused.
     if let capacity, usage.stored.map({ $0 + size > capacity }) ?? true {
       let stored = try tree.list("", after: nil, limit: .max).reduce(0) { $0 + UInt64($1.size) }
