@@ -73,10 +73,10 @@
     private static func bytes(
       _ range: Range<Int>?, askedAs asked: Range<Int>?, in response: HTTPResponse, _ name: String
     ) throws(BackupSinkError) -> [UInt8] {
-      let strange = BackupSinkError(
+      let badResponse = BackupSinkError(
         .unavailable, name, "the object store returned a different byte range from the one requested")
       guard let range, let asked else {
-        guard response.status == 200 else { throw strange }
+        guard response.status == 200 else { throw badResponse }
         return response.body
       }
       let outside = BackupSinkError(.invalid, name, "the requested range \(range) is outside the object")
@@ -94,7 +94,7 @@
         if numbers.count == 3, numbers[2] < range.upperBound { throw outside }
         if numbers.count == 3, numbers[2] == 0 { return [] }
         guard numbers.starts(with: [asked.lowerBound, asked.upperBound - 1]), response.body.count == asked.count else {
-          throw strange
+          throw badResponse
         }
         return range.isEmpty ? [] : response.body
       }
@@ -143,28 +143,28 @@
     private func page(
       in response: HTTPResponse, _ prefix: String, after: String
     ) throws(BackupSinkError) -> (entries: [(object: BackupObject, xml: XMLText)], next: String?) {
-      func strange(_ what: String) -> BackupSinkError {
+      func badResponse(_ what: String) -> BackupSinkError {
         BackupSinkError(.unavailable, prefix, "\(client.address.url) returned \(what)")
       }
       guard let list = XMLText(response.body[...]).all("ListBucketResult").first else {
-        throw strange("a response that is not an object listing; check that it is an S3 endpoint")
+        throw badResponse("a response that is not an object listing; check that it is an S3 endpoint")
       }
       let folder = client.address.folder.utf8
       var entries: [(object: BackupObject, xml: XMLText)] = []
       for entry in list.all("Contents") {
         guard let key = entry["Key"], let size = entry["Size"].flatMap({ Int($0) }), size >= 0,
           key.utf8.starts(with: Array(folder) + prefix.utf8)
-        else { throw strange("a listing with entries outside the requested prefix") }
+        else { throw badResponse("a listing with entries outside the requested prefix") }
         let name = String(decoding: key.utf8.dropFirst(folder.count), as: UTF8.self)
         guard (try? BackupObject.check(name)) != nil else { continue }
         guard name > entries.last?.object.name ?? after else {
-          throw strange("a listing that is not in ascending order")
+          throw badResponse("a listing that is not in ascending order")
         }
         entries.append((BackupObject(name: name, size: size), entry))
       }
       guard list["IsTruncated"]?.lowercased() == "true" else { return (entries, nil) }
       guard let next = list["NextContinuationToken"], !next.isEmpty else {
-        throw strange("a truncated listing without a continuation token; check that it supports ListObjectsV2")
+        throw badResponse("a truncated listing without a continuation token; check that it supports ListObjectsV2")
       }
       return (entries, next)
     }

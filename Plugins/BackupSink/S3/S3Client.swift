@@ -27,7 +27,7 @@
     /// The seconds by which the store's clock is ahead of ours, as of the last request that it refused for its time.
     private let clockOffset = Atomic(0)
     private let idle = Mutex<[HTTPConnection]>([])
-    private let turnstile: ConcurrencyLimiter
+    private let limiter: ConcurrencyLimiter
 
     package init(_ options: S3BackupSink.Options) throws(BackupSinkError) {
       address = try BucketAddress(options)
@@ -37,7 +37,7 @@
       } else {
         credentials = AWSCredentialCache(options.credentials, replacedBy: options.renewCredentials)
       }
-      turnstile = ConcurrencyLimiter(admitting: max(1, options.connections))
+      limiter = ConcurrencyLimiter(admitting: max(1, options.connections))
     }
 
     /// Whether requests are signed with a time that differs from the local clock by more than a minute.
@@ -52,11 +52,11 @@
       var (attempt, pause) = (1, options.firstPause)
       var corrections = 0
       while true {
-        var wished = Duration.zero
+        var retryAfter = Duration.zero
         do throws(BackupSinkError) {
           let keys = try await credentials.current()
           let response = try await exchange(request, keys, for: name)
-          wished = .seconds(response.headers["retry-after"].flatMap { UInt16($0) } ?? 0)
+          retryAfter = .seconds(response.headers["retry-after"].flatMap { UInt16($0) } ?? 0)
           guard let refusal = S3Refusal(response, to: request) else { return try interpret(response) }
           // Both the clock and the credentials may need a correction.
           guard corrections < 2, try await correct(refusal, keys) else {
@@ -68,7 +68,7 @@
           guard error.code == .unavailable, attempt < options.attempts, !Task.isCancelled else { throw error }
         }
         // Jitter keeps clients that were refused together from returning together.
-        let wait = min(max(pause * Double.random(in: 0.5...1), wished), .seconds(20))
+        let wait = min(max(pause * Double.random(in: 0.5...1), retryAfter), .seconds(20))
         do { try await Task.sleep(for: wait) } catch { throw .cancelled(name) }
         (attempt, pause) = (attempt + 1, min(pause * 2, .seconds(20)))
       }
@@ -89,7 +89,7 @@
     private func exchange(
       _ request: Request, _ keys: AWSCredentials, for name: String
     ) async throws(BackupSinkError) -> HTTPResponse {
-      try await turnstile.pass(for: name) { () throws(BackupSinkError) in
+      try await limiter.pass(for: name) { () throws(BackupSinkError) in
         guard !Task.isCancelled else { throw .cancelled(name) }
         guard let connection = idle.withLock({ $0.popLast() }) ?? HTTPConnection(bodyBytesMax: BackupObject.sizeMax)
         else { throw BackupSinkError(.unavailable, name, "could not initialize libcurl") }
