@@ -51,7 +51,7 @@
       }
       watch = Task {
         await withDiscardingTaskGroup { group in
-          group.addTask { await Self.attend(kernel, table, cluster, onTrouble) }
+          group.addTask { await Self.monitorKernel(kernel, table, cluster, onTrouble) }
           group.addTask {
             for await _ in changes {
               while await !Self.followRefusals(table, on: loops, limits, onTrouble) {
@@ -78,7 +78,7 @@
     /// Retries failed terminations of stale connections every second, because the next event may be hours away.
     ///
     /// It also reports kernel-forwarded clients to the cluster, because they may disconnect between health checks.
-    private static func attend(
+    private static func monitorKernel(
       _ kernel: KernelForwarding?, _ table: RouteTable, _ cluster: Cluster, _ onTrouble: @Sendable (RouterError) -> Void
     ) async {
       guard let kernel else { return }
@@ -87,7 +87,7 @@
         let now = await onThread { table.open.reduce(0) { $0 + kernel.count(of: $1.relay.route.address) } }
         if now > led { cluster.noteClient() }
         led = now
-        if kernel.owesCuts.load(ordering: .relaxed) { await table.lead(with: kernel, onTrouble) }
+        if kernel.hasStale.load(ordering: .relaxed) { await table.lead(with: kernel, onTrouble) }
       }
     }
 
@@ -193,7 +193,7 @@
         .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
         .serverChannelInitializer { listener in
           listener.eventLoop.makeCompletedFuture {
-            try listener.pipeline.syncOperations.addHandler(AcceptTrouble(relay))
+            try listener.pipeline.syncOperations.addHandler(AcceptThrottle(relay))
           }
         }
         .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
@@ -300,11 +300,11 @@
     /// Updates kernel forwarding to the current instances of the open routes.
     func lead(with kernel: KernelForwarding?, _ onTrouble: @Sendable (RouterError) -> Void) async {
       guard let kernel else { return }
-      let trouble: RouterError? = await onThread { [self] in
+      let lastError: RouterError? = await onThread { [self] in
         do throws(RouterError) { try kernel.follow { open.map(\.relay.route) } } catch { return error }
         return nil
       }
-      if let trouble { onTrouble(trouble) }
+      if let lastError { onTrouble(lastError) }
     }
     func add(_ relay: RouteRelay) -> Bool {
       state.withLock { state in
@@ -343,7 +343,7 @@
   ///
   /// NIO's `AcceptBackoffHandler` only suppresses new read requests. The channel already has one pending, so it would
   /// retry in a busy loop.
-  private final class AcceptTrouble: ChannelInboundHandler {
+  private final class AcceptThrottle: ChannelInboundHandler {
     typealias InboundIn = any Channel
     private static let pause = TimeAmount.seconds(1)
     private let relay: RouteRelay
@@ -361,7 +361,7 @@
       guard let options = listener.syncOptions, (try? options.getOption(.autoRead)) == true else { return }
       relay.note(.cannotAccept, error)
       try? options.setOption(.autoRead, value: false)
-      AcceptTrouble.wake(listener, relay)
+      AcceptThrottle.wake(listener, relay)
     }
     private static func wake(_ listener: any Channel, _ relay: RouteRelay) {
       listener.eventLoop.scheduleTask(in: pause) {
@@ -370,7 +370,7 @@
           return
         }
         relay.note(.cannotAccept, OpenFiles.none)
-        if listener.isActive { AcceptTrouble.wake(listener, relay) }
+        if listener.isActive { AcceptThrottle.wake(listener, relay) }
       }
     }
   }

@@ -21,7 +21,7 @@
     private let leads: Mutex<KernelLeads?>
     private let cut: CutSockets
     /// Whether stale connections remain because terminating them has failed.
-    let owesCuts = Atomic(false)
+    let hasStale = Atomic(false)
 
     /// Sets up forwarding without any routes; blocks for a few milliseconds.
     ///
@@ -40,14 +40,14 @@
     func follow(_ routes: () -> [Route]) throws(RouterError) {
       try leads.withLock { leads throws(RouterError) in
         guard leads != nil else { return }
-        let trouble = leads?.follow(routes())
+        let lastError = leads?.follow(routes())
         // The table is updated first, so that no new connection reaches a stale instance after the termination.
         let stale = leads?.stale ?? []
-        owesCuts.store(!stale.isEmpty, ordering: .relaxed)
+        hasStale.store(!stale.isEmpty, ordering: .relaxed)
         try cut(stale)
-        owesCuts.store(false, ordering: .relaxed)
-        leads?.staleWereCut()
-        if let trouble { throw trouble }
+        hasStale.store(false, ordering: .relaxed)
+        leads?.clearStale()
+        if let lastError { throw lastError }
       }
     }
     /// Stops forwarding and terminates all forwarded connections; blocks.

@@ -51,7 +51,7 @@
         }
     }
     /// Records that the stale connections were terminated, which allows their marks to be reused.
-    mutating func staleWereCut() { stale = [] }
+    mutating func clearStale() { stale = [] }
     func count(of address: EngineAddress) -> UInt64 {
       let address = IPv4Address(address)
       return leads.first { $0.address == address }.map { lookup.count($0.counter) } ?? 0
@@ -69,29 +69,29 @@
         stale += zip(lead.targets, isCurrent).filter { !$1 }
           .map { KernelForwarding.Connections(address: lead.address, mark: $0.0.mark) }
       }
-      var trouble: RouterError?
+      var lastError: RouterError?
       var listening: [IPv4Address: ListeningSocket] = [:]
-      do throws(RouterError) { listening = try ListeningSocket.all() } catch { trouble = error }
+      do throws(RouterError) { listening = try ListeningSocket.all() } catch { lastError = error }
       servers = servers.filter { listening[$0.key] == $0.value.socket }
       var open: Set<IPv4Address> = []
       for route in routes {
         guard let address = IPv4Address(route.address) else { continue }
         open.insert(address)
         do throws(RouterError) { try lead(address, to: route.endpoint, listening) } catch {
-          trouble = error
+          lastError = error
           // The previous entry must be cleared, because it may point to a former writer.
           try? lookup.lead(address, counter: 0, to: [])
         }
       }
       for lead in leads where !open.contains(lead.address) {
         do throws(RouterError) { try lookup.lead(lead.address, counter: lead.counter, to: []) } catch {
-          trouble = error
+          lastError = error
         }
         // The address may be opened again for another endpoint.
         lookup.reset(lead.counter)
       }
       leads.removeAll { !open.contains($0.address) && $0.targets.isEmpty }
-      return trouble
+      return lastError
     }
 
     private mutating func lead(

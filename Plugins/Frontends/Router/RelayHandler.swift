@@ -66,8 +66,8 @@
       }
       partner = other
       other.partner = self
-      handOnEarly()
-      other.handOnEarly()
+      forwardBuffered()
+      other.forwardBuffered()
       readIfWanted()
       other.readIfWanted()
     }
@@ -91,11 +91,11 @@
       let sent = context.writeAndFlush(wrapOutboundOut(ByteBuffer(bytes: reply)))
       if isOutputEnding { sent.whenComplete { [channel = context.channel] _ in channel.close(promise: nil) } }
     }
-    private func handOnEarly() {
+    private func forwardBuffered() {
       guard early.isEmpty || !isHeld() else {
         context?.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(5)) { [weak self] in
           guard let self, !isOver else { return }
-          handOnEarly()
+          forwardBuffered()
           if early.isEmpty { readIfWanted() }
         }
         return
@@ -125,7 +125,7 @@
       if let refusal { return answer(Array(unwrapInboundIn(data).readableBytesView), with: refusal) }
       if let partner, early.isEmpty, !isHeld() { return partner.write(data) }
       early.append(data)
-      if partner != nil, early.count == 1 { handOnEarly() }
+      if partner != nil, early.count == 1 { forwardBuffered() }
     }
     func channelReadComplete(context: ChannelHandlerContext) { partner?.context?.flush() }
     func read(context: ChannelHandlerContext) {
@@ -201,14 +201,14 @@
     private func watch() {
       guard !isWatched else { return }
       isWatched = true
-      look(progress)
+      scheduleIdleCheck(progress)
     }
-    private func look(_ before: Int) {
+    private func scheduleIdleCheck(_ before: Int) {
       guard let context else { return }
       context.eventLoop.assumeIsolated().scheduleTask(in: linger) { [weak self] in
         guard let self, !isOver else { return }
         let now = progress
-        if now == before { self.context?.close(promise: nil) } else { look(now) }
+        if now == before { self.context?.close(promise: nil) } else { scheduleIdleCheck(now) }
       }
     }
   }

@@ -14,7 +14,7 @@
     /// The delay doubles, because many clients may be waiting. A cluster event triggers an immediate attempt.
     private static let retry = (first: Int64(20), last: Int64(320))
     /// The minimum interval between two error reports.
-    private static let troubleInterval = TimeAmount.seconds(1)
+    private static let reportInterval = TimeAmount.seconds(1)
 
     /// A client that is not connected to an instance yet.
     private struct Arrival: Sendable {
@@ -118,10 +118,10 @@
       if state.withLock({ $0.isOver }) { return client.close(promise: nil) }
       guard state.withLock({ $0.links.count < $0.linksMax }), let target = route.endpoint.target(),
         let address = target.address
-      else { return again(arrival) }
+      else { return retryLater(arrival) }
       guard OpenFiles.sufficeToConnect else {
         note(.cannotConnect, OpenFiles.none, address)
-        return again(arrival)
+        return retryLater(arrival)
       }
       let other = NIOLoopBound(
         RelayHandler(.server, toClients, linger: limits.linger), eventLoop: client.eventLoop)
@@ -130,17 +130,17 @@
         switch result {
         case .success(let made): server = made
         case .failure(let error):
-          if let error = error as? IOError, RouteRelay.isOfThisMachine(error) {
+          if let error = error as? IOError, RouteRelay.isResourceError(error) {
             self.note(.cannotConnect, error, address)
           }
-          return self.again(arrival)
+          return self.retryLater(arrival)
         }
         // The link closes both channels, because output for an unreachable server would otherwise remain forever. The
         // guard handles a role change or a client disconnect during the connection attempt.
         let link = Link(target: target) { for channel in [client, server] { channel.close(promise: nil) } }
         guard client.isActive, self.enter(link, of: client) else {
           server.close(promise: nil)
-          return client.isActive ? self.again(arrival) : ()
+          return client.isActive ? self.retryLater(arrival) : ()
         }
         client.closeFuture.whenComplete { _ in self.leave(client) }
         arrival.relay.value.isHeld = { [endpoint = self.route.endpoint] in endpoint.isHeld(target) }
@@ -167,12 +167,12 @@
       }
       return bootstrap.connect(host: address.host, port: Int(address.port))
     }
-    private func again(_ arrival: Arrival) {
+    private func retryLater(_ arrival: Arrival) {
       var next = arrival
       if route.endpoint.isWaking {
         next.deadline = .now() + .milliseconds(max(1000, Int64(clamping: route.waitMilliseconds)))
       }
-      guard NIODeadline.now() < next.deadline, !isPointlessToWait(arrival) else {
+      guard NIODeadline.now() < next.deadline, !shouldRefuseEarly(arrival) else {
         return refuse(arrival, with: route.refusal)
       }
       next.waitMilliseconds = min(RouteRelay.retry.last, arrival.waitMilliseconds * 2)
@@ -195,7 +195,7 @@
       if isOver { ready.succeed(()) }
     }
     /// Returns whether a client should be refused before its deadline, so that it can try another host.
-    private func isPointlessToWait(_ arrival: Arrival) -> Bool {
+    private func shouldRefuseEarly(_ arrival: Arrival) -> Bool {
       let (route, now) = (route, NIODeadline.now())
       guard let since = noteEmptiness() else { return false }
       return now > since + .milliseconds(Int64(clamping: route.waitMilliseconds))
@@ -274,7 +274,7 @@
     // MARK: Error reporting
 
     /// Returns whether an error indicates a shortage of local resources rather than a problem with the server.
-    private static func isOfThisMachine(_ error: IOError) -> Bool {
+    private static func isResourceError(_ error: IOError) -> Bool {
       [EMFILE, ENFILE, ENOBUFS, ENOMEM, EADDRNOTAVAIL].contains(error.errnoCode)
     }
     /// Counts a failure, and reports at most one per second.
@@ -283,7 +283,7 @@
       let (isDue, address) = state.withLock { state in
         state.statistics.failed += 1
         let isDue = now >= state.nextReport
-        if isDue { state.nextReport = now + RouteRelay.troubleInterval }
+        if isDue { state.nextReport = now + RouteRelay.reportInterval }
         return (isDue, server ?? state.route.address)
       }
       if isDue { onTrouble(RouterError(code, "\(address)", "\(error)")) }
