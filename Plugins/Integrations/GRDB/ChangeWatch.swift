@@ -35,21 +35,21 @@
         state.generation += 1
         return state.generation
       }
-      if let generation { look(generation) }
+      if let generation { poll(generation) }
     }
     /// Unregisters an observation; polling stops after the last one.
     func leave() { state.withLock { $0.observations -= 1 } }
     /// Stops polling before the connection is closed.
     func end() { state.withLock { $0.generation += 1 } }
 
-    private func look(_ generation: Int) {
+    private func poll(_ generation: Int) {
       guard state.withLock({ $0.generation == generation && $0.observations > 0 }) else { return }
       queue.asyncWriteWithoutTransaction { [weak self] db in
         guard let self else { return }
         // The next read encounters the same error, and reports it to its caller.
         try? notify(db)
         let later = DispatchTime.now() + .milliseconds(VolumeDatabasePool.observationIntervalMilliseconds)
-        DispatchQueue.global().asyncAfter(deadline: later) { [weak self] in self?.look(generation) }
+        DispatchQueue.global().asyncAfter(deadline: later) { [weak self] in self?.poll(generation) }
       }
     }
     private func notify(_ db: Database) throws {

@@ -102,14 +102,14 @@
       let answer = Answer()
       take(count) { readers in
         answer.readers.withLock { $0 = readers }
-        answer.came.signal()
+        answer.semaphore.signal()
       }
-      answer.came.wait()
+      answer.semaphore.wait()
       return answer.readers.withLock { $0 }
     }
     private final class Answer: Sendable {
       let readers = Mutex<[PoolReader]>([])
-      let came = DispatchSemaphore(value: 0)
+      let semaphore = DispatchSemaphore(value: 0)
     }
   }
 #endif

@@ -26,7 +26,7 @@
     let readers: PoolReaders
     let watch: ChangeWatch
     /// The dispatch key that identifies the connection on whose queue the caller runs.
-    let place = DispatchSpecificKey<PoolPlace>()
+    let place = DispatchSpecificKey<ConnectionID>()
 
     /// Opens a database on a volume; on the writer, a missing database is created.
     ///
@@ -38,7 +38,7 @@
       let configuration = configuration.onVolume()
       let (place, uri) = (place, vfs.uri(path))
       precondition(configuration.maximumReaderCount > 0, "maximumReaderCount must be at least 1")
-      func queue(_ configuration: Configuration, _ name: String, _ here: PoolPlace) throws -> DatabaseQueue {
+      func queue(_ configuration: Configuration, _ name: String, _ here: ConnectionID) throws -> DatabaseQueue {
         var own = configuration
         let target = DispatchQueue(
           label: name, qos: configuration.qos, target: here == .writer ? configuration.writeTargetQueue : nil)
@@ -65,7 +65,7 @@
   }
 
   /// Identifies one connection of a pool.
-  enum PoolPlace: Equatable, Sendable {
+  enum ConnectionID: Equatable, Sendable {
     case writer
     case reader(Int)
   }
