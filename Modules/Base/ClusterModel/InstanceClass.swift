@@ -1,6 +1,6 @@
 public import BorealisCore
 
-/// A size of provisioned instances: memory, processors, connections and cache, from one table.
+/// The fixed size of a provisioned instance, which determines its memory, CPUs, connection limit and cache.
 public struct InstanceClass: Hashable, Sendable, CustomStringConvertible {
   /// The name, `db.r6g.large`.
   public let name: String
@@ -8,7 +8,7 @@ public struct InstanceClass: Hashable, Sendable, CustomStringConvertible {
   public let processors: Int
   /// Memory of the instance.
   public let memory: ByteCount
-  /// Makes a class of one's own.
+  /// Creates a custom class.
   public init(_ name: String, processors: Int, memory: ByteCount) {
     self.name = name
     self.processors = processors
@@ -17,10 +17,10 @@ public struct InstanceClass: Hashable, Sendable, CustomStringConvertible {
   /// The name.
   public var description: String { name }
 
-  /// What an instance of this class has.
+  /// The capacity of an instance of this class.
   public var capacity: InstanceCapacity { InstanceCapacity(memory: memory, processors: Double(processors)) }
 
-  /// The class of a name; nil where there is none.
+  /// The class of a name, or nil if there is none.
   public static func named(_ name: String) -> InstanceClass? { all.first { $0.name == name } }
 }
 
@@ -65,14 +65,14 @@ extension InstanceClass {
   }
 }
 
-/// What an instance may use, whoever decided it: a class, or a scaler.
+/// The memory and CPU that an instance may use, as set by its class or by a scaler.
 public struct InstanceCapacity: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// Memory of the instance.
   public let memory: ByteCount
-  /// Processors; a part of one with small capacities.
+  /// The number of processors, which can be fractional.
   public let processors: Double
 
-  /// Makes a capacity.
+  /// Creates a capacity.
   public init(memory: ByteCount, processors: Double) {
     self.memory = memory
     self.processors = processors
@@ -94,19 +94,19 @@ public struct InstanceCapacity: Hashable, Comparable, Sendable, CustomStringConv
   /// Source: Aurora PostgreSQL's default `max_connections`, `LEAST({DBInstanceClassMemory/9531392}, 5000)`; at least
   /// 10, so that the smallest can still be managed.
   public var connectionsMax: Int { max(10, min(5000, Int(clamping: memory.value / 9_531_392))) }
-  /// By memory, then processors.
+  /// Orders capacities by memory, and then by processors.
   public static func < (lhs: InstanceCapacity, rhs: InstanceCapacity) -> Bool {
     (lhs.memory, lhs.processors) < (rhs.memory, rhs.processors)
   }
-  /// `16 GiB, 2 processors`.
+  /// A text such as `16 GiB, 2.0 processors`.
   public var description: String { "\(memory), \(processors) processors" }
 }
 
 extension ClosedRange<InstanceCapacity> {
-  /// Connections at a time of an instance that moves within these bounds: those of its greatest size.
+  /// The connection limit of an instance that scales within these bounds, which is that of the upper bound.
   ///
-  /// Source: Aurora user guide, "Maximum connections for Aurora Serverless v2": 2,000 at most where the least is 0.5
-  /// ACU or less.
+  /// Source: Aurora user guide, "Maximum connections for Aurora Serverless v2". The limit is at most 2,000 if the lower
+  /// bound is 0.5 ACU or less.
   public var connectionsMax: Int {
     Swift.min(upperBound.connectionsMax, lowerBound.acu <= 0.5 ? 2000 : .max)
   }

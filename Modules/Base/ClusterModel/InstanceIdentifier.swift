@@ -1,33 +1,33 @@
-/// The name of an instance, unique in its cluster; also its endpoint's name.
+/// The name of an instance and of its endpoint, which is unique in its cluster.
 ///
-/// The rules are those of RDS: 1 to 63 lower-case letters, digits and hyphens, a letter first, no hyphen at the end and
-/// no two in a row. An identifier is checked when it is used (`problem`), so that all faults of a configuration are
-/// told together.
+/// As in RDS, it has 1 to 63 lowercase letters, digits and hyphens, starts with a letter, and has no trailing or
+/// consecutive hyphens. Validation is deferred to `problem`, so that all errors of a configuration are reported
+/// together.
 public struct InstanceIdentifier: Hashable, Comparable, Sendable, ExpressibleByStringLiteral,
   ExpressibleByStringInterpolation, CustomStringConvertible
 {
   /// The name.
   public let name: String
-  /// Makes an identifier, checked later.
+  /// Creates an identifier without validating it.
   public init(_ name: String) { self.name = name }
-  /// Makes an identifier, checked later.
+  /// Creates an identifier without validating it.
   public init(stringLiteral value: String) { name = value }
   /// The name.
   public var description: String { name }
-  /// By name.
+  /// Orders identifiers by name.
   public static func < (lhs: InstanceIdentifier, rhs: InstanceIdentifier) -> Bool { lhs.name < rhs.name }
-  /// What is wrong with the name; nil where it may be used.
+  /// What is wrong with the name, or nil if it may be used.
   public var problem: String? { IdentifierRules.problem(of: name) }
 }
 
-/// What clusters, instances and endpoints may be called.
+/// The naming rules for clusters, instances and endpoints.
 public enum IdentifierRules {
   /// Characters of a name, at most.
   ///
   /// Source: `CreateDBCluster`, DBClusterIdentifier; also the limit of a label in DNS.
   public static let charactersMax = 63
 
-  /// What is wrong with a name; nil where it may be used.
+  /// What is wrong with a name, or nil if it may be used.
   public static func problem(of name: String) -> String? {
     let bytes = Array(name.utf8)
     let isLower: (UInt8) -> Bool = { (97...122).contains($0) }

@@ -1,8 +1,8 @@
-/// How much an entry of a cluster's log matters.
+/// The severity of an entry in a cluster's log.
 public enum LogLevel: String, Hashable, Sendable {
-  /// As intended.
+  /// The cluster is operating normally.
   case info
-  /// A part has failed, and the cluster goes on.
+  /// A component has failed, but the cluster keeps working.
   case warning
   /// The cluster cannot do all its work.
   case error
