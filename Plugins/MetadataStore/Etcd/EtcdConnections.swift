@@ -12,7 +12,7 @@
     private let transfers: [Transfer]
 
     /// Whether a single attempt may use the timeout of the whole call.
-    var isPatient = false
+    var usesFullTimeout = false
     /// Whether libcurl was initialized.
     ///
     /// This must be evaluated early, because OpenSSL registers cleanup at exit unless its first user disables that.
@@ -29,7 +29,7 @@
 
     /// Starts a request to a member, which must have no request in progress.
     func send(_ request: EtcdRequest, to member: Int) {
-      transfers[member].prepare(request, isPatient: isPatient)
+      transfers[member].prepare(request, usesFullTimeout: usesFullTimeout)
       curl_multi_add_handle(multi, transfers[member].easy)
     }
 
@@ -127,10 +127,10 @@
       return bytes.count
     }
 
-    func prepare(_ request: EtcdRequest, isPatient: Bool) {
+    func prepare(_ request: EtcdRequest, usesFullTimeout: Bool) {
       (body, message[0]) = (Data(), 0)
-      borealis_etcd_number(easy, CURLOPT_CONNECTTIMEOUT_MS, isPatient ? 0 : Self.connectMilliseconds)
-      borealis_etcd_number(easy, CURLOPT_TIMEOUT_MS, isPatient ? 0 : Self.tryMilliseconds)
+      borealis_etcd_number(easy, CURLOPT_CONNECTTIMEOUT_MS, usesFullTimeout ? 0 : Self.connectMilliseconds)
+      borealis_etcd_number(easy, CURLOPT_TIMEOUT_MS, usesFullTimeout ? 0 : Self.tryMilliseconds)
       borealis_etcd_text(easy, CURLOPT_URL, address + request.path)
       borealis_etcd_text(easy, CURLOPT_COPYPOSTFIELDS, request.body)
     }

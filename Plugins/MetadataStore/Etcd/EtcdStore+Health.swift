@@ -67,7 +67,7 @@
       let access = access
       guard let connections = EtcdConnections(access) else { return [] }
       defer { connections.abandon() }
-      connections.isPatient = true
+      connections.usesFullTimeout = true
       var probes = access.addresses.map { _ in EndpointProbe() }
       for index in probes.indices {
         if let request = probes[index].request { connections.send(request, to: index) }

@@ -13,7 +13,7 @@
   public final class EtcdStore: ClusterStore {
     private static let callLimit = Duration.seconds(4)
     /// The delay before a failed member is retried, so that a member that fails immediately is not flooded.
-    private static let rest = Duration.milliseconds(50)
+    private static let retryDelay = Duration.milliseconds(50)
     private static let idleMax = 8
 
     private let bundle: String?
@@ -89,11 +89,11 @@
         connections.abandon()
         idle.withLock { if $0.count < Self.idleMax { $0.append(connections) } }
       }
-      connections.isPatient = hasFailed.load(ordering: .relaxed)
+      connections.usesFullTimeout = hasFailed.load(ordering: .relaxed)
       let end = ContinuousClock.now + Self.callLimit
       var reasons = access.addresses.map { _ in "no response" }
       var next: Int? = preferredMember % reasons.count
-      if connections.isPatient, let failed = next {
+      if connections.usesFullTimeout, let failed = next {
         next = firstToServe(.probe(key), on: connections, after: failed, before: end, &reasons)
       }
       while let member = next {
@@ -110,7 +110,7 @@
           reasons[member] = failure.reason
           next = firstToServe(.probe(key), on: connections, after: member, before: end, &reasons)
           // The member is reachable but slow, so it would exceed the short timeout again.
-          if next == member { connections.isPatient = true }
+          if next == member { connections.usesFullTimeout = true }
         case nil: next = nil
         }
       }
@@ -132,7 +132,7 @@
       defer { connections.abandon() }
       // This holds the time of each member's next probe. A member with a probe in progress has no entry.
       var due = Dictionary(uniqueKeysWithValues: reasons.indices.map { ($0, ContinuousClock.now) })
-      due[failed] = .now + Self.rest
+      due[failed] = .now + Self.retryDelay
       while ContinuousClock.now < end {
         for (member, time) in due where time <= .now {
           connections.send(probe, to: member)
@@ -143,7 +143,7 @@
         }
         guard case .failure(let failure) = result, !failure.isFinal else { return member }
         reasons[member] = failure.reason
-        due[member] = .now + Self.rest
+        due[member] = .now + Self.retryDelay
       }
       return nil
     }
