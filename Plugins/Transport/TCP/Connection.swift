@@ -11,9 +11,9 @@ import CBorealisTCP
 /// the outbox, and monitors heartbeats.
 struct Connection {
   /// The number of consecutive heartbeats that the other end may miss.
-  private static let patience: UInt64 = 5
+  private static let missedPingsMax: UInt64 = 5
   /// The maximum number of bytes that the other end may send before its greeting, including the TLS handshake.
-  private static let strangerBytesMax = 32 << 10
+  private static let handshakeBytesMax = 32 << 10
 
   private let socket: Int32
   private let outlet: Outlet
@@ -21,7 +21,7 @@ struct Connection {
   /// The address and lane of an outgoing connection, or nil for an incoming one.
   private let dialled: (address: TCPAddress, lane: Lane)?
   private var reader = FrameReader()
-  private var hasSaidHello = false
+  private var hasSentHello = false
   /// Whether the other end's greeting has arrived; `isReady` is set once it has also announced its peers.
   private var isGreeted = false
   private var isReady = false
@@ -30,7 +30,7 @@ struct Connection {
   /// The context against which that certificate was verified last.
   private var verifiedBy: TLSContext?
   private var isApplication = false
-  private var bytesOfStranger = 0
+  private var handshakeBytes = 0
   /// The recipients of the next message in addition to the one in its own frame.
   private var recipients: [PeerID] = []
 
@@ -73,7 +73,7 @@ struct Connection {
   private mutating func serve() throws(FrameError) -> String {
     let interval = exchange.options.pingMilliseconds
     if exchange.options.security == .loopback {
-      let timeout = Self.patience * interval
+      let timeout = Self.missedPingsMax * interval
       let loss = try LoopbackAdmission.check(socket, isListener: dialled == nil, timeoutMilliseconds: timeout)
       if let loss { return loss }
     }
@@ -100,8 +100,8 @@ struct Connection {
       }
       guard SystemClock.now >= nextRound else { continue }
       (silentRounds, nextRound) = (silentRounds + 1, SystemClock.now.advanced(byMilliseconds: interval))
-      guard silentRounds <= Self.patience else {
-        return "the peer sent no heartbeat for \(Self.patience * interval) ms"
+      guard silentRounds <= Self.missedPingsMax else {
+        return "the peer sent no heartbeat for \(Self.missedPingsMax * interval) ms"
       }
       if isGreeted { outlet.add(Frame(kind: .ping)) }
       try verifyAgain()
@@ -117,21 +117,21 @@ struct Connection {
   }
 
   private mutating func take(_ bytes: UnsafeRawBufferPointer) throws(FrameError) {
-    let name = try outlet.take(bytes, into: &reader, naming: !hasSaidHello)
-    if !hasSaidHello, outlet.tls == nil || name != nil {
+    let name = try outlet.take(bytes, into: &reader, naming: !hasSentHello)
+    if !hasSentHello, outlet.tls == nil || name != nil {
       (certificate, isApplication) = (name, name?.application != nil)
       let hello = Hello(
         versions: exchange.versions, lane: dialled?.lane ?? .express, cluster: exchange.cluster,
         release: String(cString: borealis_release()))
       outlet.add(hello.frame)
-      hasSaidHello = true
+      hasSentHello = true
     }
     var messages: [Outgoing] = []
     // The messages are delivered together, so that a storage node flushes its log once for all of them.
     defer { if !messages.isEmpty { exchange.deliver(messages, from: outlet) } }
     while let frame = try reader.next() {
       if frame.kind == .refuse {
-        throw FrameError(reason: "the peer refused the connection: \(Self.printable(frame.body))", isTheirs: true)
+        throw FrameError(reason: "the peer refused the connection: \(Self.printable(frame.body))", isFromPeer: true)
       }
       guard isGreeted else {
         try greet(Hello(frame))
@@ -146,12 +146,12 @@ struct Connection {
         }
         recipients.removeAll(keepingCapacity: true)
       } else {
-        try heed(frame)
+        try handleControl(frame)
       }
     }
     guard !isGreeted else { return }
-    bytesOfStranger += bytes.count
-    if bytesOfStranger > Self.strangerBytesMax {
+    handshakeBytes += bytes.count
+    if handshakeBytes > Self.handshakeBytesMax {
       throw FrameError(reason: "the peer sent too much data before its greeting")
     }
   }
@@ -173,7 +173,7 @@ struct Connection {
     (isGreeted, reader.bodyMax) = (true, Frame.bodyMax)
   }
 
-  private mutating func heed(_ frame: Frame) throws(FrameError) {
+  private mutating func handleControl(_ frame: Frame) throws(FrameError) {
     switch frame.kind {
     case .register:
       guard certificate?.isNode != false || frame.peer.node == nil else {
@@ -197,9 +197,9 @@ struct Connection {
   ///
   /// Closing a socket with unread input resets the connection, which could discard the reason.
   private func refuse(_ error: FrameError) {
-    guard !error.isTheirs else { return }
-    if hasSaidHello || outlet.tls == nil {
-      outlet.add(Frame(kind: .refuse, body: Array(error.reason.utf8.prefix(Frame.strangerBodyMax))))
+    guard !error.isFromPeer else { return }
+    if hasSentHello || outlet.tls == nil {
+      outlet.add(Frame(kind: .refuse, body: Array(error.reason.utf8.prefix(Frame.controlBodyMax))))
     }
     outlet.flush()
     shutdown(socket, Int32(SHUT_WR))

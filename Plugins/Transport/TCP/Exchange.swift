@@ -61,7 +61,7 @@ final class Exchange: Sendable {
   /// The maximum number of incoming connections that have sent no greeting yet.
   ///
   /// Beyond it, the oldest is closed, so that idle unauthenticated connections cannot lock out valid peers.
-  private static let strangersMax = 64
+  private static let handshakesMax = 64
   private static let (linesMax, peersMax) = (1024, 4096)
   /// Applications may have only some of the connections, so that they cannot keep the cluster's own processes out.
   private static let applicationLinesMax = 768
@@ -97,7 +97,7 @@ final class Exchange: Sendable {
     state.withLock { state in
       guard !state.isStopped, dialled != nil || state.lines.count < Self.linesMax else { return false }
       state.lines.append(Line(outlet: outlet, dialled: dialled))
-      for line in state.lines.filter({ $0.lane == nil && $0.dialled == nil }).dropLast(Self.strangersMax) {
+      for line in state.lines.filter({ $0.lane == nil && $0.dialled == nil }).dropLast(Self.handshakesMax) {
         line.outlet.cut()
       }
       return true

@@ -23,7 +23,7 @@ struct Frame: Hashable, Sendable {
   /// The most frames of the kind `recipient` before one message.
   static let recipientsMax = 63
   /// The maximum body sizes in bytes: for a message, and for control frames and any frame before the greeting.
-  static let (bodyMax, strangerBodyMax) = (64 << 20, 1024)
+  static let (bodyMax, controlBodyMax) = (64 << 20, 1024)
 
   var kind: Kind
   var peer = PeerID(rawValue: 0)
@@ -63,7 +63,7 @@ struct FrameBatch {
 struct FrameError: Error, Hashable {
   let reason: String
   /// Whether the other end reported the error, so that no `refuse` frame needs to be sent.
-  var isTheirs = false
+  var isFromPeer = false
 }
 
 /// Splits a byte stream into frames and verifies their checksums.
@@ -71,7 +71,7 @@ struct FrameError: Error, Hashable {
 /// It allocates memory only for bytes that have arrived, regardless of the length in a header.
 struct FrameReader: Sendable {
   /// The maximum accepted size of a message body, in bytes.
-  var bodyMax = Frame.strangerBodyMax
+  var bodyMax = Frame.controlBodyMax
   private var bytes: [UInt8] = []
   private var offset = 0
 
@@ -96,7 +96,7 @@ struct FrameReader: Sendable {
       throw FrameError(
         reason: "the peer sent an unknown frame; check the port, and that both ends use the same TLS settings")
     }
-    guard count <= (kind == .message ? bodyMax : Frame.strangerBodyMax) else {
+    guard count <= (kind == .message ? bodyMax : Frame.controlBodyMax) else {
       throw FrameError(reason: "the peer announced a frame of \(count) bytes, which exceeds the limit")
     }
     guard bytes.count - start >= count else { return nil }

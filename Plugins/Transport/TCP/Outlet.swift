@@ -24,7 +24,7 @@ final class Outlet: Sendable {
   let tls: TLSSession?
   /// The read end of a pipe that becomes readable when a flush leaves output pending.
   let alarm: Int32
-  private let bell: Int32
+  private let wakeWriteEnd: Int32
   private let limit: Int
   private let state: Guarded<State>
 
@@ -33,7 +33,7 @@ final class Outlet: Sendable {
     var ends: [Int32] = [-1, -1]
     guard pipe(&ends) == 0 else { return nil }
     for end in ends { borealis_tcp_detach(end) }
-    (alarm, bell, self.tls, self.limit) = (ends[0], ends[1], tls, limit)
+    (alarm, wakeWriteEnd, self.tls, self.limit) = (ends[0], ends[1], tls, limit)
     state = Guarded(State(socket: socket))
   }
 
@@ -101,7 +101,7 @@ final class Outlet: Sendable {
         state.outbox.removeFirst(state.sent)
         state.sent = 0
       }
-      if !state.isWatched { _ = write(bell, "!", 1) }
+      if !state.isWatched { _ = write(wakeWriteEnd, "!", 1) }
       state.isWatched = true
       return true
     }
@@ -129,7 +129,7 @@ final class Outlet: Sendable {
   /// Closes the descriptors; only the connection's thread may call it, and only once.
   func close() {
     state.withLock { state in
-      for descriptor in [state.socket, alarm, bell] { closeDescriptor(descriptor) }
+      for descriptor in [state.socket, alarm, wakeWriteEnd] { closeDescriptor(descriptor) }
       state = State(socket: -1)
     }
   }
