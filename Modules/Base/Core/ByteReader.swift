@@ -1,12 +1,12 @@
-/// Reads little-endian fields from bytes that nobody has checked; never traps, never reads past the end.
+/// Reads little-endian fields from untrusted bytes, without trapping or reading past the end.
 ///
-/// The bytes are borrowed: a reader must not outlive the closure that lent them.
+/// The bytes are borrowed, so a reader must not outlive the closure that provided them.
 public struct ByteReader {
   /// All the bytes of the structure.
   public let bytes: UnsafeRawBufferPointer
   /// The next byte to read.
   public private(set) var offset: Int
-  /// Named in errors.
+  /// The name of the structure in error messages.
   public let structure: StaticString
 
   /// Reads `bytes` from `offset`.
@@ -42,7 +42,7 @@ public struct ByteReader {
   }
   /// The next `count` bytes, copied.
   public mutating func array(_ count: Int) throws(DecodeError) -> [UInt8] { Array(try raw(count)) }
-  /// A count of items of at least `itemSize` bytes each: refused where the rest could not hold them.
+  /// Reads a 32-bit count, and throws if the remaining bytes cannot hold that many items of at least `itemSize` bytes.
   public mutating func count(itemSize: Int) throws(DecodeError) -> Int {
     let at = offset
     let n = Int(try u32())

@@ -1,6 +1,6 @@
 private import CBorealisSystem
 
-/// CRC32C (Castagnoli), the checksum of every format here; by the processor's instruction where it has one.
+/// CRC32C (Castagnoli), the checksum of all Borealis formats, which uses a hardware instruction if there is one.
 public enum CRC32C {
   /// The checksum of `bytes`, continuing from `seed` (0 to begin).
   public static func checksum(_ bytes: UnsafeRawBufferPointer, seed: UInt32 = 0) -> UInt32 {
@@ -10,7 +10,7 @@ public enum CRC32C {
   public static func checksum(_ bytes: [UInt8], seed: UInt32 = 0) -> UInt32 {
     bytes.withUnsafeBytes { checksum($0, seed: seed) }
   }
-  /// The same result by table alone: the oracle that tests compare with.
+  /// Computes the checksum with a lookup table, as the reference for tests.
   public static func tableChecksum(_ bytes: [UInt8], seed: UInt32 = 0) -> UInt32 {
     bytes.withUnsafeBytes { borealis_crc32c_table(seed, $0.baseAddress, $0.count) }
   }

@@ -1,14 +1,14 @@
-/// A bounded number of values by key, evicted by a clock hand.
+/// A bounded cache with clock-sweep eviction.
 ///
-/// The hand spares a value once if it was used since the hand passed it last. Everything is inlinable, so that each
-/// module gets code for its own key and value.
+/// The sweep skips a value once if it was used since the previous pass. Everything is inlinable, so that each module
+/// can specialize the cache for its key and value types.
 @usableFromInline package struct ClockCache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
   @usableFromInline var frames: [(key: Key, value: Value, isReferenced: Bool)] = []
   @usableFromInline var places: [Key: Int] = [:]
   @usableFromInline var hand = 0
   @usableFromInline let capacity: Int
 
-  /// Makes an empty cache that keeps at most `capacity` values.
+  /// Creates an empty cache that keeps at most `capacity` values.
   @inlinable package init(capacity: Int) {
     precondition(capacity > 0, "the capacity of a cache must be at least 1")
     self.capacity = capacity

@@ -22,13 +22,13 @@ public struct DecodeError: Error, Hashable, Sendable, CustomStringConvertible {
   /// Byte offset into the input.
   public let offset: Int
 
-  /// Makes an error.
+  /// Creates an error.
   public init(_ code: Code, _ structure: StaticString, offset: Int = 0) {
     self.code = code
     self.structure = structure
     self.offset = offset
   }
-  /// One line for people.
+  /// A one-line message with the cause.
   public var description: String { "\(structure): \(code.rawValue) at byte \(offset)" }
   /// Equal when code, structure and offset are.
   public static func == (lhs: DecodeError, rhs: DecodeError) -> Bool {

@@ -1,6 +1,7 @@
-/// A small deterministic random number generator (xoshiro256**, Blackman and Vigna, public domain algorithm).
+/// A deterministic random number generator (xoshiro256**, a public domain algorithm by Blackman and Vigna).
 ///
-/// The only source of randomness in machines and simulation: the same seed gives the same numbers everywhere.
+/// It is the only source of randomness in the state machines and the simulator. A seed produces the same numbers on
+/// every platform.
 public struct DeterministicGenerator: RandomNumberGenerator, Equatable, Sendable {
   private var state: (UInt64, UInt64, UInt64, UInt64)
 
@@ -29,8 +30,9 @@ public struct DeterministicGenerator: RandomNumberGenerator, Equatable, Sendable
     state.3 = rotate(state.3, 45)
     return result
   }
-  /// A number in `0..<bound`; `bound` must be positive. (Not `random(in:)`: the standard library may change how it
-  /// draws.)
+  /// Returns a number in `0..<bound`, where `bound` must be positive.
+  ///
+  /// It avoids `random(in:)`, whose algorithm can change with the standard library.
   public mutating func below(_ bound: UInt64) -> UInt64 {
     precondition(bound > 0)
     return next().multipliedFullWidth(by: bound).high

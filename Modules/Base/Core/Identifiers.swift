@@ -1,11 +1,10 @@
-/// A log sequence number: the position of one log record in a volume's single order.
+/// A log sequence number, which is the position of a record in the volume's log.
 ///
-/// Given by the volume's one writer, increasing, never given twice. `.zero` means "before the first record".
-/// Source: P18 §2.1.
+/// The writer assigns increasing LSNs and never reuses one. `.zero` precedes the first record. Source: P18 §2.1.
 public struct LSN: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The number itself; 0 is before the first record.
   public let value: UInt64
-  /// Makes an LSN from its number.
+  /// Creates an LSN from its number.
   @inlinable public init(_ value: UInt64) { self.value = value }
   /// Before the first record of any volume.
   @inlinable public static var zero: LSN { LSN(0) }
@@ -28,7 +27,7 @@ public struct LSN: Hashable, Comparable, Sendable, CustomStringConvertible {
 public struct VolumeEpoch: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The number; 0 means "never opened".
   public let value: UInt32
-  /// Makes an epoch from its number.
+  /// Creates an epoch from its number.
   @inlinable public init(_ value: UInt32) { self.value = value }
   /// Never opened.
   @inlinable public static var zero: VolumeEpoch { VolumeEpoch(0) }
@@ -40,16 +39,16 @@ public struct VolumeEpoch: Hashable, Comparable, Sendable, CustomStringConvertib
   public var description: String { String(value) }
 }
 
-/// One opening of a volume: a random number that tells it from any other that was given the same volume epoch.
+/// A random number that distinguishes attempts to open a volume for writing at the same volume epoch.
 ///
-/// Metadata that was restored from a copy gives an epoch out again. A storage node binds the epoch that it promises to
-/// one opening, so at most one of them ever has a write quorum.
+/// Metadata that was restored from a copy can issue an epoch again. A storage node promises an epoch to only one
+/// `OpeningID`, so at most one of those attempts ever reaches a write quorum.
 public struct OpeningID: Hashable, Sendable, CustomStringConvertible {
-  /// The number; 0 where none is said.
+  /// The number, or 0 if it is unspecified.
   public let value: UInt32
-  /// Makes an opening from its number.
+  /// Creates an opening from its number.
   @inlinable public init(_ value: UInt32) { self.value = value }
-  /// None is said: what was written before openings had numbers.
+  /// The unspecified ID, which appears in data that was written before these IDs existed.
   @inlinable public static var none: OpeningID { OpeningID(0) }
   /// Eight hexadecimal digits.
   public var description: String { hexadecimal(UInt64(value), digits: 8) }
@@ -61,7 +60,7 @@ public struct OpeningID: Hashable, Sendable, CustomStringConvertible {
 public struct MembershipEpoch: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The number; 0 means "no members yet".
   public let value: UInt32
-  /// Makes an epoch from its number.
+  /// Creates an epoch from its number.
   @inlinable public init(_ value: UInt32) { self.value = value }
   /// No members yet.
   @inlinable public static var zero: MembershipEpoch { MembershipEpoch(0) }
@@ -73,11 +72,11 @@ public struct MembershipEpoch: Hashable, Comparable, Sendable, CustomStringConve
   public var description: String { String(value) }
 }
 
-/// A volume's identity: tells a storage node that a message is for another volume's data.
+/// The identity of a volume, with which a storage node detects messages that are meant for another volume.
 public struct VolumeID: Hashable, Sendable, CustomStringConvertible {
   /// The number, chosen at creation.
   public let value: UInt64
-  /// Makes an identity from its number.
+  /// Creates an identity from its number.
   @inlinable public init(_ value: UInt64) { self.value = value }
   /// Sixteen hexadecimal digits.
   public var description: String { "vol-" + hexadecimal(value, digits: 16) }
@@ -87,11 +86,11 @@ public struct VolumeID: Hashable, Sendable, CustomStringConvertible {
 public struct ObjectID: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The number; 0 is the volume's own catalog.
   public let value: UInt64
-  /// Makes an object identity from its number.
+  /// Creates an object identity from its number.
   @inlinable public init(_ value: UInt64) { self.value = value }
   /// The volume's own catalog of extents and protection groups; callers never write to it.
   @inlinable public static var catalog: ObjectID { ObjectID(0) }
-  /// Order by number.
+  /// Orders by number.
   @inlinable public static func < (lhs: ObjectID, rhs: ObjectID) -> Bool { lhs.value < rhs.value }
   /// The number in decimal.
   public var description: String { String(value) }
@@ -103,12 +102,12 @@ public struct PageID: Hashable, Comparable, Sendable, CustomStringConvertible {
   public let object: ObjectID
   /// The page's place in the object, counted from 0.
   public let index: UInt64
-  /// Makes an address.
+  /// Creates an address.
   @inlinable public init(object: ObjectID, index: UInt64) {
     self.object = object
     self.index = index
   }
-  /// Order by object, then by index.
+  /// Orders by object, then by index.
   @inlinable public static func < (lhs: PageID, rhs: PageID) -> Bool {
     lhs.object == rhs.object ? lhs.index < rhs.index : lhs.object < rhs.object
   }
@@ -120,7 +119,7 @@ public struct PageID: Hashable, Comparable, Sendable, CustomStringConvertible {
 public struct ProtectionGroupID: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The number, counted from 0 in order of growth.
   public let value: UInt32
-  /// Makes a group identity from its number.
+  /// Creates a group identity from its number.
   @inlinable public init(_ value: UInt32) { self.value = value }
   /// Order of growth.
   @inlinable public static func < (lhs: ProtectionGroupID, rhs: ProtectionGroupID) -> Bool { lhs.value < rhs.value }
@@ -134,9 +133,9 @@ public struct ProtectionGroupID: Hashable, Comparable, Sendable, CustomStringCon
 public struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The number; fits 31 bits.
   public let value: UInt32
-  /// Makes a node identity from its number.
+  /// Creates a node identity from its number.
   @inlinable public init(_ value: UInt32) { self.value = value }
-  /// Order by number.
+  /// Orders by number.
   @inlinable public static func < (lhs: NodeID, rhs: NodeID) -> Bool { lhs.value < rhs.value }
   /// `n` and the number.
   public var description: String { "n\(value)" }
@@ -146,9 +145,9 @@ public struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
 public struct ZoneID: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The number, counted from 0.
   public let value: UInt8
-  /// Makes a zone identity from its number.
+  /// Creates a zone identity from its number.
   @inlinable public init(_ value: UInt8) { self.value = value }
-  /// Order by number.
+  /// Orders by number.
   @inlinable public static func < (lhs: ZoneID, rhs: ZoneID) -> Bool { lhs.value < rhs.value }
   /// A letter, `a` for the first.
   public var description: String { String(UnicodeScalar(UInt8(ascii: "a") + value % 26)) }
@@ -158,7 +157,7 @@ public struct ZoneID: Hashable, Comparable, Sendable, CustomStringConvertible {
 public struct PeerID: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// Nodes are their number; instances have bit 63 set.
   public let value: UInt64
-  /// Makes a peer from its encoded number, as on the wire.
+  /// Creates a peer from its encoded number, as on the wire.
   @inlinable public init(rawValue: UInt64) { value = rawValue }
   /// The peer that is a storage node.
   @inlinable public static func node(_ node: NodeID) -> PeerID { PeerID(rawValue: UInt64(node.value)) }
@@ -166,7 +165,7 @@ public struct PeerID: Hashable, Comparable, Sendable, CustomStringConvertible {
   @inlinable public static func instance(_ number: UInt32) -> PeerID { PeerID(rawValue: 1 << 63 | UInt64(number)) }
   /// The storage node, when it is one.
   @inlinable public var node: NodeID? { value >> 63 == 0 ? NodeID(UInt32(truncatingIfNeeded: value)) : nil }
-  /// Order by encoded number: nodes before instances.
+  /// Orders by encoded number: nodes before instances.
   @inlinable public static func < (lhs: PeerID, rhs: PeerID) -> Bool { lhs.value < rhs.value }
   /// The node's or instance's name.
   public var description: String { node.map(\.description) ?? "i\(value & 0xFFFF_FFFF)" }
@@ -176,7 +175,7 @@ public struct PeerID: Hashable, Comparable, Sendable, CustomStringConvertible {
 public struct ByteCount: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// The number; not negative.
   public let value: UInt64
-  /// Makes a count of single bytes.
+  /// Creates a count of single bytes.
   @inlinable public init(_ value: UInt64) { self.value = value }
   /// Units of 1024 bytes.
   @inlinable public static func kibibytes(_ n: UInt64) -> ByteCount { ByteCount(n << 10) }
@@ -188,7 +187,7 @@ public struct ByteCount: Hashable, Comparable, Sendable, CustomStringConvertible
   @inlinable public static func tebibytes(_ n: UInt64) -> ByteCount { ByteCount(n << 40) }
   /// Whether `lhs` is fewer.
   @inlinable public static func < (lhs: ByteCount, rhs: ByteCount) -> Bool { lhs.value < rhs.value }
-  /// In the largest unit that divides or suits it.
+  /// The size in the largest binary unit that does not exceed it, with at most one decimal.
   public var description: String {
     let units: [(UInt64, String)] = [(1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")]
     for (size, name) in units where value >= size {

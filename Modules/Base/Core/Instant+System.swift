@@ -1,6 +1,6 @@
 package import BorealisSystem
 
-// The system's clock as an `Instant`, for hosts. Machines do not import BorealisSystem, and so cannot call these.
+// These extensions are for drivers. State machines do not import BorealisSystem, so they cannot read the clock.
 
 extension SystemClock {
   /// Monotonic time.
@@ -10,7 +10,7 @@ extension SystemClock {
 }
 
 extension ThreadSignal {
-  /// Blocks until raised or until it is `instant`, then lowers; whether it was raised.
+  /// Blocks until the signal is raised or `instant` is reached, resets it, and returns whether it was raised.
   @discardableResult
   package func wait(until instant: Instant) -> Bool { wait(untilMonotonic: instant.nanoseconds) }
 }

@@ -1,10 +1,10 @@
-/// A point of monotonic time in nanoseconds from an arbitrary start; virtual in the simulator.
+/// A point in monotonic time, in nanoseconds from an arbitrary start.
 ///
-/// The machines never read a clock: each event brings its `now`.
+/// State machines never read a clock. They receive `now` with each event, so the simulator can use virtual time.
 public struct Instant: Hashable, Comparable, Sendable, CustomStringConvertible {
   /// Nanoseconds since the start.
   public let nanoseconds: UInt64
-  /// Makes an instant from nanoseconds since the start.
+  /// Creates an instant from nanoseconds since the start.
   @inlinable public init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
   /// The start.
   @inlinable public static var zero: Instant { Instant(nanoseconds: 0) }
@@ -24,7 +24,7 @@ public struct Instant: Hashable, Comparable, Sendable, CustomStringConvertible {
   package func next(multipleOf interval: UInt64) -> Instant {
     interval == 0 ? self : advanced(byNanoseconds: interval - nanoseconds % interval)
   }
-  /// Nanoseconds from `earlier` to here; 0 where `earlier` is later.
+  /// Nanoseconds from `earlier` to here, or 0 if `earlier` is later.
   @inlinable public func nanoseconds(since earlier: Instant) -> UInt64 {
     nanoseconds > earlier.nanoseconds ? nanoseconds - earlier.nanoseconds : 0
   }
