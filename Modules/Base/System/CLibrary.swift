@@ -1,4 +1,4 @@
-// Whoever imports this module has the C library of the platform, under whatever name it has there.
+// Re-exports the platform's C library, so that other modules need no conditional imports.
 #if canImport(Glibc)
   @_exported public import Glibc
 #elseif canImport(Musl)
@@ -7,5 +7,7 @@
   @_exported public import Darwin
 #endif
 
-/// Makes calls that are blocked on a socket return, from any thread; for types that have a `shutdown` of their own.
+/// Unblocks calls on a socket from any thread.
+///
+/// It exists for types in which a method hides the C function `shutdown`.
 package func shutDownSocket(_ descriptor: Int32) { _ = shutdown(descriptor, Int32(SHUT_RDWR)) }

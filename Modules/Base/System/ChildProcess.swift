@@ -7,7 +7,7 @@ package struct Program: Sendable {
   package let path: String
   /// Its arguments, without its name.
   package let arguments: [String]
-  /// As whom; nil: as this process.
+  /// The user as which it runs, or nil for the user of this process.
   package var user: ServiceUser?
   /// Its working directory.
   package var directory = "/"
@@ -45,10 +45,10 @@ package struct Program: Sendable {
   package var name: String { path.split(separator: "/").last.map(String.init) ?? path }
 }
 
-/// A program that runs.
+/// A running child process.
 ///
-/// A thread of its own starts it, waits for its end and reaps it: on Linux the program dies with that thread, and so
-/// with this process, whatever ends it.
+/// A dedicated thread starts the child, waits for its exit and reaps it. On Linux, the child receives
+/// `Program.signalAtDeath` when that thread ends, and therefore whenever this process dies.
 package final class ChildProcess: Sendable {
   /// How it ended.
   package enum Ending: Hashable, Sendable, CustomStringConvertible {
@@ -72,16 +72,15 @@ package final class ChildProcess: Sendable {
   private let started = ThreadSignal()
   private let changed = ThreadSignal()
 
-  /// The number of the process.
+  /// The process ID.
   package var pid: pid_t { state.withLock { $0.pid } }
   /// How it ended; nil while it runs.
   package var ending: Ending? { state.withLock { $0.ending } }
 
-  /// Starts a program; blocks for as long as that takes.
+  /// Starts a program, and blocks until it is running.
   ///
-  /// - Parameters:
-  ///   - onLine: called with each line that it writes to its output or its errors, on a thread of this object.
-  ///   - onEnd: called once when it has ended and before `ending` tells it, on a thread of this object.
+  /// Both callbacks run on threads of this object. `onLine` receives each line of standard output and standard error.
+  /// `onEnd` is called once after the program has exited, before `ending` is set.
   package init<Failure: SystemFailure>(
     _ program: Program, failing: Failure.Type, onLine: @escaping @Sendable (String) -> Void = { _ in },
     onEnd: @escaping @Sendable (pid_t, Ending) -> Void = { _, _ in }
@@ -120,7 +119,7 @@ package final class ChildProcess: Sendable {
     guard code == 0 else { return }
     _ = borealis_await_end(pid)
     state.withLock { $0.isStarted = false }
-    // Reaped after `signal` can send nothing any more: the number may be another process's from now on.
+    // Reaping allows the PID to be reused, so `signal` must be disabled first.
     let status = borealis_reap(pid)
     let ending: Ending = status >= 256 ? .killed(status - 256) : .exited(status)
     onEnd(pid, ending)
@@ -132,7 +131,7 @@ package final class ChildProcess: Sendable {
     let nothing = open("/dev/null", O_RDONLY | O_CLOEXEC)
     guard nothing >= 0 else { return errno }
     defer { close(nothing) }
-    // The path of the system, and texts in English: lines of the log are read by programs, too.
+    // The locale is fixed because programs parse the child's log.
     let defaults = ["PATH=/usr/local/bin:/usr/bin:/bin", "LC_ALL=C.UTF-8", "TZ=UTC"]
     let entries = (program.hasDefaultEnvironment ? defaults : []) + program.environment
     // The C library uses the first entry of a name, so only the last one is kept.
@@ -177,7 +176,7 @@ package final class ChildProcess: Sendable {
     }
   }
 
-  /// The longest line handed over as one: what is longer comes in parts.
+  /// The length in bytes above which an unfinished line is delivered in parts.
   private static let lineMax = 64 << 10
 
   private static func readLines(_ output: Int32, _ onLine: (String) -> Void) {
@@ -195,18 +194,19 @@ package final class ChildProcess: Sendable {
       }
       if rest.count > lineMax {
         onLine(String(decoding: rest, as: UTF8.self))
-        // With a tab, as lines that continue others: clients choose what this one says.
+        // A tab marks the rest as a continuation line. Clients control this text, and could otherwise forge a log
+        // entry.
         rest = [9]
       }
     }
     if !rest.isEmpty { onLine(String(decoding: rest, as: UTF8.self)) }
   }
 
-  /// Sends a signal; whether it was still there.
+  /// Sends a signal, and returns whether the process was still running.
   @discardableResult
   package func signal(_ number: Int32) -> Bool { state.withLock { $0.isStarted && kill($0.pid, number) == 0 } }
 
-  /// Calls `body` with its number while that can be nobody else's; false where it has ended.
+  /// Calls `body` with the PID, which cannot be reused during the call, or returns false if the process has exited.
   package func whileThere(_ body: (pid_t) -> Void) -> Bool {
     state.withLock { state in
       if state.isStarted { body(state.pid) }
@@ -214,26 +214,26 @@ package final class ChildProcess: Sendable {
     }
   }
 
-  /// Blocks until it has ended, and its output with it, or the time is over; how it ended.
+  /// Blocks until the process has exited and its output is read, or until the timeout, and returns `ending`.
   package func waitForEnd(milliseconds: UInt64) -> Ending? {
     let deadline = SystemClock.monotonic(after: milliseconds)
     while true {
       let (ending, isOutputOver) = state.withLock { ($0.ending, $0.isOutputOver) }
       if ending != nil, isOutputOver { return ending }
-      // A program that it has left behind may hold the output open.
+      // A surviving descendant may keep the pipe open.
       if SystemClock.monotonic >= deadline { return ending }
       changed.wait(untilMonotonic: min(deadline, SystemClock.monotonic(after: 20)))
     }
   }
 
-  /// How often a program that works gets its time.
+  /// The maximum number of timeout periods for a program that keeps using CPU time.
   private static let patience = 10
 
-  /// Runs a program to its end; what it wrote.
+  /// Runs a program to completion, and returns the lines of its output.
   ///
-  /// - Parameter milliseconds: the longest that it may do nothing; on a busy machine one that works takes up to ten
-  ///   times as long.
-  /// - Throws: `.program` where it ended with another code than 0, with its last lines; `.timedOut`.
+  /// - Parameter milliseconds: The timeout for an idle program. One that keeps using CPU time may take up to ten times
+  ///   as long, which allows for a busy machine.
+  /// - Throws: `.program` with the last lines of output unless the exit code is 0, or `.timedOut`.
   package static func run<Failure: SystemFailure>(_ program: Program, milliseconds: UInt64, failing: Failure.Type)
     throws(Failure) -> [String]
   {

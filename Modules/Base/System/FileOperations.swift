@@ -1,14 +1,14 @@
 // CBorealisSystem declares `timespec`, too, and the compiler may take it from there.
 import CBorealisSystem
 
-/// Files and directories, for callers that take the system's errors as they are.
+/// File operations that throw `SystemError`.
 package typealias Files = FileOperations<SystemError>
 
 /// Small files that are replaced durably, and directories whose owner and mode matter.
 ///
 /// All calls block.
 package enum FileOperations<Failure: SystemFailure> {
-  /// What the system said last.
+  /// Returns the message for an `errno` value.
   package static func reason(_ code: Int32 = errno) -> String { String(cString: strerror(code)) }
   private static func failed(_ path: String, _ what: String) -> Failure {
     let number = errno
@@ -34,17 +34,17 @@ package enum FileOperations<Failure: SystemFailure> {
   /// Whether there is a program at the path that this user may run.
   package static func isExecutable(_ path: String) -> Bool { access(path, X_OK) == 0 }
 
-  /// The user whom a file belongs to, or the link that is there; nil where there is none.
+  /// Returns the owner of a path without following a symbolic link, or nil if the path cannot be examined.
   package static func owner(of path: String) -> uid_t? {
     var status = stat()
     return lstat(path, &status) == 0 ? status.st_uid : nil
   }
-  /// Seconds since a file was written; nil where there is none.
+  /// Seconds since a file was written, or nil if there is none.
   package static func age(of path: String) -> Int? {
     var status = stat()
     return stat(path, &status) == 0 ? time(nil) - Int(modified(status).tv_sec) : nil
   }
-  /// What tells one version of a file from another.
+  /// The attributes from which a change of a file is detected.
   package struct Version: Hashable, Sendable {
     var inode: UInt64
     var size: Int64
@@ -67,11 +67,11 @@ package enum FileOperations<Failure: SystemFailure> {
     #endif
   }
 
-  /// The whole of a small file; nil where there is none that can be read.
+  /// Returns the text of a small file, or nil if it cannot be opened.
   package static func text(of path: String, bytesMax: Int = 1 << 20) -> String? {
     contents(of: path, bytesMax).map { String(decoding: $0, as: UTF8.self) }
   }
-  /// The bytes of a small file; none where there is none that can be read.
+  /// Returns the bytes of a small file, or an empty array if it cannot be opened.
   package static func bytes(of path: String, bytesMax: Int = 1 << 20) -> [UInt8] { contents(of: path, bytesMax) ?? [] }
   private static func contents(of path: String, _ bytesMax: Int) -> [UInt8]? {
     let file = open(path, O_RDONLY | O_CLOEXEC)
@@ -88,13 +88,13 @@ package enum FileOperations<Failure: SystemFailure> {
     return bytes
   }
 
-  /// Where a symbolic link leads; nil where it cannot be read.
+  /// Returns the target of a symbolic link, or nil if it cannot be read.
   package static func target(of link: String) -> String? {
     var buffer = [CChar](repeating: 0, count: 4096)
     let count = readlink(link, &buffer, buffer.count)
     return count > 0 ? String(decoding: buffer[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self) : nil
   }
-  /// Names in a directory, sorted; none where it is not there.
+  /// Returns the sorted names in a directory, or an empty array if it cannot be opened.
   package static func names(in directory: String) -> [String] {
     guard let stream = opendir(directory) else { return [] }
     defer { closedir(stream) }
@@ -108,13 +108,13 @@ package enum FileOperations<Failure: SystemFailure> {
     return names.sorted()
   }
 
-  /// Makes a directory, and those above it; one that is there gets the mode and the owner.
+  /// Creates a directory and its parents, and sets its mode and owner even if it already exists.
   package static func makeDirectory(_ path: String, mode: mode_t, owner: ServiceUser? = nil) throws(Failure) {
     var made = ""
     let parts = path.split(separator: "/")
     for (i, part) in parts.enumerated() {
       made += (i == 0 && !path.hasPrefix("/") ? "" : "/") + part
-      // What lies above must be passable for a server of another user, and shows nothing.
+      // A server that runs as another user must be able to traverse the parents, but not to list them.
       if mkdir(made, i == parts.count - 1 ? mode : 0o711) != 0, errno != EEXIST {
         throw failed(made, "could not create the directory")
       }
@@ -122,11 +122,11 @@ package enum FileOperations<Failure: SystemFailure> {
     guard chmod(path, mode) == 0 else { throw failed(path, "could not set permissions") }
     try give(path, to: owner)
   }
-  /// Makes a directory that others can enter, and only this process's user can change.
+  /// Creates a directory that other users can traverse, and that only the user of this process can modify.
   ///
-  /// What root writes for a server, and gives to its user, must not lie where that user could put a link to a file of
-  /// root's: who may run programs there, as a superuser of the database, would become root. Of a directory that was
-  /// another's nothing is kept.
+  /// Root must not write a server's files where the server's user could place a link to one of root's files. A database
+  /// superuser can run programs as that user, and could otherwise become root. If the directory belonged to another
+  /// user, its files are removed.
   package static func makeOwnDirectory(_ path: String) throws(Failure) {
     var status = stat()
     if lstat(path, &status) == 0, status.st_uid != geteuid() {
@@ -137,7 +137,7 @@ package enum FileOperations<Failure: SystemFailure> {
     }
     try makeDirectory(path, mode: 0o711)
   }
-  /// Makes a user the owner, of a link itself where it is one; nobody: it stays as it is.
+  /// Changes the owner of a path without following a symbolic link, or does nothing if `owner` is nil.
   package static func give(_ path: String, to owner: ServiceUser?) throws(Failure) {
     guard let owner else { return }
     guard lchown(path, owner.user, owner.group) == 0 else {
@@ -145,8 +145,7 @@ package enum FileOperations<Failure: SystemFailure> {
     }
   }
 
-  /// Lets a user's group read a file that stays ours: a server's settings and key, which who works as that user must
-  /// not change.
+  /// Grants a user's group read-only access to a file, such as settings or a key that a server must not change.
   package static func share(_ path: String, with reader: ServiceUser?) throws(Failure) {
     guard let reader else { return }
     guard lchown(path, geteuid(), reader.group) == 0, chmod(path, 0o640) == 0 else {
@@ -154,13 +153,11 @@ package enum FileOperations<Failure: SystemFailure> {
     }
   }
 
-  /// Writes a file as a whole: who reads it finds the old contents or the new ones.
-  ///
-  /// Durable when it returns.
+  /// Replaces a file atomically and durably.
   package static func write(
     _ text: String, to path: String, mode: mode_t, owner: ServiceUser? = nil
   ) throws(Failure) { try write(Array(text.utf8), to: path, mode: mode, owner: owner) }
-  /// Writes bytes in the same way.
+  /// Replaces a file with `bytes` atomically and durably.
   package static func write(_ bytes: [UInt8], to path: String, mode: mode_t, owner: ServiceUser? = nil) throws(Failure)
   {
     let new = path + ".new"
@@ -169,9 +166,9 @@ package enum FileOperations<Failure: SystemFailure> {
     guard rename(new, path) == 0 else { throw failed(path, "could not rename the temporary file to this path") }
     try syncDirectory(of: path)
   }
-  /// Writes a file as a whole unless there is one: of two processes that begin at once, both find the first one's.
+  /// Creates a file atomically and durably, unless it exists.
   ///
-  /// Durable when it returns.
+  /// If two processes race, both see the contents of the first.
   package static func writeOnce(_ text: String, to path: String, mode: mode_t) throws(Failure) {
     let new = path + ".\(getpid())"
     try make(new, Array(text.utf8), mode: mode, for: path)
@@ -184,7 +181,7 @@ package enum FileOperations<Failure: SystemFailure> {
   /// Writes and flushes the file `new`, which is to become `path`.
   private static func make(_ new: String, _ bytes: [UInt8], mode: mode_t, for path: String) throws(Failure) {
     unlink(new)
-    // The mode from the first moment on: nobody else can open a secret before it is shut.
+    // Setting the mode at creation leaves no interval in which another user could open a secret.
     let file = open(new, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
     guard file >= 0 else { throw failed(new, "could not create the file") }
     var done = 0
@@ -201,10 +198,10 @@ package enum FileOperations<Failure: SystemFailure> {
       throw Failure(SystemError(.file, path, "could not write the file: \(reason(code))", number: code))
     }
   }
-  /// Adds a line to a log that only its owner can read; a full one becomes `PATH.1` first, in place of the one before
-  /// it.
+  /// Appends a line to a log that only its owner can read.
   ///
-  /// Where it cannot be written the line is lost: a log holds up nobody.
+  /// A full log is first renamed to `PATH.1`, which replaces the previous one. After an error the line is dropped,
+  /// because logging must not stop the caller.
   package static func append(_ line: String, to path: String, bytesMax: Int) {
     let bytes = Array((line + "\n").utf8)
     var status = stat()
@@ -242,7 +239,7 @@ package enum FileOperations<Failure: SystemFailure> {
     return slash == path.startIndex ? "/" : String(path[..<slash])
   }
 
-  /// Removes the files of a directory that may be another user's: whatever that one puts in its place is left alone.
+  /// Removes the files in a directory, without following a symbolic link that another user may have put at `path`.
   package static func removeFiles(in path: String) {
     let directory = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
     guard directory >= 0 else { return }
@@ -261,16 +258,16 @@ package enum FileOperations<Failure: SystemFailure> {
     rmdir(path)
   }
 
-  /// Sees to it that a user can come to a path.
+  /// Checks that a user can traverse the parent directories of a path.
   ///
-  /// - Throws: `.file`, with the first directory that is closed, and what to do.
+  /// - Throws: `.file`, with the first inaccessible directory and the remedy.
   package static func checkWay(to path: String, for user: ServiceUser?) throws(Failure) {
     guard let user, let closed = impassable(path, for: user) else { return }
     let advice = "choose another directory, or run 'chmod o+x \(closed)'"
     throw Failure(
       SystemError(.file, closed, "the server runs as user \(user.name), who cannot access this directory; \(advice)"))
   }
-  /// The first directory on the way to `path` that users other than its owner cannot pass; nil where all can be passed.
+  /// Returns the first parent directory of `path` that `user` cannot traverse, or nil if there is none.
   package static func impassable(_ path: String, for user: ServiceUser) -> String? {
     var at = ""
     for part in path.split(separator: "/").dropLast() {

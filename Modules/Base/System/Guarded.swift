@@ -1,12 +1,12 @@
 // CBorealisSystem declares `timespec`, too, and the compiler may take it from there.
 import CBorealisSystem
 
-/// A value behind a lock, for the hot path of commits.
+/// A value that is protected by a pthread mutex, for the hot path of commits.
 ///
-/// `Synchronization.Mutex` takes a priority-inheriting futex on Linux: when it is contended, the kernel hands it over
-/// to the longest waiter, which must be scheduled before anybody else can take it. With thirty clients on two cores
-/// that makes a convoy: each of them stops at each lock (measured: 1.7 ms for the quorum of a batch, against 0.6 ms for
-/// one client alone). A plain pthread mutex lets whoever runs go on.
+/// On Linux, `Synchronization.Mutex` uses a priority-inheriting futex. Under contention, the kernel passes it to the
+/// longest waiter, which must be scheduled before any other thread can acquire it. With thirty clients on two cores,
+/// that causes a lock convoy: a batch takes 1.7 ms to reach its quorum, compared with 0.6 ms for one client. A pthread
+/// mutex lets a running thread acquire the lock instead.
 package final class Guarded<Value: ~Copyable & Sendable>: @unchecked Sendable {
   // @unchecked: `value` is only touched under `mutex`, which lives as long as the object.
   private let mutex: UnsafeMutablePointer<pthread_mutex_t>
@@ -23,7 +23,7 @@ package final class Guarded<Value: ~Copyable & Sendable>: @unchecked Sendable {
     mutex.deallocate()
   }
 
-  /// Calls `body` with the value, alone; not re-entrant.
+  /// Calls `body` with exclusive access to the value; the lock is not reentrant.
   package func withLock<Result: ~Copyable, Failure: Error>(
     _ body: (inout Value) throws(Failure) -> Result
   ) throws(Failure) -> Result {
@@ -32,7 +32,7 @@ package final class Guarded<Value: ~Copyable & Sendable>: @unchecked Sendable {
     return try body(&value)
   }
 
-  /// As `withLock`, but gives nil where somebody else keeps the lock for longer than `milliseconds`.
+  /// Calls `body` under the lock, or returns nil if the lock cannot be acquired within `milliseconds`.
   package func withLock<Result>(within milliseconds: Int, _ body: (inout Value) -> Result) -> Result? {
     guard pthread_mutex_trylock(mutex) == 0 || lock(within: milliseconds) else { return nil }
     defer { pthread_mutex_unlock(mutex) }
@@ -41,7 +41,7 @@ package final class Guarded<Value: ~Copyable & Sendable>: @unchecked Sendable {
   private func lock(within milliseconds: Int) -> Bool {
     if milliseconds == 0 { return false }
     #if canImport(Darwin)
-      // It has no lock with a time limit.
+      // Darwin has no `pthread_mutex_timedlock`.
       var (pause, waited) = (UInt32(5), 0)
       while waited < milliseconds * 1000 {
         usleep(pause)

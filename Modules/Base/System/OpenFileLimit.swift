@@ -19,12 +19,13 @@ package enum OpenFileLimit {
     return getrlimit(files, &limit) == 0 ? Int(min(limit.rlim_cur, wanted)) : 1024
   }
 
-  /// Takes what the hard limit allows: shells give 1,024, and a client takes two.
+  /// Raises the soft limit within the hard limit, because shells default to 1,024 and each client needs two
+  /// descriptors.
   package static func raise() {
     var limit = rlimit()
     guard getrlimit(files, &limit) == 0, limit.rlim_cur < min(limit.rlim_max, wanted) else { return }
     limit.rlim_cur = min(limit.rlim_max, wanted)
-    // Where it fails, the limit is as it was; the router tells when clients have to wait for it.
+    // A failure leaves the limit unchanged, and the router reports when clients have to wait because of it.
     _ = setrlimit(files, &limit)
   }
 }

@@ -1,6 +1,6 @@
-/// The processes below one, from `/proc`.
+/// Inspects and signals the descendants of a process, using `/proc`.
 ///
-/// A server's backends are sessions of their own, so that no process group has them all.
+/// Each backend of a server has its own session, so no process group contains them all.
 package enum ProcessTree {
   /// All processes below `root`; none where the system has no `/proc`.
   package static func descendants(of root: pid_t) -> [pid_t] {
@@ -27,29 +27,29 @@ package enum ProcessTree {
   /// `/proc`.
   package static func processorTicks(of pid: pid_t) -> UInt64 {
     guard let text = Files.text(of: "/proc/\(pid)/stat"), let end = text.lastIndex(of: ")") else { return 0 }
-    // proc(5): the 14th and 15th field, of which two were before.
+    // proc(5): utime and stime are fields 14 and 15, and the first two fields have been skipped.
     let fields = text[text.index(after: end)...].split(separator: " ")
     return fields.count > 12 ? (UInt64(fields[11]) ?? 0) + (UInt64(fields[12]) ?? 0) : 0
   }
-  /// Processes that one has started itself and whose titles are such.
+  /// Returns the direct children of a process whose command lines satisfy `isIncluded`.
   package static func children(of parent: pid_t, titled isIncluded: (String) -> Bool) -> [pid_t] {
     Files.names(in: "/proc").compactMap { pid_t($0) }.filter { pid in
       self.parent(of: pid) == parent && Files.text(of: "/proc/\(pid)/cmdline").map(isIncluded) ?? false
     }
   }
 
-  /// What a process has written so far, wherever to; nil where the system does not tell.
+  /// Returns the bytes that a process has written to any descriptor, or nil if the system does not report them.
   package static func bytesWritten(by pid: pid_t) -> UInt64? {
     // proc(5): "wchar: 323934931"
     let lines = Files.text(of: "/proc/\(pid)/io")?.split(separator: "\n")
     return lines?.first { $0.hasPrefix("wchar: ") }.flatMap { UInt64($0.dropFirst(7)) }
   }
 
-  /// Ends a process and everything below it at once, as a loss of power would.
+  /// Kills a process and all its descendants immediately.
   ///
-  /// The caller makes sure that `root` cannot be another process meanwhile.
+  /// The caller must ensure that the PID `root` is not reused during the call.
   package static func kill(_ root: pid_t) {
-    // Stopped first: else it might start another one between the look and the kill.
+    // Stopping the root first prevents it from forking after its descendants have been listed.
     _ = signal(root, SIGSTOP)
     for pid in descendants(of: root) { _ = signal(pid, SIGKILL) }
     _ = signal(root, SIGKILL)

@@ -1,11 +1,11 @@
 import CBorealisSystem
 import Synchronization
 
-/// The processor time of threads and processes, read from outside; only Linux tells it.
+/// Reads the CPU time of other threads and processes, on Linux only.
 package enum ProcessorTime {
-  /// Nanoseconds of a process with all its threads; nil where it is gone.
+  /// Nanoseconds of a process with all its threads, or nil if it is gone.
   package static func ofProcess(_ process: Int32) -> UInt64? { read(process, kind: 2) }
-  /// Nanoseconds of a thread of this process; nil where it is gone.
+  /// Nanoseconds of a thread of this process, or nil if it is gone.
   package static func ofThread(_ thread: Int32) -> UInt64? { read(thread, kind: 6) }
 
   /// Reads the clock that clock_getcpuclockid(3) and pthread_getcpuclockid(3) would name.
@@ -20,9 +20,9 @@ package enum ProcessorTime {
   }
 }
 
-/// Adds up the processor time of threads that come and go.
+/// Sums the CPU time of a changing set of threads.
 ///
-/// A long piece of work counts while it runs, and a short one pays nothing for being counted.
+/// The clocks are read on demand, so long jobs are counted while they run and short jobs have no overhead.
 package final class ThreadAccount: Sendable {
   private let state = Mutex<(threads: Set<Int32>, ended: UInt64)>(([], 0))
 
@@ -30,7 +30,7 @@ package final class ThreadAccount: Sendable {
 
   /// Counts the calling thread from its beginning.
   package func enter() { state.withLock { _ = $0.threads.insert(borealis_thread_number()) } }
-  /// Keeps what the calling thread has taken, which is about to end.
+  /// Adds the CPU time of the calling thread, which is about to exit, to the total.
   package func leave() {
     let thread = borealis_thread_number()
     state.withLock { if $0.threads.remove(thread) != nil { $0.ended += ProcessorTime.ofThread(thread) ?? 0 } }

@@ -34,7 +34,7 @@ package struct ResourceGroup: Equatable, Sendable {
       throw SystemError(.file, "/proc/self/cgroup", "no hierarchy with the cpu and memory controllers is mounted")
     }
     var root = ResourceGroup(cpu: cpu, memory: memory)
-    // The clusters of `borealis serve` start in the group to which that has moved.
+    // The clusters of `borealis serve` inherit the `main` group into which the service has moved itself.
     if root.paths.allSatisfy({ $0.hasSuffix("/" + mainName) }) {
       (root.cpu.path, root.memory.path) = (Files.parent(of: cpu.path), Files.parent(of: memory.path))
     }

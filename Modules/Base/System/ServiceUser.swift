@@ -1,15 +1,15 @@
-/// The user as whom servers run, where that is another one than ours.
+/// The operating system user that runs the database servers, if it differs from the user of this process.
 package struct ServiceUser: Hashable, Sendable {
   /// The name.
   package let name: String
-  /// Its number.
+  /// The user ID.
   package let user: uid_t
-  /// The number of its group.
+  /// The ID of the primary group.
   package let group: gid_t
 
   package init(name: String, user: uid_t, group: gid_t) { (self.name, self.user, self.group) = (name, user, group) }
 
-  /// The user of that name; nil where there is none.
+  /// The user of that name, or nil if there is none.
   package static func named(_ name: String) -> ServiceUser? {
     var record = passwd()
     var result: UnsafeMutablePointer<passwd>?

@@ -1,5 +1,4 @@
-/// What to do about a file that the system refuses to open, make or write, by its `errno`; nil where it says nothing of
-/// use.
+/// Returns the remedy for the `errno` of a failed file operation, or nil if none is known.
 package func systemAdvice(_ number: Int32) -> String? {
   switch number {
   case EACCES, EPERM: "grant read and write access to the user who runs this process"

@@ -5,9 +5,9 @@ package struct SystemError: SystemFailure, CustomStringConvertible {
   package let kind: Kind
   /// The path or the program.
   package let subject: String
-  /// What happened, for people.
+  /// A human-readable description of the cause.
   package let detail: String
-  /// The system's `errno`; 0 where it gave none.
+  /// The system's `errno`, or 0 if it gave none.
   package let number: Int32
 
   package init(_ kind: Kind, _ subject: String, _ detail: String, number: Int32 = 0) {
@@ -17,7 +17,7 @@ package struct SystemError: SystemFailure, CustomStringConvertible {
   package var description: String { "\(subject): \(detail)" }
 }
 
-/// An error of another module that can stand for a failure of the system, so that its `throws` stay typed.
+/// An error type that can represent a `SystemError`, so that other modules can keep their typed throws.
 package protocol SystemFailure: Error {
   init(_ error: SystemError)
 }

@@ -1,6 +1,6 @@
-/// What this machine has.
+/// Reports the processors, memory and load of this machine.
 package enum SystemInfo {
-  /// Processors that run now; 1 where that cannot be found out.
+  /// The number of online processors, or 1 if it is unknown.
   package static let processors = max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
   /// The path of the program that this process runs.
   package static var executable: String { Files.target(of: "/proc/self/exe") ?? CommandLine.arguments[0] }
@@ -16,8 +16,7 @@ package enum SystemInfo {
   }()
   /// The processors that this process and its children may use: the machine's, or the limit of their container.
   package static let usableProcessors = min(Double(processors), ControlGroup.own.processorLimit ?? .infinity)
-  /// Ticks for which the processors had nothing to do, and all their ticks, since the machine began; nil where the
-  /// system does not tell.
+  /// Returns the idle and total CPU ticks since boot, or nil if the system does not report them.
   package static func processorTicks() -> (idle: UInt64, all: UInt64)? {
     // proc(5): "cpu  user nice system idle iowait irq softirq steal …"
     guard let line = Files.text(of: "/proc/stat", bytesMax: 1)?.prefix(while: { $0 != "\n" }) else { return nil }
@@ -36,7 +35,7 @@ package enum SystemInfo {
     let line = Files.text(of: "/proc/meminfo")?.split(separator: "\n").first { $0.hasPrefix("MemAvailable:") }
     return line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
   }
-  /// Threads that run or wait for a processor, for each processor; 1 where the system does not tell.
+  /// Returns the number of runnable threads per processor, or 1 if that is lower or unknown.
   package static func crowding() -> Double {
     let file = open("/proc/loadavg", O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { return 1 }
@@ -45,7 +44,7 @@ package enum SystemInfo {
     let count = read(file, &bytes, bytes.count)
     return crowding(String(decoding: bytes.prefix(max(0, count)), as: UTF8.self), processors: processors)
   }
-  /// The same from what `/proc/loadavg` says: three averages, how many of all threads run or could, and a process.
+  /// Computes `crowding()` from the text of `/proc/loadavg`, whose fourth field is `RUNNABLE/TOTAL`.
   package static func crowding(_ load: String, processors: Int) -> Double {
     let fields = load.split(separator: " ")
     guard fields.count > 3, let running = Double(fields[3].prefix { $0 != "/" }) else { return 1 }

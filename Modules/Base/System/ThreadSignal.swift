@@ -1,9 +1,9 @@
 // CBorealisSystem declares `timespec`, too, and the compiler may take it from there.
 import CBorealisSystem
 
-/// Wakes one thread that has nothing to do: a flag, a mutex and a condition.
+/// An auto-reset event that wakes one waiting thread.
 ///
-/// A signal given while nobody waits is kept, so that a wake-up is never lost; several are kept as one.
+/// The signal stays raised until a thread waits, so a wake-up is never lost. Repeated signals count as one.
 package final class ThreadSignal: @unchecked Sendable {
   // @unchecked: `raised` is only touched under `mutex`; both live as long as the object.
   private let mutex: UnsafeMutablePointer<pthread_mutex_t>
@@ -32,7 +32,7 @@ package final class ThreadSignal: @unchecked Sendable {
     mutex.deallocate()
   }
 
-  /// Lets the waiting thread go on, or the next one that waits.
+  /// Wakes the waiting thread, or the next one that waits.
   package func raise() {
     pthread_mutex_lock(mutex)
     let wasRaised = raised
@@ -41,7 +41,7 @@ package final class ThreadSignal: @unchecked Sendable {
     if !wasRaised { pthread_cond_signal(condition) }
   }
 
-  /// Blocks until raised, then lowers.
+  /// Blocks until the signal is raised, and resets it.
   package func wait() {
     pthread_mutex_lock(mutex)
     while !raised { pthread_cond_wait(condition, mutex) }
@@ -49,13 +49,13 @@ package final class ThreadSignal: @unchecked Sendable {
     pthread_mutex_unlock(mutex)
   }
 
-  /// Blocks until raised or until `milliseconds` have passed, then lowers; whether it was raised.
+  /// Blocks until the signal is raised or the timeout expires, resets it, and returns whether it was raised.
   @discardableResult
   package func wait(milliseconds: UInt64) -> Bool {
     wait(untilMonotonic: SystemClock.monotonic(after: milliseconds))
   }
 
-  /// Blocks until raised or until the monotonic clock shows `end`, then lowers; whether it was raised.
+  /// Blocks until the signal is raised or the monotonic time `end`, resets it, and returns whether it was raised.
   @discardableResult
   package func wait(untilMonotonic end: UInt64) -> Bool {
     var nanoseconds = end

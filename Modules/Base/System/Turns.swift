@@ -1,9 +1,9 @@
-/// Lets tasks use something one after another, in the order in which they have asked.
+/// An asynchronous mutex that tasks acquire in FIFO order.
 package final class Turns: Sendable {
   private let state = Guarded((isBusy: false, queue: [CheckedContinuation<Void, Never>]()))
 
   package init() {}
-  /// Whether a task has the turn.
+  /// Whether a task holds the mutex.
   package var isBusy: Bool { state.withLock { $0.isBusy } }
 
   package func run<T, Failure>(_ body: () async throws(Failure) -> T) async throws(Failure) -> T {

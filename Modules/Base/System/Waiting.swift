@@ -5,16 +5,16 @@ package func onThread<T: Sendable>(_ body: @escaping @Sendable () -> T) async ->
   await withCheckedContinuation { continuation in _ = WorkerThread { continuation.resume(returning: body()) } }
 }
 
-/// The same for a `body` that throws.
+/// Runs `body`, which may block or throw, on a new thread.
 package func onThread<T: Sendable, Failure>(throwing body: @escaping @Sendable () throws(Failure) -> T)
   async throws(Failure) -> T
 {
   try await onThread { Result(catching: body) }.get()
 }
 
-/// Runs `body` as a task, and blocks this thread until it is over.
+/// Runs `body` as a task, and blocks until it has finished.
 ///
-/// The thread must be none of Swift's pool.
+/// It must not be called on Swift's cooperative pool.
 package func blocking<T: Sendable, Failure>(on body: @escaping @Sendable () async throws(Failure) -> T) throws(Failure)
   -> T
 {
@@ -31,7 +31,7 @@ package func blocking<T: Sendable, Failure>(on body: @escaping @Sendable () asyn
   }
 }
 
-/// What `body` gives, or nil when it takes longer; it is not waited for then.
+/// Returns the result of `body`, or nil after the timeout, in which case `body` keeps running.
 package func withTimeLimit<T: Sendable>(
   milliseconds: UInt64, _ body: @escaping @Sendable () async -> T
 ) async -> T? {
@@ -48,7 +48,7 @@ package func withTimeLimit<T: Sendable>(
   }
 }
 
-/// A continuation that the first of two resumes.
+/// Resumes a continuation on the first call, and ignores later calls.
 private final class Once<T: Sendable>: Sendable {
   private let continuation: Mutex<CheckedContinuation<T?, Never>?>
   init(_ continuation: CheckedContinuation<T?, Never>) { self.continuation = Mutex(continuation) }

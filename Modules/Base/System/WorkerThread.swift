@@ -1,9 +1,9 @@
 import CBorealisSystem
 
-/// A thread of our own, for what may block: never Swift's cooperative pool.
+/// A dedicated thread for blocking work, which must not run on Swift's cooperative pool.
 package final class WorkerThread: @unchecked Sendable {
-  // @unchecked: `handle` is written once in `init`, before anybody else has the object; `join` is called once at most,
-  // and nobody calls it while `deinit` runs.
+  // @unchecked: `handle` is written only in `init`, before the object is shared. `join` is called at most once, and
+  // never during `deinit`.
   #if canImport(Darwin)
     private var handle: pthread_t?
   #else
@@ -20,7 +20,7 @@ package final class WorkerThread: @unchecked Sendable {
     }
     func begin() {
       borealis_name_thread(name)
-      // Who starts it may be kept on one processor for a while, which a thread takes over.
+      // A thread inherits the CPU affinity of its creator, which may be pinned temporarily.
       _ = borealis_set_processor(0, -1)
       run()
     }
@@ -46,21 +46,19 @@ package final class WorkerThread: @unchecked Sendable {
     precondition(code == 0, "could not create a thread: \(String(cString: strerror(code)))")
   }
 
-  /// Has the calling thread never interrupt the one that wakes it.
+  /// Prevents the calling thread from preempting the thread that wakes it, on Linux only.
   ///
-  /// For threads that flush: six of them are woken for each batch, and where the first ones took the processor from the
-  /// sender, the last nodes had their wake-up late (measured on two cores: the sender was done after 44 instead of 90
-  /// us, one client's commit took 1.14-1.34 instead of 1.29-1.43 times the limit). Linux only; elsewhere nothing
-  /// happens.
+  /// Each batch wakes six flush threads. If the first ones preempt the sender, the others are woken late. On two cores,
+  /// this setting reduces the sender's time from 90 to 44 us, and a single client's commit latency from 1.29-1.43 to
+  /// 1.14-1.34 times its lower bound.
   package static func letOthersFinish() {
     // A failure costs speed only.
     _ = borealis_schedule_as_batch()
   }
 
-  /// A thread that nobody waits for gives its stack back by itself when it ends.
+  /// Detaches a thread that was not joined, so that its stack is freed when it exits.
   ///
-  /// Without this each one left 8 MiB of addresses behind, and some 100 KiB of memory: after 20 minutes with a thread
-  /// for each health check no new one could be made (found by `borealis soak`).
+  /// Otherwise each thread would leak 8 MiB of address space and about 100 KiB of memory, until none can be created.
   deinit {
     if isJoined { return }
     #if canImport(Darwin)
@@ -70,7 +68,7 @@ package final class WorkerThread: @unchecked Sendable {
     #endif
   }
 
-  /// Waits until the body has returned; once at most.
+  /// Waits until the body has returned; call it at most once.
   package func join() {
     isJoined = true
     #if canImport(Darwin)
