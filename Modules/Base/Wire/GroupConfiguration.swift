@@ -18,7 +18,7 @@ public struct SegmentMember: Hashable, Sendable {
   public var zone: ZoneID
   /// Whether it keeps pages.
   public var kind: SegmentKind
-  /// Makes a member.
+  /// Creates a member.
   public init(node: NodeID, zone: ZoneID, kind: SegmentKind = .full) {
     self.node = node
     self.zone = zone
@@ -30,7 +30,7 @@ public struct SegmentMember: Hashable, Sendable {
 public struct MemberSet: OptionSet, Hashable, Sendable, CustomStringConvertible {
   /// Bit `i` is member `i`.
   public var rawValue: UInt16
-  /// Makes a set from its bits.
+  /// Creates a set from its bits.
   @inlinable public init(rawValue: UInt16) { self.rawValue = rawValue }
   /// The set of one member.
   @inlinable public init(member: Int) { rawValue = 1 << UInt16(member) }
@@ -47,13 +47,13 @@ public struct MemberSet: OptionSet, Hashable, Sendable, CustomStringConvertible 
   }
 }
 
-/// "At least `count` of `members`".
+/// A condition that requires at least `count` of `members`.
 public struct Threshold: Hashable, Sendable, CustomStringConvertible {
   /// How many are needed; at least 1.
   public var count: Int
-  /// Out of whom.
+  /// The members that count toward the threshold.
   public var members: MemberSet
-  /// Makes a threshold.
+  /// Creates a threshold.
   @inlinable public init(_ count: Int, of members: MemberSet) {
     self.count = count
     self.members = members
@@ -70,11 +70,11 @@ public struct Threshold: Hashable, Sendable, CustomStringConvertible {
 /// conjunctions (one clause, in it every threshold). With full and tail segments: write `[[4/6 any, 3/3 full]]`,
 /// read `[[3/6 any, 1/3 full]]`.
 public struct QuorumRule: Hashable, Sendable, CustomStringConvertible {
-  /// All of these clauses must hold, each by at least one of its thresholds.
+  /// The clauses of a write quorum, which must meet at least one threshold of every clause.
   public var write: [[Threshold]]
-  /// One of these clauses must hold, by every one of its thresholds.
+  /// The clauses of a read quorum, which must meet every threshold of at least one clause.
   public var read: [[Threshold]]
-  /// Makes a rule.
+  /// Creates a rule.
   public init(write: [[Threshold]], read: [[Threshold]]) {
     self.write = write
     self.read = read
@@ -97,7 +97,7 @@ public struct QuorumRule: Hashable, Sendable, CustomStringConvertible {
     }
     return false
   }
-  /// For people: `W (4/ABCDEF) R (3/ABCDEF)`.
+  /// A text such as `W (4/ABCDEF) R (3/ABCDEF)`.
   public var description: String {
     let w = write.map { "(" + $0.map(\.description).joined(separator: " or ") + ")" }.joined(separator: " and ")
     let r = read.map { "(" + $0.map(\.description).joined(separator: " and ") + ")" }.joined(separator: " or ")
@@ -118,8 +118,7 @@ public struct GroupConfiguration: Hashable, Sendable {
   public var group: ProtectionGroupID
   /// The membership epoch.
   public var epoch: MembershipEpoch
-  /// The volume epoch of the writer that proposed it: of two configurations that with the higher one supersedes the
-  /// other.
+  /// The volume epoch of the proposing writer; a configuration with a higher one supersedes this one.
   public var proposedBy: VolumeEpoch
   /// Members, old and new; a member's index is its bit in a `MemberSet`.
   public var members: [SegmentMember]
@@ -127,9 +126,9 @@ public struct GroupConfiguration: Hashable, Sendable {
   public var rule: QuorumRule
   /// The rule to come, in a transition.
   public var pending: QuorumRule?
-  /// The least that each new member must hold before the handover.
+  /// The LSN that each new member must reach before the handover.
   ///
-  /// It is PGCL when the transition began, the tail of the group after an opening, and `.max` in a handover.
+  /// It is the PGCL at the start of the transition, the group's tail after a recovery, and `.max` during a handover.
   public var hydrationTarget: LSN
   /// The geometry epoch: how many groups the volume has.
   ///
@@ -137,7 +136,7 @@ public struct GroupConfiguration: Hashable, Sendable {
   /// may hold records.
   public var geometry: UInt32
 
-  /// Makes a configuration.
+  /// Creates a configuration.
   public init(
     group: ProtectionGroupID, epoch: MembershipEpoch, proposedBy: VolumeEpoch, members: [SegmentMember],
     rule: QuorumRule, pending: QuorumRule? = nil, hydrationTarget: LSN = .zero, geometry: UInt32 = 0
@@ -163,12 +162,12 @@ public struct GroupConfiguration: Hashable, Sendable {
   }
   /// Whether `set` is a read quorum now: of the rule in force only.
   public func isReadQuorum(_ set: MemberSet) -> Bool { rule.isReadQuorum(set) }
-  /// Whether this one supersedes `other`: higher proposing volume epoch, then higher membership epoch.
+  /// Returns whether this configuration supersedes `other`, comparing `proposedBy` first and then `epoch`.
   ///
-  /// The volume epoch is the ballot, and comes first: an opener finds whatever an earlier writer has decided and goes
-  /// on from there, so what a later writer proposes contains it. What an earlier one proposed besides, under however
-  /// high a membership epoch, is not decided and never will be. By membership epoch first, such a straggler on one node
-  /// that was cut off would take back what a later writer has decided since under a lower number.
+  /// The volume epoch acts as the ballot number. Recovery finds every configuration that an earlier writer committed,
+  /// so a later writer's proposals build on them. The earlier writer's other proposals can never be committed, however
+  /// high their membership epochs are. If membership epochs were compared first, such a proposal on a partitioned node
+  /// could undo a configuration that a later writer has committed with a lower number.
   public func supersedes(_ other: GroupConfiguration) -> Bool {
     proposedBy == other.proposedBy ? epoch > other.epoch : proposedBy > other.proposedBy
   }

@@ -6,7 +6,7 @@ public struct LSNRange: Hashable, Sendable, CustomStringConvertible {
   public var after: LSN
   /// Inclusive upper bound.
   public var through: LSN
-  /// Makes a range; `after` must not be above `through`.
+  /// Creates a range; `after` must not be above `through`.
   public init(after: LSN, through: LSN) {
     self.after = after
     self.through = through
@@ -26,7 +26,7 @@ public struct TruncationList: Hashable, Sendable {
   public var epoch: VolumeEpoch
   /// Ascending, not overlapping.
   public var ranges: [LSNRange]
-  /// Makes a list.
+  /// Creates a list.
   public init(epoch: VolumeEpoch = .zero, ranges: [LSNRange] = []) {
     self.epoch = epoch
     self.ranges = ranges
@@ -45,9 +45,9 @@ public struct TruncationList: Hashable, Sendable {
 /// A record is visible when its LSN lies in an interval. The version visible at each pin, and every version at or
 /// above `floor`, must be kept. `epoch` orders replacements as for `TruncationList`.
 public struct Retention: Hashable, Sendable {
-  /// Orders replacements: a higher one replaces a lower one whole.
+  /// The volume epoch; a retention with a higher one replaces this one completely.
   public var epoch: VolumeEpoch
-  /// Second order within an epoch.
+  /// The number that orders retentions within an epoch.
   public var sequence: UInt32
   /// Visible intervals, ascending, not overlapping; `[(0, max]]` when nothing was ever rewound.
   public var visible: [LSNRange]
@@ -56,7 +56,7 @@ public struct Retention: Hashable, Sendable {
   /// Lowest LSN to which a rewind may go; `.max` when backtrack is off.
   public var floor: LSN
 
-  /// Makes a retention; by default everything is visible and nothing is pinned.
+  /// Creates a retention; by default everything is visible and nothing is pinned.
   public init(
     epoch: VolumeEpoch = .zero, sequence: UInt32 = 0,
     visible: [LSNRange] = [LSNRange(after: .zero, through: .max)], pins: [LSN] = [], floor: LSN = .max

@@ -1,7 +1,7 @@
 package import BorealisCore
 
-// The writer encodes its records straight into the bytes of an `append` message, and learns the other fields only when
-// it sends them. These functions know where the fields stand, so that nobody decodes or copies a batch.
+// The writer encodes records directly into an `append` message, and knows the other fields only when it sends it. These
+// functions access the fields in place, so that the batch need not be decoded or copied.
 extension Message {
   private static let appendKind: UInt8 = 1
   private static let streamKind: UInt8 = 28
@@ -28,7 +28,7 @@ extension Message {
     bytes.storeInteger(minReadPoint.value, at: minReadPointOffset)
     reseal(&bytes, epoch: epoch)
   }
-  /// Gives a message another membership epoch, and seals it anew.
+  /// Changes the membership epoch of a message, and updates its length and checksum.
   package static func reseal(_ bytes: inout [UInt8], epoch: MembershipEpoch) {
     bytes.storeInteger(epoch.value, at: membershipEpochOffset)
     seal(&bytes)

@@ -5,7 +5,7 @@ public import BorealisCore
 
 private let magic: UInt32 = 0x314C_5242
 private let version: UInt8 = 1
-/// Of an envelope that names an opening.
+/// The version of an envelope that has an `OpeningID`.
 private let versionWithOpening: UInt8 = 2
 
 extension Message {
@@ -49,9 +49,9 @@ extension Message {
     }
   }
 
-  /// Whether these bytes are a `readPage`, without a look at the rest.
+  /// Returns whether the kind byte is that of `readPage`, without validating the message.
   package static func isRead(_ bytes: [UInt8]) -> Bool { bytes.count > 5 && bytes[5] == 5 }
-  /// Whether these bytes are a `readPage` or a `readPages`, without a look at the rest.
+  /// Returns whether the kind byte is that of `readPage` or `readPages`, without validating the message.
   package static func asksForPages(_ bytes: [UInt8]) -> Bool { isRead(bytes) || bytes.count > 5 && bytes[5] == 33 }
 
   /// The whole message as bytes.
@@ -87,7 +87,7 @@ extension Message {
     b.storeInteger(sum, at: 12)
   }
 
-  /// Of everything but the checksum itself: the kind too, since several kinds have bodies of one shape.
+  /// Computes the checksum of all other bytes, including the kind, because several kinds share a body layout.
   private static func checksum(_ bytes: UnsafeRawBufferPointer) -> UInt32 {
     let start = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: bytes[..<12]))
     return CRC32C.checksum(UnsafeRawBufferPointer(rebasing: bytes[16...]), seed: start)

@@ -1,6 +1,6 @@
 public import BorealisCore
 
-/// The envelope of every message: who speaks, about which volume and group, at which epochs.
+/// The envelope of every message, which identifies the sender, the volume, the protection group and their epochs.
 public struct MessageHeader: Hashable, Sendable {
   /// Bytes before the body.
   public static let encodedSize = 48
@@ -16,9 +16,9 @@ public struct MessageHeader: Hashable, Sendable {
   public var group: ProtectionGroupID
   /// The sender's membership epoch of the group (0 where it knows none).
   public var membershipEpoch: MembershipEpoch
-  /// The opening to which the volume epoch belongs, as the sender knows it.
+  /// The ID of the recovery that owns the volume epoch, as known to the sender.
   public var opening: OpeningID
-  /// Makes an envelope.
+  /// Creates an envelope.
   public init(
     volume: VolumeID, sender: PeerID, volumeEpoch: VolumeEpoch,
     group: ProtectionGroupID = ProtectionGroupID(0), membershipEpoch: MembershipEpoch = .zero,
@@ -33,13 +33,13 @@ public struct MessageHeader: Hashable, Sendable {
   }
 }
 
-/// Encoded records one after the other, inside a message's bytes: shared, never copied.
+/// Consecutive encoded records, which share the buffer of their message without copying it.
 public struct RecordBatch: Sendable, Hashable {
   /// The bytes of the whole message.
   public var bytes: [UInt8]
-  /// Where the records stand in them.
+  /// The range of the records in `bytes`.
   public var range: Range<Int>
-  /// Makes a batch over part of `bytes`.
+  /// Creates a batch over part of `bytes`.
   public init(bytes: [UInt8], range: Range<Int>) {
     precondition(range.lowerBound >= 0 && range.upperBound <= bytes.count)
     self.bytes = bytes
@@ -83,7 +83,7 @@ extension Array where Element == UInt8 {
   }
 }
 
-/// What a segment knows of one record besides its contents: enough to walk the volume chain at recovery.
+/// The back-links of a record, with which recovery follows the volume's log without reading payloads.
 public struct RecordLink: Hashable, Sendable {
   /// The record.
   public var lsn: LSN
@@ -93,7 +93,7 @@ public struct RecordLink: Hashable, Sendable {
   public var previousInGroup: LSN
   /// Whether it is a consistency point.
   public var isConsistencyPoint: Bool
-  /// Makes a link.
+  /// Creates a link.
   public init(lsn: LSN, previousInVolume: LSN, previousInGroup: LSN, isConsistencyPoint: Bool) {
     self.lsn = lsn
     self.previousInVolume = previousInVolume
@@ -102,15 +102,15 @@ public struct RecordLink: Hashable, Sendable {
   }
 }
 
-/// Where a segment stands.
+/// The progress and health of a segment.
 public struct SegmentStatus: Hashable, Sendable {
   /// Segment complete LSN: durable and without gap up to and including here.
   public var scl: LSN
-  /// Records at or below are in pages (full) or dropped (tail); the log below may be gone.
+  /// The LSN up to which the log may have been discarded, which a full segment does after coalescing it.
   public var gcPoint: LSN
-  /// Highest VDL heard of.
+  /// The highest VDL that the segment has received.
   public var knownVDL: LSN
-  /// Highest PGMRPL heard of.
+  /// The highest PGMRPL that the segment has received.
   public var minReadPoint: LSN
   /// Epoch of the truncation list held.
   public var truncationEpoch: VolumeEpoch
@@ -118,7 +118,7 @@ public struct SegmentStatus: Hashable, Sendable {
   public var usedBytes: UInt64
   /// Whether damage is known and not yet repaired.
   public var isDamaged: Bool
-  /// Makes a status.
+  /// Creates a status.
   public init(
     scl: LSN, gcPoint: LSN, knownVDL: LSN, minReadPoint: LSN, truncationEpoch: VolumeEpoch, usedBytes: UInt64 = 0,
     isDamaged: Bool = false
@@ -133,7 +133,7 @@ public struct SegmentStatus: Hashable, Sendable {
   }
 }
 
-/// One page on its way to a new segment.
+/// A page image that is copied to a new segment.
 public struct PageVersion: Hashable, Sendable {
   /// The page.
   public var page: PageID
@@ -141,7 +141,7 @@ public struct PageVersion: Hashable, Sendable {
   public var lsn: LSN
   /// The image, trailing zeros left out.
   public var image: [UInt8]
-  /// Makes a version.
+  /// Creates a version.
   public init(page: PageID, lsn: LSN, image: [UInt8]) {
     self.page = page
     self.lsn = lsn
@@ -155,7 +155,7 @@ public struct GroupTail: Hashable, Sendable {
   public var group: ProtectionGroupID
   /// `tail(g, P)`.
   public var lsn: LSN
-  /// Makes a tail.
+  /// Creates a tail.
   public init(group: ProtectionGroupID, lsn: LSN) {
     self.group = group
     self.lsn = lsn
@@ -188,18 +188,18 @@ public enum RejectReason: UInt8, Hashable, Sendable {
   case belowGCPoint = 11
 }
 
-/// Everything that compute and storage, and storage nodes among themselves, say to each other.
+/// A message of the volume protocol, which instances and storage nodes exchange.
 ///
-/// Byte tables are in `Documentation/Internals/Formats.md`. Every message is idempotent and may be lost, delayed,
-/// reordered and repeated.
+/// `Documentation/Internals/Formats.md` has the byte layouts. Every message is idempotent, and may be lost, delayed,
+/// reordered or duplicated.
 public enum Message: Hashable, Sendable {
   // MARK: Writer to node
 
-  /// Records of one group. The same bytes go to all members. `vdl` and `minReadPoint` ride along.
+  /// Carries records of one group with the current VDL and PGMRPL; all members receive the same bytes.
   case append(vdl: LSN, minReadPoint: LSN, RecordBatch)
-  /// Node to writer: SCL is durable here. Sent after each flush that advanced it, and in answer to a repeat.
+  /// Reports the durable SCL to the writer, after each flush that advances it and in reply to a duplicate.
   case appendAck(scl: LSN)
-  /// Node to anybody: refused. `configuration` is the node's current one where the membership epoch was stale.
+  /// Rejects a request, and includes the node's configuration if the membership epoch was stale.
   case reject(request: UInt64, reason: RejectReason, configuration: GroupConfiguration?)
   /// Heartbeat with no records: `vdl` and PGMRPL advance. Answered by `appendAck`.
   case advance(vdl: LSN, minReadPoint: LSN)
@@ -210,86 +210,90 @@ public enum Message: Hashable, Sendable {
   case readPage(request: UInt64, page: PageID, readPoint: LSN, requiredSCL: LSN)
   /// Node to instance. `lsn` is `.zero` and the image empty where the page does not exist at that read point.
   case pageImage(request: UInt64, lsn: LSN, image: [UInt8])
-  /// Instance to node: as `readPage`, of `count` pages of one extent from `page` on. Answered by `pageRun`.
+  /// Requests `count` consecutive pages of one extent like `readPage`; the reply is `pageRun`.
   case readPages(request: UInt64, page: PageID, count: UInt32, readPoint: LSN, requiredSCL: LSN)
-  /// Node to instance: the first of the pages asked for, at least one, perhaps not all.
+  /// Returns a prefix of the requested pages, which has at least one page.
   case pageRun(request: UInt64, PageRun)
 
   // MARK: Recovery
 
-  /// Opener to node: persist the header's volume epoch, refuse lower ones, and say what you hold of the group.
+  /// Asks a node to persist the header's volume epoch, to reject lower ones, and to report its state of the group.
   case prepare
-  /// Node to opener. `links` are all records above `status.knownVDL`, in LSN order, voided ones left out.
+  /// Replies to `prepare`; `links` lists all records above `status.knownVDL` that are not void, in LSN order.
   case prepared(SegmentStatus, TruncationList, Retention, GroupConfiguration, links: [RecordLink])
-  /// Opener to node: replace the truncation list; clip SCL. `tail` is `tail(g, VDL')`.
+  /// Asks a node to replace its truncation list and clip its SCL; `tail` is the group's tail at the recovered VDL.
   case truncate(TruncationList, vdl: LSN, tail: LSN)
-  /// Node to opener: the list is durable.
+  /// Confirms that the truncation list is durable.
   case truncated(SegmentStatus)
-  /// Opener to node: bring SCL to `target` by pulling from `source` now.
+  /// Asks a node to pull records from `source` immediately, until its SCL reaches `target`.
   case catchUp(target: LSN, source: NodeID)
-  /// Anybody to node: say your status of the group.
+  /// Requests the status of a node's segment of the group.
   case statusRequest
   /// Node's answer to `statusRequest` and, when done, to `catchUp`.
   case status(SegmentStatus)
-  /// Anybody to node: which groups do you hold?
+  /// Requests the configurations of all groups on a node.
   case inventoryRequest
   /// Node's answer: its highest volume epoch is in the header.
   case inventory([GroupConfiguration])
 
   // MARK: Membership
 
-  /// Writer to node: adopt this configuration if it supersedes yours. Creates the segment where the node has none.
+  /// Asks a node to adopt a configuration if that supersedes its own, and to create the segment if it is missing.
   case configure(GroupConfiguration)
-  /// Node to writer: this configuration (or a superseding one, named here) is durable here.
+  /// Reports the node's durable configuration, which is the requested one or supersedes it.
   case configured(GroupConfiguration)
-  /// Writer to node: adopt this retention (visible intervals, pins, floor) if it supersedes yours.
+  /// Asks a node to adopt a retention (visible intervals, pins and floor) if that supersedes its own.
   case retain(Retention)
   /// Node to writer: a retention at least as new is durable here.
   case retained(Retention)
 
   // MARK: Node to node
 
-  /// Gossip: my status of the group, my configuration of it, and the truncation list and the retention that I know.
+  /// Carries the sender's status, truncation list, configuration and retention for the group.
   case gossip(SegmentStatus, TruncationList, configuration: GroupConfiguration, retention: Retention)
-  /// Send me the records of the group in `(after, through]`, at most `limit` bytes.
+  /// Requests at most `limit` bytes of the group's records in `(after, through]`.
   case pull(after: LSN, through: LSN, limit: UInt32)
-  /// Records from a peer, in LSN order. `vdl` is the highest VDL that the peer heard of.
+  /// Returns records in LSN order, with the highest VDL that the sender knows.
   case records(vdl: LSN, RecordBatch)
-  /// Send me pages after `cursor` (nil to begin). `baseline` is the baseline of this copy, `.zero` to begin.
+  /// Requests the pages after `cursor` for the copy with the LSN `baseline`; the first request has nil and `.zero`.
   ///
-  /// `limit` 0 asks for the baseline alone: a tail segment keeps no pages.
+  /// A `limit` of 0 requests only the baseline LSN, for a tail segment, which stores no pages.
   case pullBaseline(cursor: PageID?, baseline: LSN, limit: UInt32)
-  /// Pages of a baseline: all changes at or below `baseline` are in them.
+  /// Returns pages that contain all changes at or below `baseline`.
   ///
-  /// They are all that there are above `after`, the cursor of the request, up to `next`: an answer that was held up may
-  /// arrive when another part is waited for. `next` is nil at the end, and `.unlisted` where no pages were asked for:
-  /// who has become a full segment meanwhile must not take that for a baseline without pages.
+  /// The reply has every page above `after` up to `next`. `after` repeats the request's cursor, so that a delayed reply
+  /// can be recognized. `next` is nil at the end. It is `.unlisted` if no pages were requested, so that a receiver that
+  /// has since become a full segment does not mistake the reply for an empty group.
   case baseline(baseline: LSN, after: PageID?, pages: [PageVersion], next: PageID?)
-  /// Send me this page at `readPoint`: mine is damaged. Answered by `pageImage`.
+  /// Requests a page at `readPoint` to repair a damaged copy; the reply is `pageImage`.
   case fetchPage(request: UInt64, page: PageID, readPoint: LSN)
 
   // MARK: Writer and reader instances
 
-  /// Reader to writer: send me your stream.
+  /// Subscribes a reader to the writer's stream.
   case attach
-  /// Writer to reader: the stream begins above `vdl`; read points from `lowest` on are held for you as long as you
-  /// report; groups and tails as of `vdl`.
+  /// Confirms that the stream starts above `vdl`, with the groups and their tails at that LSN.
+  ///
+  /// The writer retains the read points from `lowest` on for as long as the reader keeps reporting.
   case attached(vdl: LSN, lowest: LSN, tails: [GroupTail], configurations: [GroupConfiguration])
   /// Writer to reader: records of one or more groups in LSN order, as they are sent to storage, and the VDL.
   case stream(vdl: LSN, RecordBatch)
   /// Writer to reader: VDL has advanced.
   case vdlAdvanced(vdl: LSN)
-  /// Reader to writer: my lowest outstanding read point, and how far I have applied. With `applied` 0 it is a
-  /// read point that has expired and is still in use; that holds nothing back.
+  /// Reports a reader's lowest open read point and its applied LSN to the writer.
+  ///
+  /// If `applied` is 0, the read point has expired but is still in use, and it does not hold back the PGMRPL.
   case readPoint(lowest: LSN, applied: LSN)
-  /// Writer to reader: your registration expired or your stream is gone; attach again. Reader to writer: I end, hold
-  /// nothing back for me.
+  /// Ends a reader's subscription.
+  ///
+  /// From the writer, it means that the registration has expired or the stream is lost, so the reader must attach
+  /// again. From a reader, it means that the reader is stopping and its read points can be released.
   case detached
   /// Writer to reader: these configurations are new.
   case configurations([GroupConfiguration])
 }
 
 extension PageID {
-  /// In an answer to a request for a baseline without pages.
+  /// The cursor in the reply to a `pullBaseline` that requested no pages.
   public static let unlisted = PageID(object: ObjectID(.max), index: .max)
 }

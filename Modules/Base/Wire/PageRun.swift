@@ -1,19 +1,19 @@
 public import BorealisCore
 
-/// Versions of pages that lie one behind the other, inside a message's bytes: shared, never copied.
+/// Versions of consecutive pages, which share the buffer of their message without copying it.
 ///
-/// Each is its LSN, the number of its bytes (trailing zeros left out) and those; `.zero` and none where the page does
-/// not exist.
+/// Each is encoded as `u64 LSN | u32 length | image`, without the image's trailing zeros. A page that does not exist
+/// has the LSN `.zero` and an empty image.
 public struct PageRun: Sendable {
   /// Bytes of a version besides its image.
   public static let overhead = 12
   /// The bytes of the whole message.
   public let bytes: [UInt8]
-  /// Where the versions stand in them.
+  /// The range of the versions in `bytes`.
   public let range: Range<Int>
   /// How many pages there are.
   public let count: Int
-  /// Makes a run of versions: of consecutive pages, from the first one on.
+  /// Creates a run of versions: of consecutive pages, from the first one on.
   public init(_ pages: [(lsn: LSN, image: [UInt8])]) {
     var bytes: [UInt8] = []
     for page in pages { page.image.withUnsafeBytes { PageRun.append(page.lsn, $0, to: &bytes) } }
@@ -55,7 +55,7 @@ public struct PageRun: Sendable {
 }
 
 extension PageRun: Hashable {
-  /// Whether the versions are the same, whatever message they stand in.
+  /// Returns whether the versions are equal, regardless of the messages that contain them.
   public static func == (a: PageRun, b: PageRun) -> Bool {
     a.count == b.count && a.bytes[a.range] == b.bytes[b.range]
   }

@@ -6,7 +6,7 @@ public enum RecordKind: UInt8, Sendable, Hashable {
   case delta = 1
   /// Replaces the whole page; missing trailing bytes are zero.
   case image = 2
-  /// Gives the page back: it reads as absent (all zero) until it is written again.
+  /// Frees the page, which then reads as absent (all zeros) until it is written again.
   case discard = 3
 }
 
@@ -25,8 +25,9 @@ public struct RecordHeader: Hashable, Sendable {
   public var previousInVolume: LSN
   /// LSN of the previous record of this protection group: the segment chain, which SCL follows.
   public var previousInGroup: LSN
-  /// LSN of the previous visible record of this page; `.zero` for the first, and where the writer did not have the page
-  /// in its cache (a blind write): a hint for people and tools, never followed for correctness.
+  /// The LSN of the previous visible record of this page, which is only a diagnostic hint.
+  ///
+  /// It is `.zero` for the first record, and for a blind write of a page that was not in the writer's cache.
   public var previousOfPage: LSN
   /// The page that changes.
   public var page: PageID
@@ -45,7 +46,7 @@ public struct RecordHeader: Hashable, Sendable {
   /// Whether the payload is a `CompressedImage`; the kind is `delta` then.
   package var isCompressed = false
 
-  /// Makes a header.
+  /// Creates a header.
   public init(
     lsn: LSN, previousInVolume: LSN, previousInGroup: LSN, previousOfPage: LSN, page: PageID,
     group: ProtectionGroupID, epoch: VolumeEpoch, kind: RecordKind, isConsistencyPoint: Bool,
