@@ -1,8 +1,8 @@
 import Synchronization
 
-/// Lets a number of calls be under way at once, and has the others wait in the order in which they came.
+/// Limits the number of concurrent calls, and queues the others in FIFO order.
 ///
-/// A sink takes any number of calls, but a process has only so many threads, files and connections.
+/// A sink must accept any number of calls, but the threads, files and connections of a process are limited.
 package final class ConcurrencyLimiter: Sendable {
   private struct State {
     var free: Int
@@ -13,7 +13,7 @@ package final class ConcurrencyLimiter: Sendable {
 
   package init(admitting count: Int) { state = Mutex(State(free: count)) }
 
-  /// Runs `body` when its turn has come; a task that is cancelled while it waits gets `.unavailable` instead.
+  /// Runs `body` once a slot is free, or throws `.unavailable` if the task is cancelled while it waits.
   package func pass<Value>(
     for name: String, _ body: () async throws(BackupSinkError) -> Value
   ) async throws(BackupSinkError) -> Value {

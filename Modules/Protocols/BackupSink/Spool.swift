@@ -1,9 +1,11 @@
 import Synchronization
 
-/// The queue of a `SpoolingBackupSink`, apart from it so that the task which forwards does not keep the sink alive.
+/// The persistent forwarding queue of a `SpoolingBackupSink`.
 ///
-/// Each object in `near` has a note there, whose name is its number in the queue and whose bytes are its name: that is
-/// how the order outlives the process. The note is written before the object, and deleted after it.
+/// It is a separate object so that the forwarding task does not keep the sink alive.
+///
+/// Each object in `near` has a marker object there, which preserves the order across restarts. The marker's name is the
+/// sequence number, and its content is the object's name. It is written before the object and deleted after it.
 final class Spool: Sendable {
   private static let notes = "zz.spool/"
   static func isNote(_ name: String) -> Bool { name.hasPrefix(notes) }
@@ -14,13 +16,13 @@ final class Spool: Sendable {
 
   private struct Entry: Equatable {
     let object: BackupObject
-    /// Its place in the order of writing; 0 for an object that was found without a note.
+    /// The sequence number of the write, or 0 for an object that was found without a marker.
     let number: UInt64
   }
   private struct State {
     var isLoaded = false
     var nextNumber: UInt64 = 1
-    /// What is to be forwarded, the oldest first.
+    /// The objects to forward, oldest first.
     var queue: [Entry] = []
     var entries: [String: Entry] = [:]
     var bytes: UInt64 = 0
@@ -52,7 +54,7 @@ final class Spool: Sendable {
   let far: any BackupSink
   private let state = Mutex(State())
   private let loading = ConcurrencyLimiter(admitting: 1)
-  // Who needs both takes the far lock first. A write takes only the near one, and so never waits for `far`.
+  // The far lock is acquired before the near lock. A write needs only the near lock, so it never waits for `far`.
   private let farLocks = NameLocks()
   private let nearLocks = NameLocks()
 
@@ -70,7 +72,7 @@ final class Spool: Sendable {
         state.nextNumber += 1
         return state.nextNumber - 1
       }
-      // A repeated write keeps the place of the first one.
+      // A repeated write keeps the queue position of the first one.
       guard let number else { return try await near.write(name, bytes) }
       let entry = Entry(object: BackupObject(name: name, size: bytes.count), number: number)
       do throws(BackupSinkError) {
@@ -78,7 +80,8 @@ final class Spool: Sendable {
         try await near.write(name, bytes)
         state.withLock { $0.add(entry) }
       } catch {
-        // The write may have taken effect. What can be read here has to reach `far`, too.
+        // The failed write may have taken effect, and any readable object must reach `far`. It is therefore queued
+        // unless it is known to be absent.
         if let found = try? await near.list(name, after: nil, limit: 1), found.first?.name != name {
           try? await near.delete(Self.note(number))
         } else {
@@ -97,15 +100,15 @@ final class Spool: Sendable {
     }
   }
 
-  /// The caller has the near lock of the name.
+  /// Deletes an object and its marker; the caller must hold the near lock of the name.
   private func removeFromNear(_ name: String) async throws(BackupSinkError) {
     try await near.delete(name)
     guard let entry = state.withLock({ $0.remove(name) }), entry.number > 0 else { return }
-    // A note that stays does no harm, and the next process removes it.
+    // A leftover marker is harmless, and the next process removes it.
     try? await near.delete(Self.note(entry.number))
   }
 
-  // MARK: What a former process left
+  // MARK: Loading the queue
 
   /// Fills the queue from `near`, once and before anything is changed there.
   private func load() async throws(BackupSinkError) {
@@ -121,7 +124,7 @@ final class Spool: Sendable {
       let objects = found.filter { !Self.isNote($0.name) }
       var unnumbered = Set(objects.map(\.name))
       var numbers: [String: UInt64] = [:]
-      // Of two notes for one name the later is right: the object of the earlier one was deleted.
+      // If a name has two markers, the later one is valid, because the object of the earlier one was deleted.
       for note in found.reversed() where Self.isNote(note.name) {
         let name = String(decoding: try await near.read(note.name, nil), as: UTF8.self)
         let number = Int64(note.name.dropFirst(Self.notes.count), radix: 16).flatMap { UInt64(exactly: $0) }
@@ -141,7 +144,7 @@ final class Spool: Sendable {
 
   // MARK: Forwarding
 
-  /// Starts the task that forwards, unless it runs; it ends when the queue is empty.
+  /// Starts the forwarding task unless it is running; the task exits when the queue is empty.
   func startForwarding() {
     state.withLock { state in
       guard state.forwarder == nil, !state.isStopped else { return }
@@ -149,7 +152,7 @@ final class Spool: Sendable {
     }
   }
 
-  /// Cancels the task for good, and gives it to whoever wants to wait for its end.
+  /// Cancels forwarding permanently, and returns the task so that the caller can wait for it.
   func stopForwarding() -> Task<Void, Never>? {
     let task = state.withLock { state in
       state.isStopped = true
@@ -177,7 +180,7 @@ final class Spool: Sendable {
     }
   }
 
-  /// Forwards in the caller's task, which does not want to sit out the long pauses of the other one.
+  /// Forwards all earlier writes in the caller's task, which avoids the long backoff of the background task.
   func drain() async throws(BackupSinkError) {
     try await load()
     let end = state.withLock { $0.nextNumber }
@@ -202,7 +205,7 @@ final class Spool: Sendable {
     while try await forwardOldest(below: end) {}
   }
 
-  /// Forwards the oldest object, where its number is below `end`; false where there is none.
+  /// Forwards the oldest object if its sequence number is below `end`, and returns whether there was one.
   private func forwardOldest(below end: UInt64) async throws(BackupSinkError) -> Bool {
     do throws(BackupSinkError) {
       try await load()
@@ -216,21 +219,23 @@ final class Spool: Sendable {
     }
   }
 
-  /// The caller has the far lock of the name, so no delete comes between the read and the write.
+  /// Moves one object to `far`.
+  ///
+  /// The caller must hold the far lock of the name, so that no delete can run between the read and the write.
   private func forward(_ entry: Entry) async throws(BackupSinkError) {
     let name = entry.object.name
     guard state.withLock({ $0.entries[name] == entry }) else { return }
     var bytes: [UInt8]?
     try await nearLocks.with(name) { () throws(BackupSinkError) in
       do throws(BackupSinkError) { bytes = try await near.read(name, nil) } catch {
-        // Its write had failed and taken no effect.
+        // An object is absent if its write failed without taking effect.
         guard error.code == .notFound else { throw error }
         try await removeFromNear(name)
       }
     }
     guard let bytes else { return }
     do { try await far.write(name, bytes) } catch {
-      // No further attempt would change that, and all later objects would wait behind this one for ever.
+      // A retry cannot resolve a conflict, and would block all later objects forever.
       guard error.code == .exists else { throw error }
       state.withLock { $0.conflict = error }
     }

@@ -49,12 +49,12 @@ public final class FaultyBackupSink: BackupSink {
     try await base.write(name, bytes)
     if fault == .failsAfterStoring { throw failure(.unavailable, name, .failsAfterStoring) }
   }
-  /// Reads, unless the sink is away.
+  /// Reads from the wrapped sink, unless the fault is `.away`.
   public func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
     _ = try await begin(name)
     return try await base.read(name, range)
   }
-  /// Lists, unless the sink is away.
+  /// Lists the wrapped sink, unless the fault is `.away`.
   public func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
     _ = try await begin(prefix)
     return try await base.list(prefix, after: after, limit: limit)
@@ -67,7 +67,7 @@ public final class FaultyBackupSink: BackupSink {
     if fault == .failsAfterStoring { throw failure(.unavailable, name, .failsAfterStoring) }
   }
 
-  /// Waits while the sink is slow, throws where it is away, and gives the fault that holds for this call.
+  /// Waits during `.slow`, throws for `.away`, and returns the fault that applies to this call.
   private func begin(_ name: String) async throws(BackupSinkError) -> Fault? {
     let start = ContinuousClock.now
     while case .slow(let delay) = fault, start.duration(to: .now) < delay {

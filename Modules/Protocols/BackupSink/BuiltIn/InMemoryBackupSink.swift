@@ -1,19 +1,19 @@
 import Synchronization
 
-/// Backups in memory: for tests, and for clusters that end with their process.
+/// A sink that stores its objects in memory, for tests and for clusters that do not outlive their process.
 public final class InMemoryBackupSink: BackupSink {
   private struct State {
     var objects: [String: [UInt8]] = [:]
     var bytes: UInt64 = 0
   }
-  /// Bytes that it holds at most.
+  /// The maximum total size of the objects in bytes, or nil for no limit.
   public let capacity: UInt64?
   private let state = Mutex(State())
 
-  /// Makes an empty sink that holds `capacity` bytes at most, or any number.
+  /// Creates an empty sink that holds `capacity` bytes at most, or any number.
   public init(capacity: UInt64? = nil) { self.capacity = capacity }
 
-  /// Keeps an object; `.full` where it would exceed the capacity.
+  /// Stores an object, or throws `.full` if it would exceed the capacity.
   public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
     try BackupObject.check(name, size: bytes.count)
     try state.withLock { state throws(BackupSinkError) in
@@ -48,7 +48,7 @@ public final class InMemoryBackupSink: BackupSink {
     }
     return Array(found.sorted { $0.name < $1.name }.prefix(max(0, limit)))
   }
-  /// Forgets an object.
+  /// Removes an object if it exists.
   public func delete(_ name: String) async throws(BackupSinkError) {
     try BackupObject.check(name)
     state.withLock { $0.bytes -= UInt64($0.objects.removeValue(forKey: name)?.count ?? 0) }

@@ -10,7 +10,7 @@
 public final class SpoolingBackupSink: BackupSink {
   private let spool: Spool
 
-  /// Makes a spool, which begins at once to forward what lies in `near`.
+  /// Creates a spool, which immediately starts to forward the objects that are already in `near`.
   public init(near: any BackupSink, far: any BackupSink) {
     spool = Spool(near: near, far: far)
     spool.startForwarding()
@@ -18,13 +18,13 @@ public final class SpoolingBackupSink: BackupSink {
 
   deinit { _ = spool.stopForwarding() }
 
-  /// The capacity of `far`, where everything ends.
+  /// The capacity of `far`, which is the final destination.
   public var capacity: UInt64? { spool.far.capacity }
   /// The warnings of `far`.
   public var warnings: [String] { spool.far.warnings }
-  /// Bytes that `far` does not have yet; what a former process left counts as soon as `near` has been listed.
+  /// The bytes that `far` does not have yet, including those of an earlier process once `near` has been listed.
   public var backlogBytes: UInt64 { spool.backlogBytes }
-  /// Why the last attempt to forward failed; nil where it succeeded.
+  /// Why the last attempt to forward failed, or nil if it succeeded.
   public var forwardingFailure: BackupSinkError? { spool.failure }
 
   /// Writes to `near`, and never waits for `far`.
@@ -56,7 +56,7 @@ public final class SpoolingBackupSink: BackupSink {
     return Array((near + far).sorted { $0.name < $1.name }.prefix(max(0, limit)))
   }
 
-  /// Deletes from both sinks; where the object is being forwarded, after that has ended.
+  /// Deletes an object from both sinks, after waiting for any transfer of it to finish.
   public func delete(_ name: String) async throws(BackupSinkError) {
     try Self.check(name)
     try await spool.delete(name)
@@ -70,10 +70,10 @@ public final class SpoolingBackupSink: BackupSink {
 
   /// Forwards everything that was written before this call, and throws the first failure instead of waiting.
   package func forward() async throws(BackupSinkError) { try await spool.forwardWritten() }
-  /// Where everything ends.
+  /// The final destination of the objects.
   package var far: any BackupSink { spool.far }
 
-  /// Ends the task that forwards, and waits for that; the next spool on `near` forwards what is left.
+  /// Stops the forwarding task and waits for it; the next spool on `near` forwards the remaining objects.
   public func close() async { await spool.stopForwarding()?.value }
 
   private static func check(_ name: String, size: Int = 0) throws(BackupSinkError) {
