@@ -192,7 +192,7 @@ public enum BuiltInScalers {
       words = words.dropFirst(4)
     }
   }
-  /// `0.6` or `60%`.
+  /// Parses a number such as `0.6` or `60%`.
   private static func number(_ text: Substring) -> Double? {
     text.last == "%" ? Double(text.dropLast()).map { $0 / 100 } : Double(text)
   }
@@ -224,7 +224,7 @@ public enum BuiltInScalers {
     }
     return parts.first.map { ($0, schedule) }
   }
-  /// `1-8`, `1...8`, or one number.
+  /// Parses `1-8`, `1...8` or a single number.
   private static func range<Bound: Number>(_ text: Substring, of: Bound.Type) -> ClosedRange<Bound>? {
     let ends = text.replacing("...", with: "-").split(omittingEmptySubsequences: false) { $0 == "-" || $0 == "–" }
     guard ends.count <= 2, let least = Bound(String(ends[0])), let most = Bound(String(ends[ends.count - 1])),
@@ -257,7 +257,7 @@ public enum BuiltInScalers {
     else { return nil }
     return TimeWindow(days, from: from, to: to, utcOffsetMinutes: sign * offset)
   }
-  /// `8` or `08:30`, up to 24.
+  /// Parses a time of day such as `8` or `08:30`, up to 24:00, as minutes.
   private static func minutes(_ text: Substring) -> Int? {
     let parts = text.split(separator: ":", omittingEmptySubsequences: false).map { UInt8($0) }
     guard parts.count <= 2, let hour = parts[0], let minute = parts.count == 2 ? parts[1] : 0, minute < 60 else {

@@ -75,7 +75,7 @@ public struct InstanceLoad: Hashable, Sendable {
   /// Nanoseconds since the last statement ended; 0 while one runs.
   public var idleNanoseconds: UInt64
 
-  /// Makes a load.
+  /// Creates a load.
   public init(
     instance: InstanceIdentifier, role: InstanceRole, tier: PromotionTier = .standard, capacity: InstanceCapacity,
     processorShare: Double = 0, memoryUsed: ByteCount = ByteCount(0), connections: Int = 0, idleNanoseconds: UInt64 = 0
@@ -110,7 +110,7 @@ public struct ClusterLoad: Hashable, Sendable {
   public var wallClockSeconds: UInt64 = 0
   /// The load that the cluster has recorded so far, and the load that is expected from it.
   public var history = LoadHistory()
-  /// Makes a load.
+  /// Creates a load.
   public init(instances: [InstanceLoad]) { self.instances = instances }
   /// The writer's load; nil while there is none.
   public var writer: InstanceLoad? { instances.first { $0.role == .writer } }
@@ -119,11 +119,11 @@ public struct ClusterLoad: Hashable, Sendable {
 }
 
 extension InstanceCapacity {
-  /// What an instance has whose scaler answers 0, while its cluster is not paused.
+  /// The capacity of an instance whose scaler returns 0 while its cluster is not paused.
   package static let leastRunning = InstanceCapacity(acu: 0.5)
 }
 
-/// What the scalers' answers mean for a cluster; a cluster and a replay decide alike.
+/// The combined result of a cluster's scalers, which a running cluster and a replay compute in the same way.
 package struct Sizing: Sendable {
   /// The size of each instance while the cluster runs.
   package let capacities: [InstanceCapacity]

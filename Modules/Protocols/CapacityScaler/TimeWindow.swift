@@ -98,7 +98,7 @@ public struct Schedule<Bound: Comparable & Hashable & Sendable>: Hashable, Senda
   /// The windows; if several contain a moment, the first one applies.
   public private(set) var entries: [Entry] = []
 
-  /// `[.weekdays(8..<18): 4...16]`.
+  /// Creates a schedule from a literal such as `[.weekdays(8..<18): 4...16]`.
   public init(dictionaryLiteral entries: (TimeWindow, ClosedRange<Bound>)...) {
     for (window, bounds) in entries { add(window, bounds) }
   }
@@ -110,7 +110,7 @@ public struct Schedule<Bound: Comparable & Hashable & Sendable>: Hashable, Senda
   func bounds(at wallClockSeconds: UInt64) -> ClosedRange<Bound>? {
     entries.first { $0.window.contains(wallClockSeconds) }?.bounds
   }
-  /// The least and the most at any time.
+  /// Returns the smallest range that contains `otherwise` and the bounds of all windows.
   func hull(with otherwise: ClosedRange<Bound>) -> ClosedRange<Bound> {
     entries.reduce(otherwise) { min($0.lowerBound, $1.bounds.lowerBound)...max($0.upperBound, $1.bounds.upperBound) }
   }

@@ -5,9 +5,9 @@ import BorealisCore
 public struct ProvisionedScaler: CapacityScaler, Hashable {
   /// The class.
   public let instanceClass: InstanceClass
-  /// Makes the scaler of a class.
+  /// Creates the scaler of a class.
   public init(_ instanceClass: InstanceClass) { self.instanceClass = instanceClass }
-  /// The class's capacity alone.
+  /// A range that contains only the capacity of the class.
   public var bounds: ClosedRange<InstanceCapacity> { instanceClass.capacity...instanceClass.capacity }
   /// The class's capacity.
   public var initial: InstanceCapacity { instanceClass.capacity }

@@ -24,12 +24,12 @@ public struct ServerlessScaler: CapacityScaler, Hashable {
   /// Ranges that replace `range` at certain times.
   public let schedule: Schedule<Double>
 
-  /// The last answer in half ACUs, and when it was given.
+  /// The last result in half ACUs, which was returned at `lastAt`.
   private var lastHalves = 0
   private var lastAt: Instant?
-  /// When it may shrink next, unless the load rises before; nil while the load needs this size.
+  /// The earliest time of the next reduction, or nil while the load needs the current size.
   private var shrinkAt: Instant?
-  /// The most half ACUs that the load has needed since the last step, or since it is calm.
+  /// The peak requirement in half ACUs since the last reduction, or since the load became low.
   private var peak = 0
 
   /// Creates a scaler, whose settings are checked when the configuration is validated.
@@ -67,13 +67,13 @@ public struct ServerlessScaler: CapacityScaler, Hashable {
   /// The smallest capacity at which the instance runs.
   public var initial: InstanceCapacity { bounds.nearest(to: .leastRunning) }
 
-  /// The next size, from the one that the instance has.
+  /// Returns the next capacity, based on the current capacity and load.
   public mutating func capacity(for instance: InstanceLoad, in cluster: ClusterLoad, now: Instant) -> InstanceCapacity {
     if lastAt == now { return Self.capacity(lastHalves) }
     let range = schedule.bounds(at: cluster.wallClockSeconds) ?? range
     let (least, most) = (Self.halves(range.lowerBound), Self.halves(range.upperBound))
     var size = Self.halves(instance.capacity.acu)
-    // Somebody else has made it larger, as a failover does: that size has its minute, too.
+    // An external increase, such as that of a failover, restarts the one-minute delay before shrinking.
     if size > lastHalves { shrinkAt = nil }
     size = follow(instance, from: max(1, size), now: now)
     // Source: Aurora user guide, "How Aurora Serverless v2 works".
@@ -111,7 +111,7 @@ public struct ServerlessScaler: CapacityScaler, Hashable {
 }
 
 extension CapacityScaler where Self == ServerlessScaler {
-  /// An instance that moves within a range of ACUs: `.serverless(0.5...16)`; one from 0 pauses.
+  /// An instance that scales within a range of ACUs, as in `.serverless(0.5...16)`, and can pause if that includes 0.
   public static func serverless(
     _ range: ClosedRange<Double>, pauseAfter: Duration? = nil, schedule: Schedule<Double> = [:]
   ) -> ServerlessScaler {
@@ -119,7 +119,7 @@ extension CapacityScaler where Self == ServerlessScaler {
   }
 }
 
-/// A number as people write it: without `.0`.
+/// Formats a number without a trailing `.0`.
 package func plain(_ number: Double) -> String {
   number == number.rounded() && abs(number) < 1e15 ? "\(Int(number))" : "\(number)"
 }
