@@ -14,7 +14,7 @@ package struct CacheBudget: Sendable {
   private var buffers: [ObjectIdentifier: UInt64] = [:]
   private var pages: [ObjectIdentifier: UInt64] = [:]
 
-  /// What the page caches give up because everything else has turned out to need more than its part.
+  /// The bytes that are withheld from the page caches because other memory use has exceeded its share.
   private var withheld: UInt64 = 0
   private let memoryBytes: UInt64
   private var nextReview = ContinuousClock.now
@@ -33,7 +33,7 @@ package struct CacheBudget: Sendable {
     guard isDue, let pinned = ControlGroup.own.pinnedMemoryBytes() else { return }
     if own.withLock({ $0.observe(pinnedBytes: pinned) }) { _ = WorkerThread("heap trimmer") { HeapMemory.giveBack() } }
   }
-  /// Shrinks the page caches above 80 % of the memory, lets them grow below 70 %, and returns whether it is short.
+  /// Shrinks the page caches above 80 % memory use, grows them below 70 %, and returns whether use exceeds 80 %.
   package mutating func observe(pinnedBytes pinned: UInt64) -> Bool {
     let (low, high) = (memoryBytes / 10 * 7, memoryBytes / 5 * 4)
     if pinned > high { withheld = min(bytes, withheld + pinned - high) }

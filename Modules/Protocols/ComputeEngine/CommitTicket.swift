@@ -17,7 +17,7 @@ package struct CommitTicket: Hashable, Sendable {
     insert + " DO UPDATE SET committed = committed AND attempt = $2, attempt = max(attempt, $2) RETURNING committed"
   /// A row is kept for a day, which is much longer than any client asks for an outcome.
   private static let expire = "DELETE FROM main.borealis_commits WHERE used < strftime('%s') - 86400"
-  /// The ticket of a tentative transaction, which only has to leave the connection in the state that the writer's has.
+  /// The ticket of a tentative transaction, which only serves to put its connection in the same state as the writer's.
   package static let tentative = CommitTicket(client: 0, attempt: 2)
 
   let client: Int64
@@ -29,7 +29,7 @@ package struct CommitTicket: Hashable, Sendable {
   /// The client's next attempt, which may begin once the outcome of this one is known.
   package var next: CommitTicket { CommitTicket(client: client, attempt: attempt + 1) }
 
-  /// Makes a transaction that of this attempt; call it before any other statement.
+  /// Associates the current transaction with this attempt; call it before any other statement.
   package func claim(in session: any SQLSession) throws(SQLError) {
     func claim() throws(SQLError) -> Int {
       if attempt == 1 { try session.execute(Self.expire) }

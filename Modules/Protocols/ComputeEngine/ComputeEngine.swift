@@ -38,7 +38,7 @@ public protocol ComputeEngine: Sendable {
 }
 
 extension ComputeEngine {
-  /// nil: an engine in the process.
+  /// Returns nil, as suits an in-process engine.
   public func certificateAuthority(of cluster: String) -> String? { nil }
 }
 
@@ -68,7 +68,7 @@ public struct InstanceStart: Sendable {
   package var resources: InstanceResources?
   package var features = EngineFeatures()
 
-  /// Makes the order to start an instance.
+  /// Creates the settings of a new instance.
   public init(
     cluster: String, instance: InstanceIdentifier, zone: ZoneID, capacity: InstanceCapacity, storage: EngineStorage,
     onLog: @escaping @Sendable (LogLevel, String) -> Void = { _, _ in },
@@ -87,26 +87,26 @@ public struct InstanceStart: Sendable {
 
 /// One instance's access to the shared volume.
 public enum EngineStorage: Sendable {
-  /// Open for writing: this is the one writer.
+  /// The volume, opened for writing.
   case writer(Volume)
-  /// A reader instance on it, and where the writer's engine listens, for engines that stream from it.
+  /// Read access to the volume, with the writer's address for engines that stream from it.
   case reader(VolumeReaderHost, writer: EngineAddress?)
 
-  /// The role that goes with it.
+  /// The role of an instance that uses this storage.
   public var role: InstanceRole {
     switch self {
     case .writer: .writer
     case .reader: .reader
     }
   }
-  /// Whether its use has ended, or its writer has.
+  /// Whether this storage has been closed or its writer has stopped.
   public var hasEnded: Bool {
     switch self {
     case .writer(let volume): volume.hasEnded
     case .reader(let reader, _): reader.hasEnded
     }
   }
-  /// Ends its use.
+  /// Closes the volume or the reader.
   public func close() {
     switch self {
     case .writer(let volume): volume.close()
@@ -121,7 +121,7 @@ public struct EngineAddress: Hashable, Sendable, CustomStringConvertible {
   public let host: String
   /// The port.
   public let port: UInt16
-  /// Makes an address.
+  /// Creates an address.
   public init(host: String, port: UInt16) {
     self.host = host
     self.port = port
@@ -180,40 +180,39 @@ public protocol EngineInstance: AnyObject, Sendable {
 }
 
 extension EngineInstance {
-  /// nil: it cannot say.
+  /// Reports that the position is unknown.
   public var position: LSN? { nil }
-  /// True: an engine that cannot say where it is holds nobody up.
+  /// Returns true immediately, because an engine without a known position has nothing to wait for.
   public func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool { true }
-  /// nil: it shows what its storage does.
+  /// Reports that the engine adds no lag to that of its storage.
   public var lagMilliseconds: Double? { nil }
-  /// Nothing: an engine that goes by its capacity alone.
+  /// Does nothing, as suits an engine whose settings depend only on its current capacity.
   public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) {}
-  /// All zero: an engine that measures nothing.
+  /// Reports zero usage.
   public func measure() async -> EngineUsage { EngineUsage() }
-  /// False: an engine whose `statistics` count all its clients at once.
+  /// Returns false, as suits an engine whose `statistics` count every client immediately.
   public func hasOtherClients() async -> Bool { false }
-  /// Nothing: an engine that leaves no work to the next one.
+  /// Does nothing, as suits an engine that leaves no work for the next writer.
   public func prepareHandover() async {}
-  /// Nothing: an engine that leaves no work to the next one.
+  /// Does nothing, as suits an engine that leaves no work for the next writer.
   public func finishHandover(timeoutMilliseconds: UInt64) async {}
 }
 
-/// What a drill can do to an instance besides ending it.
+/// A fault that a failover drill or a test can inject into an instance.
 public enum EngineFault: Hashable, Sendable {
   /// The instance is killed after it submits its next commit and before it acknowledges it.
   case terminateDuringNextCommit
-  /// Answers no health check and takes no new connection, but goes on running: an instance that the cluster cannot
-  /// reach.
+  /// The instance keeps running but appears unreachable: it fails health checks and accepts no new connections.
   case isolate
 }
 
 /// The counters and gauges of an instance.
 public struct EngineStatistics: Hashable, Sendable {
-  /// Transactions committed; statements on their own count as one each.
+  /// The number of committed transactions, including autocommit statements.
   public var commits: UInt64 = 0
   /// Transactions that failed or were rolled back.
   public var rollbacks: UInt64 = 0
-  /// Nanoseconds that commits took, added up.
+  /// The total commit latency in nanoseconds.
   public var commitNanoseconds: UInt64 = 0
   /// Queries that only read.
   public var queries: UInt64 = 0
@@ -221,7 +220,7 @@ public struct EngineStatistics: Hashable, Sendable {
   public var connections = 0
   /// Connections opened so far.
   public var connectionsOpened: UInt64 = 0
-  /// When the last statement ended, in nanoseconds of monotonic time; 0 where there was none.
+  /// When the last statement ended, in nanoseconds of monotonic time, or 0 if there was none.
   public var lastUse: UInt64 = 0
   /// The size of a writer's databases in bytes, or nil if the engine does not report it.
   public var dataBytes: UInt64?
@@ -229,7 +228,7 @@ public struct EngineStatistics: Hashable, Sendable {
   public var freeDataBytes: UInt64?
   /// What Parallel Query has saved, or nil if the storage nodes filter no pages for this engine.
   public var parallelQuery: ParallelQueryCounts?
-  /// All zero.
+  /// Creates statistics with all counters at zero.
   public init() {}
 }
 
@@ -239,7 +238,7 @@ public struct EngineUsage: Hashable, Sendable {
   public var processorNanoseconds: UInt64
   /// Bytes of memory at the moment.
   public var memoryBytes: UInt64
-  /// Makes a measurement.
+  /// Creates a measurement.
   public init(processorNanoseconds: UInt64 = 0, memoryBytes: UInt64 = 0) {
     (self.processorNanoseconds, self.memoryBytes) = (processorNanoseconds, memoryBytes)
   }
@@ -255,7 +254,7 @@ public struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     case unusableStorage
     /// The instance has ended.
     case terminated
-    /// Another writer has its volume.
+    /// Another writer has opened the volume.
     case fenced
     /// It did not answer in time.
     case unresponsive
@@ -268,12 +267,12 @@ public struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
   public let instance: InstanceIdentifier
   /// What happened and what to do.
   public let detail: String
-  /// Makes an error.
+  /// Creates an error.
   public init(_ code: Code, _ instance: InstanceIdentifier, _ detail: String) {
     self.code = code
     self.instance = instance
     self.detail = detail
   }
-  /// One line for people.
+  /// A one-line message with the cause.
   public var description: String { "instance \(instance): \(code.rawValue): \(detail)" }
 }

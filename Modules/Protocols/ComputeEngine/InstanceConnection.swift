@@ -1,31 +1,33 @@
 package import BorealisClusterModel
 import Synchronization
 
-/// A connection to an instance of an engine, whose statements run on a thread of its own.
+/// The engine-independent logic of a connection whose statements run on a dedicated thread.
 ///
-/// The engine says how such a thread is made, used and ended; the rest is the same for all engines. The connection
-/// outlasts a change of the writer that a reader follows, by making a new thread between two transactions. An engine
-/// calls `InstanceState.admitConnection` before it makes one, `open` after that, and `close` in its `deinit`.
+/// The engine defines how that thread is created, used and stopped. When a reader follows a new writer, the connection
+/// survives by creating a new thread between two transactions.
+///
+/// An engine calls `InstanceState.admitConnection` before it creates a connection, `open` afterwards, and `close` in
+/// the connection's `deinit`.
 package protocol InstanceConnection: SQLConnection {
   associatedtype Attachment: EngineAttachment
   associatedtype Own: Sendable
   /// The engine's own connection, with the thread on which it runs.
   associatedtype Thread: Sendable
-  /// What statements are given on that thread.
+  /// The handle through which statements run on that thread.
   associatedtype Session
 
-  /// The state of the instance that the connection leads to.
+  /// The state of the connection's instance.
   var instanceState: InstanceState<Attachment, Own> { get }
   /// The connection's own state.
   var state: ConnectionState<Thread> { get }
   /// Whether the connection holds on to its thread after `close`, so that each further `close` interrupts it again.
   static var keepsClosedThread: Bool { get }
 
-  /// Returns what the instance works on, once that can be used; nil when the instance has ended.
+  /// Waits until the instance's attachment is usable and returns it, or returns nil if the instance has stopped.
   func settledAttachment() async -> Attachment?
-  /// Connects to what the instance works on.
+  /// Creates a thread that is connected to `attachment`.
   func makeThread(on attachment: Attachment) async throws(SQLError) -> Thread
-  /// Ends the statement that runs on a thread, where `end` does not do that.
+  /// Interrupts the running statement, for engines in which `end` does not do so.
   func interrupt(_ thread: Thread)
   /// Ends a thread and its connection.
   func end(_ thread: Thread)
@@ -35,7 +37,7 @@ package protocol InstanceConnection: SQLConnection {
   ) async throws -> T
 }
 
-/// What an `InstanceConnection` remembers; the engine only holds it.
+/// The mutable state of an `InstanceConnection`, which is opaque to the engine that stores it.
 package final class ConnectionState<Thread: Sendable>: Sendable {
   fileprivate struct Values: Sendable {
     var thread: Thread?
@@ -46,14 +48,14 @@ package final class ConnectionState<Thread: Sendable>: Sendable {
   }
   fileprivate let values = Mutex(Values())
 
-  /// Makes the state of a connection that is not open yet.
+  /// Creates the state of a connection that is not open yet.
   package init() {}
 }
 
 extension InstanceConnection {
-  /// The instance that the connection leads to.
+  /// The identifier of the connection's instance.
   package var instance: InstanceIdentifier { instanceState.identifier }
-  /// Whether the instance is still there, in the role that it had when the connection was made.
+  /// Whether the connection is open, and its instance is running and has not changed its role.
   package var isUsable: Bool {
     let (isLost, known) = state.values.withLock { ($0.isLost, $0.generation) }
     guard !isLost, let attachment = instanceState.attachment else { return false }
@@ -62,14 +64,14 @@ extension InstanceConnection {
   /// Whether a statement has begun a transaction that is still open.
   package var isInTransaction: Bool { state.values.withLock { $0.isInTransaction } }
 
-  /// Makes the first thread, and closes the connection where that fails.
+  /// Creates the first thread, and closes the connection if that fails.
   package func open() async throws(SQLError) {
     do throws(SQLError) { _ = try await current() } catch {
       close()
       throw error
     }
   }
-  /// Ends the connection, and gives its place back to the instance.
+  /// Closes the connection, and frees its slot in the instance's connection limit.
   package func close() {
     let keepsThread = Self.keepsClosedThread
     let (thread, wasLost, wasBusy) = state.values.withLock { state in
@@ -87,7 +89,7 @@ extension InstanceConnection {
     instanceState.disconnected()
   }
 
-  /// Returns the thread that is connected to what the instance works on now, and makes it where there is none.
+  /// Returns the thread for the instance's current attachment, and creates it if necessary.
   package func current() async throws(SQLError) -> Thread {
     guard let attachment = await settledAttachment() else {
       close()
@@ -99,7 +101,7 @@ extension InstanceConnection {
       if state.generation == generation || state.isInTransaction && attachment.keepsTransactions {
         return (state.thread, state.isLost)
       }
-      // The reader follows a new writer: a transaction saw the old one's state and cannot go on.
+      // The reader follows a new writer. An open transaction has seen the old writer's state, so it cannot continue.
       return (nil, state.isLost || state.isInTransaction)
     }
     if isLost {
@@ -126,18 +128,18 @@ extension InstanceConnection {
     }
   }
 
-  /// Asks the instance for leave to run something; `settle` has to follow.
+  /// Registers the start of an operation, or throws if the instance rejects it; `settle` must follow a success.
   ///
-  /// - Parameter wasIn: whether the connection is in a transaction.
+  /// - Parameter wasIn: Whether the connection is in a transaction.
   package func begin(_ sql: String?, wasIn: Bool) throws(SQLError) {
     guard instanceState.begin(isInTransaction: wasIn) else {
       if instanceState.isTerminated { close() }
       throw refusal(of: sql)
     }
   }
-  /// Tells the instance that what was begun is over, and notes whether a transaction stays open (`isIn`).
+  /// Registers the end of an operation, after which `isIn` says whether a transaction remains open.
   ///
-  /// - Parameter commitNanoseconds: how long a commit took, from an engine that does not count its commits itself.
+  /// - Parameter commitNanoseconds: The commit latency, for an engine that does not count its own commits.
   package func settle(wasIn: Bool, isIn: Bool, isQuery: Bool, failed: Bool, commitNanoseconds: UInt64? = nil) {
     let isOpen = state.values.withLock { state in
       guard !state.isLost else { return false }
@@ -148,7 +150,7 @@ extension InstanceConnection {
     instanceState.end(
       isInTransaction: isOpen ? isIn : wasIn, isQuery: isQuery, failed: failed, commitNanoseconds: commitNanoseconds)
   }
-  /// Runs one statement, and makes an `SQLError` of any other error.
+  /// Runs one statement, and converts any error to an `SQLError`.
   package func runStatement<T: Sendable>(
     _ sql: String, isQuery: Bool, _ body: @escaping @Sendable (Session) throws -> T
   ) async throws(SQLError) -> T {
@@ -157,7 +159,7 @@ extension InstanceConnection {
     }
   }
 
-  /// The error of a statement that the instance does not let begin.
+  /// Returns the error for a statement that a stopped or draining instance rejects.
   package func refusal(of sql: String?) -> SQLError {
     lost("the instance has stopped or is stopping; connect again", sql)
   }

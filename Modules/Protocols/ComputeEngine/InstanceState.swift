@@ -4,9 +4,9 @@ import BorealisCore
 import BorealisVolumeHost
 import Synchronization
 
-/// What an instance of an engine works on, and `EngineInstance.attach` replaces as a whole.
+/// The engine state that is tied to an instance's storage, and that `EngineInstance.attach` replaces as a whole.
 package protocol EngineAttachment: Sendable {
-  /// Tells this attachment from the earlier ones of its instance.
+  /// The generation that distinguishes this attachment from the instance's earlier ones.
   var generation: AttachmentGeneration { get }
   /// Whether the previous attachment goes on serving the transactions that are open on it.
   var keepsTransactions: Bool { get }
@@ -22,34 +22,34 @@ package struct AttachmentGeneration: Equatable, Sendable {
   /// Connections that were made before a change of the role are lost.
   let roleChanges: UInt64
 
-  /// Makes the generation that follows `old`, or the first one.
+  /// Creates the generation that follows `old`, or the first one.
   package init(after old: AttachmentGeneration?, changesRole: Bool) {
     attachments = (old?.attachments ?? 0) + 1
     roleChanges = (old?.roleChanges ?? 0) + (changesRole ? 1 : 0)
   }
 }
 
-/// What the instances of all engines keep and decide alike: who may connect, who may begin, and what was done.
+/// The engine-independent state of an instance, which admits connections and transactions and keeps statistics.
 ///
-/// An engine keeps the rest in `Own`, under the same lock, so that it can change both in one step.
+/// An engine stores its other state in `Own`, under the same lock, so that it can change both atomically.
 package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: Sendable {
-  /// What the lock guards.
+  /// The values that the lock protects.
   package struct Values: Sendable {
-    /// What the instance works on; nil before its first attachment.
+    /// The current attachment, or nil before the first one.
     package var attachment: Attachment?
-    /// The least and the most that the instance may use.
+    /// The minimum and maximum capacity.
     package var bounds: ClosedRange<InstanceCapacity>
     /// Whether the instance has ended, which is final.
     package var isTerminated = false
-    /// Whether the instance lets no transaction begin, until it is given other storage.
+    /// Whether the instance rejects new transactions until it is attached to other storage.
     package var isDraining = false
-    /// Whether a drill has cut the instance off.
+    /// Whether `EngineFault.isolate` was injected.
     package private(set) var isIsolated = false
-    /// Whether a drill wants the instance to end during its next commit.
+    /// Whether `EngineFault.terminateDuringNextCommit` is pending.
     package var isArmed = false
-    /// What the connections of this process have done.
+    /// The counters for the connections of this process.
     package var statistics = EngineStatistics()
-    /// What only this engine keeps.
+    /// The engine-specific state.
     package var own: Own
     /// The number of connections that run a statement or are within a transaction.
     fileprivate var busy = 0
@@ -58,11 +58,11 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
       self.bounds = bounds
       self.own = own
     }
-    /// Takes a size outside of the bounds for another class; within them nothing of the engine changes.
+    /// Replaces the bounds if `capacity` is outside them, which indicates a change of the instance class.
     package mutating func resize(to capacity: InstanceCapacity) {
       if !bounds.contains(capacity) { bounds = capacity...capacity }
     }
-    /// Notes the fault that a drill plays.
+    /// Records an injected fault.
     package mutating func inject(_ fault: EngineFault) {
       switch fault {
       case .terminateDuringNextCommit: isArmed = true
@@ -73,7 +73,7 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
   let identifier: InstanceIdentifier
   private let values: Mutex<Values>
 
-  /// Makes the state of an instance that is not attached yet.
+  /// Creates the state of an instance that is not attached yet.
   package init(_ start: InstanceStart, own: Own) {
     identifier = start.instance
     values = Mutex(Values(bounds: start.bounds, own: own))
@@ -81,11 +81,11 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
 
   /// Runs `body` under the lock.
   package func withLock<Result: Sendable>(_ body: (inout Values) -> Result) -> Result { values.withLock { body(&$0) } }
-  /// What the instance works on; nil when it has ended.
+  /// The current attachment, or nil if there is none or the instance has stopped.
   package var attachment: Attachment? { values.withLock { $0.isTerminated ? nil : $0.attachment } }
   /// Whether the instance has ended.
   package var isTerminated: Bool { values.withLock { $0.isTerminated } }
-  /// The error that an instance gives the cluster once it has ended.
+  /// The error that a stopped instance reports to the cluster.
   package var ended: EngineError { EngineError(.terminated, identifier, "the instance has stopped") }
   /// Throws `.fenced` where the storage is a writer's, and another writer has opened the volume.
   package func checkNotFenced(_ storage: EngineStorage) throws(EngineError) {
@@ -95,7 +95,7 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
 
   // MARK: Connections
 
-  /// Counts a new connection, or refuses it; the `InstanceConnection` gives its place back when it is closed.
+  /// Reserves a slot for a new connection or throws; `InstanceConnection.close` frees the slot.
   package func admitConnection() throws(SQLError) {
     let refusal: SQLError? = values.withLock { state in
       if state.isTerminated || state.isIsolated || state.isDraining {
@@ -116,9 +116,9 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
   }
   func disconnected() { values.withLock { $0.statistics.connections -= 1 } }
 
-  /// Returns whether a connection may run something now, and counts it as busy if so.
+  /// Returns whether a connection may start an operation, and counts it as busy if so.
   ///
-  /// - Parameter isInTransaction: it has begun a transaction before, which may go on while the instance is drained.
+  /// - Parameter isInTransaction: Whether it has an open transaction, which may continue while the instance drains.
   package func begin(isInTransaction: Bool) -> Bool {
     values.withLock { state in
       if state.isTerminated || state.isDraining && !isInTransaction { return false }
@@ -140,7 +140,7 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
       state.statistics.lastUse = now
     }
   }
-  /// Lets no transaction of this process begin, and waits for those under way; returns whether they ended in time.
+  /// Rejects new transactions of this process, and returns whether the open ones finish before the deadline.
   package func drain(until deadline: Instant) async -> Bool {
     values.withLock { $0.isDraining = true }
     while values.withLock({ $0.busy > 0 && !$0.isTerminated }) {

@@ -1,16 +1,16 @@
 import BorealisSystem
 import Synchronization
 
-/// Ends what runs on a connection's thread for a task, once that task is cancelled: nobody wants the answer any more.
+/// Propagates the cancellation of a task to its job on a connection's thread.
 ///
-/// What waits for its turn is never begun. What runs is interrupted again and again until it ends: between two
-/// statements of a transaction an interruption has no effect.
+/// A queued job never starts. A running job is interrupted repeatedly until it ends, because an interrupt between two
+/// statements of a transaction has no effect.
 package final class Interruption: Sendable {
   private enum Phase: Sendable { case waiting, running, over }
   private struct State: Sendable {
     var phase = Phase.waiting
     var isCancelled = false
-    /// Gives whoever waits for its turn the answer.
+    /// Resumes the task of a queued job with a cancellation error.
     var refuse: (@Sendable () -> Void)?
   }
   private let state = Mutex(State())
@@ -18,15 +18,16 @@ package final class Interruption: Sendable {
   /// Time between two interruptions, in milliseconds.
   private let interval: UInt64
 
-  /// - Parameters:
-  ///   - intervalMilliseconds: time between two interruptions.
-  ///   - interrupt: ends the statement that runs on the connection; may block for a moment.
+  /// Creates the cancellation state of one job.
+  ///
+  /// `interrupt` cancels the connection's running statement, and may block briefly. It is repeated every
+  /// `intervalMilliseconds`.
   package init(intervalMilliseconds: UInt64, _ interrupt: @escaping @Sendable () -> Void) {
     interval = intervalMilliseconds
     self.interrupt = interrupt
   }
 
-  /// Notes what answers the task if it is cancelled before its turn; false where it is already.
+  /// Registers the handler for a cancellation before the job starts, or returns false if it is already cancelled.
   func wait(refuse: @escaping @Sendable () -> Void) -> Bool {
     state.withLock { state in
       guard !state.isCancelled else { return false }
@@ -34,7 +35,7 @@ package final class Interruption: Sendable {
       return true
     }
   }
-  /// Its turn has come; false where the task was answered already.
+  /// Marks the job as running, or returns false if it has been cancelled.
   func begin() -> Bool {
     state.withLock { state in
       guard !state.isCancelled else { return false }
@@ -42,10 +43,10 @@ package final class Interruption: Sendable {
       return true
     }
   }
-  /// It has ended: nothing that runs later on the connection is interrupted.
+  /// Marks the job as finished, so that later jobs on the connection are not interrupted.
   func end() { state.withLock { $0.phase = .over } }
 
-  /// The task is cancelled.
+  /// Rejects the job if it is queued, or starts to interrupt it if it is running.
   func cancel() {
     let (phase, refuse) = state.withLock { state in
       defer { (state.isCancelled, state.refuse) = (true, nil) }
@@ -53,13 +54,13 @@ package final class Interruption: Sendable {
     }
     refuse?()
     guard phase == .running else { return }
-    // Not on the thread of whoever cancels: a server has to be asked.
+    // An interrupt may block on a request to the server, so it cannot run on the cancelling thread.
     _ = WorkerThread("cancel") { [self] in
       let pause = ThreadSignal()
       while interruptIfRunning() { pause.wait(milliseconds: interval) }
     }
   }
-  /// Within the lock, so that it cannot end meanwhile, and the next statement be hit.
+  /// Interrupts under the lock, so that the job cannot finish first and the interrupt cannot hit the next statement.
   private func interruptIfRunning() -> Bool {
     state.withLock { state in
       guard state.phase == .running else { return false }

@@ -1,12 +1,12 @@
 import BorealisSystem
 import Synchronization
 
-/// Carries rows from a connection's thread to one task, some at a time, and holds the thread up while nobody asks.
+/// Streams batches of rows from a connection's thread to one task, with backpressure.
 ///
-/// Where something else is asked of the connection meanwhile, within the loop over the rows for instance, all rows are
-/// taken into memory: it would wait for them, and they for it.
+/// If another job is queued on the connection, for example from inside the loop over the rows, all remaining rows are
+/// buffered in memory. The job and the stream would otherwise deadlock.
 package final class RowFeed<Row: Sendable, Failure: Error>: Sendable {
-  /// The thread's side: rows on their way.
+  /// The buffer in which the connection's thread collects rows.
   package struct Sink {
     /// Rows that were not handed over yet.
     package var rows: [Row] = []
@@ -15,7 +15,7 @@ package final class RowFeed<Row: Sendable, Failure: Error>: Sendable {
 
     init(_ batch: Int, _ hand: @escaping ([Row]) -> Bool) { (self.batch, self.hand) = (batch, hand) }
 
-    /// Hands over what has come to a batch; false where nobody asks any more.
+    /// Delivers the rows if they fill a batch, and returns false if the consumer no longer exists.
     package mutating func handOverBatch() -> Bool { rows.count < batch || handOver() }
     mutating func handOver() -> Bool {
       if rows.isEmpty { return true }
@@ -29,7 +29,7 @@ package final class RowFeed<Row: Sendable, Failure: Error>: Sendable {
     case failure(Failure)
   }
   private struct State: Sendable {
-    /// One, unless all are taken into memory.
+    /// The undelivered results, of which there is at most one unless all rows are being buffered.
     var ready: [Answer] = []
     var waiting: CheckedContinuation<Answer, Never>?
     var isOver = false
@@ -37,26 +37,25 @@ package final class RowFeed<Row: Sendable, Failure: Error>: Sendable {
   private let state = Mutex(State())
   private let wanted = ThreadSignal()
   private let interruption: Interruption
-  /// How often a thread that is held up looks whether something else is asked of it.
+  /// The interval at which a blocked producer checks for other jobs on the connection.
   private static var lookMilliseconds: UInt64 { 20 }
 
-  /// Has a statement run on the connection's thread.
+  /// Queues a statement on the connection's thread.
   ///
-  /// - Parameters:
-  ///   - batch: rows handed over together: a switch of threads costs as much as some tens of rows.
-  ///   - closed: the error where the connection was closed.
-  ///   - cancelled: the error where the task is cancelled before the statement's turn.
-  ///   - interruption: ends the statement when the task that asks for rows is cancelled.
-  ///   - produce: runs the statement; what it leaves in the sink is handed over after it.
-  ///   - finished: called once, on the connection's thread and before the last answer, with the session (nil: closed)
-  ///     and the error where the statement failed; gives the error that the task shall see.
+  /// Rows are delivered `batch` at a time, because a thread switch costs as much as tens of rows. The statement fails
+  /// with `closed` if the connection is closed, and with `cancelled` if the task is cancelled before it starts.
+  /// `interruption` stops it if the consuming task is cancelled later.
+  ///
+  /// `produce` runs the statement, and the rows that it leaves in the sink are delivered afterwards. `finished` is
+  /// called once on the connection's thread before the last result, with the session (nil if closed) and the
+  /// statement's error, if any. It returns the error that the task receives.
   package init<Session>(
     _ queue: SessionQueue<Session>, batch: Int, closed: Failure, cancelled: Failure, _ interruption: Interruption,
     produce: @escaping @Sendable (Session, inout Sink) throws(Failure) -> Void,
     finished: @escaping @Sendable (Session?, Failure?) -> Failure?
   ) {
     self.interruption = interruption
-    // The thread must not keep this alive: when nobody can ask any more, it is over.
+    // The reference is weak so that the statement ends when the consumer releases the feed.
     queue.add { [weak self, weak queue, wanted] session in
       let isWanted = interruption.begin()
       defer { interruption.end() }
@@ -80,7 +79,7 @@ package final class RowFeed<Row: Sendable, Failure: Error>: Sendable {
   }
   deinit { wanted.raise() }
 
-  /// Gives the task an answer.
+  /// Passes a result to the waiting task, or buffers it.
   private func put(_ answer: Answer) {
     let waiting = state.withLock { state in
       if state.waiting == nil { state.ready.append(answer) }
@@ -89,7 +88,7 @@ package final class RowFeed<Row: Sendable, Failure: Error>: Sendable {
     }
     waiting?.resume(returning: answer)
   }
-  /// The next rows; none after the last.
+  /// Returns the next batch, which is empty after the last row.
   package func next() async throws(Failure) -> [Row] {
     if state.withLock({ $0.isOver }) { return [] }
     let answer: Answer = await withTaskCancellationHandler {
@@ -103,7 +102,7 @@ package final class RowFeed<Row: Sendable, Failure: Error>: Sendable {
       }
     } onCancel: {
       interruption.cancel()
-      // It may be held up because nobody has asked for more.
+      // The producer may be blocked, waiting for the consumer.
       wanted.raise()
     }
     switch answer {

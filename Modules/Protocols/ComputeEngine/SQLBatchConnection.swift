@@ -1,10 +1,9 @@
-/// A connection that runs many statements with one change of threads, which takes most of the time of each where a dump
-/// is loaded.
+/// A connection that runs many statements with one thread switch, whose cost would dominate the loading of a dump.
 package protocol SQLBatchConnection: SQLConnection {
-  /// Runs statements and throws rows away, one after the other, until one fails.
+  /// Runs statements in order until one fails, and discards their rows.
   ///
-  /// Returns, when they are durable, how many have succeeded, and why the next one has not.
+  /// Once they are durable, it returns the number that succeeded and the error of the next one.
   func execute(batch: [String]) async -> (done: Int, failure: SQLError?)
-  /// Takes the sentence that the running statement has last said of its progress; nil where there is no new one.
+  /// Returns the latest progress message of the running statement, or nil if there is no new one.
   func takeProgress() -> String?
 }

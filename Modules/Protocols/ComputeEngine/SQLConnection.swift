@@ -15,7 +15,7 @@ public protocol SQLSession {
   /// - Returns: The number of rows that the last statement changed.
   @discardableResult
   func execute(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> Int
-  /// Runs one statement and gives all its rows.
+  /// Runs one statement and returns all its rows.
   func query(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> [SQLRow]
 }
 
@@ -27,7 +27,7 @@ extension SQLSession {
   public func execute(_ sql: String, _ parameters: any SQLConvertible...) throws(SQLError) -> Int {
     try execute(sql, parameters: parameters.map(\.sqlValue))
   }
-  /// Runs one statement and gives all its rows.
+  /// Runs one statement and returns all its rows.
   public func query(_ sql: String, _ parameters: any SQLConvertible...) throws(SQLError) -> [SQLRow] {
     try query(sql, parameters: parameters.map(\.sqlValue))
   }
@@ -48,7 +48,7 @@ public protocol SQLConnection: AnyObject, Sendable {
   /// Runs one or more statements, discards their rows, and returns the number of rows that the last one changed.
   @discardableResult
   func execute(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> Int
-  /// Runs a statement and gives all its rows.
+  /// Runs a statement and returns all its rows.
   func rows(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> [SQLRow]
   /// Starts a statement whose rows are fetched in batches.
   func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource
@@ -68,7 +68,7 @@ extension SQLConnection {
   public func execute(_ sql: String, _ parameters: any SQLConvertible...) async throws(SQLError) -> Int {
     try await execute(sql, parameters: parameters.map(\.sqlValue))
   }
-  /// Runs a statement and gives all its rows.
+  /// Runs a statement and returns all its rows.
   public func rows(_ sql: String, _ parameters: any SQLConvertible...) async throws(SQLError) -> [SQLRow] {
     try await rows(sql, parameters: parameters.map(\.sqlValue))
   }
@@ -99,7 +99,7 @@ public struct SQLRows: AsyncSequence, Sendable {
   public typealias Failure = SQLError
   private let start: @Sendable () async throws(SQLError) -> any SQLRowSource
 
-  /// Makes a sequence whose loops begin with `start`.
+  /// Creates a sequence whose loops begin with `start`.
   public init(_ start: @escaping @Sendable () async throws(SQLError) -> any SQLRowSource) { self.start = start }
   /// Runs the statement at the first `next`.
   public func makeAsyncIterator() -> Iterator { Iterator(start: start) }

@@ -31,9 +31,9 @@ public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
   public let message: String
   /// The engine's own code, such as `SQLITE_BUSY (5)`, or an empty string if the error did not come from the engine.
   public let engineCode: String
-  /// The statement; nil where none was run.
+  /// The statement, or nil if none was run.
   public let sql: String?
-  /// The instance it was run on; nil where none was found.
+  /// The instance it was run on, or nil if none was found.
   public var instance: String?
   /// Whether the transaction may have been committed despite the error.
   ///
@@ -42,7 +42,7 @@ public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
   /// Whether a retry cannot succeed, because the cluster was stopped or the calling task was cancelled.
   public let isFinal: Bool
 
-  /// Makes an error.
+  /// Creates an error.
   public init(
     _ code: Code, _ message: String, engineCode: String = "", sql: String? = nil, instance: String? = nil,
     isOutcomeUnknown: Bool = false, isFinal: Bool = false
@@ -63,7 +63,7 @@ public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
     case .readOnly, .constraint, .statement, .full, .mismatch, .invalidArgument, .engine: return false
     }
   }
-  /// Enough of a statement to know it by: some are megabytes long.
+  /// Truncates a statement for a message, because statements can be megabytes long.
   package static func beginning(of sql: String) -> String {
     let part = sql.prefix(200)
     return part.endIndex == sql.endIndex ? sql : part + " ..."

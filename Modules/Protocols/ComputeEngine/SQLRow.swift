@@ -5,14 +5,14 @@ public struct SQLRow: Sendable, Hashable, CustomStringConvertible {
   /// The values, by column.
   public let values: [SQLValue]
 
-  /// Makes a row; `columns` and `values` are of one length.
+  /// Creates a row; `columns` and `values` are of one length.
   public init(columns: [String], values: [SQLValue]) {
     self.columns = columns
     self.values = values
   }
   /// The value at a zero-based column index; an index out of range traps.
   public subscript(index: Int) -> SQLValue { values[index] }
-  /// The value of the first column of that name; nil where there is none.
+  /// The value of the first column of that name, or nil if there is none.
   public subscript(name: String) -> SQLValue? { columns.firstIndex(of: name).map { values[$0] } }
   /// Returns the value at a zero-based column index as a Swift type; use an optional type to allow NULL.
   ///

@@ -14,12 +14,12 @@ public struct SQLText: ExpressibleByStringInterpolation, Sendable, Hashable {
   /// A statement with the values that were interpolated.
   public init(stringInterpolation text: StringInterpolation) { (sql, parameters) = (text.sql, text.parameters) }
 
-  /// Takes a literal apart.
+  /// Separates a string literal into SQL text and parameters.
   public struct StringInterpolation: StringInterpolationProtocol, Sendable {
     fileprivate var sql = ""
     fileprivate var parameters: [SQLValue] = []
 
-    /// Makes an empty statement.
+    /// Creates an empty statement.
     public init(literalCapacity: Int, interpolationCount: Int) {
       sql.reserveCapacity(literalCapacity + 3 * interpolationCount)
       parameters.reserveCapacity(interpolationCount)

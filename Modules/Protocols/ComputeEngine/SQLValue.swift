@@ -15,17 +15,17 @@ public enum SQLValue: Hashable, Sendable {
 extension SQLValue: ExpressibleByIntegerLiteral, ExpressibleByFloatLiteral, ExpressibleByStringLiteral,
   ExpressibleByNilLiteral, ExpressibleByBooleanLiteral, CustomStringConvertible
 {
-  /// INTEGER.
+  /// Represents the value as INTEGER.
   public init(integerLiteral value: Int64) { self = .integer(value) }
-  /// REAL.
+  /// Represents the value as REAL.
   public init(floatLiteral value: Double) { self = .real(value) }
-  /// TEXT.
+  /// Represents the value as TEXT.
   public init(stringLiteral value: String) { self = .text(value) }
   /// NULL.
   public init(nilLiteral: ()) { self = .null }
   /// 1 or 0.
   public init(booleanLiteral value: Bool) { self = .integer(value ? 1 : 0) }
-  /// For people; a blob as `x'…'`.
+  /// A readable form of the value, in which a blob appears as `x'…'`.
   public var description: String {
     switch self {
     case .null: "NULL"
@@ -47,24 +47,24 @@ public protocol SQLConvertible: Sendable {
 }
 
 extension SQLValue: SQLConvertible {
-  /// Itself.
+  /// The value itself.
   public var sqlValue: SQLValue { self }
-  /// Itself.
+  /// Copies the value.
   public init?(sqlValue: SQLValue) { self = sqlValue }
 }
 extension Int64: SQLConvertible {
-  /// INTEGER.
+  /// Represents the value as INTEGER.
   public var sqlValue: SQLValue { .integer(self) }
-  /// From INTEGER.
+  /// Converts from INTEGER.
   public init?(sqlValue: SQLValue) {
     guard case .integer(let value) = sqlValue else { return nil }
     self = value
   }
 }
 extension Int: SQLConvertible {
-  /// INTEGER.
+  /// Represents the value as INTEGER.
   public var sqlValue: SQLValue { .integer(Int64(self)) }
-  /// From INTEGER.
+  /// Converts from INTEGER.
   public init?(sqlValue: SQLValue) {
     guard case .integer(let value) = sqlValue else { return nil }
     self = Int(value)
@@ -73,16 +73,16 @@ extension Int: SQLConvertible {
 extension Bool: SQLConvertible {
   /// 1 or 0.
   public var sqlValue: SQLValue { .integer(self ? 1 : 0) }
-  /// From INTEGER: everything but 0 is true.
+  /// Converts from INTEGER: everything but 0 is true.
   public init?(sqlValue: SQLValue) {
     guard case .integer(let value) = sqlValue else { return nil }
     self = value != 0
   }
 }
 extension Double: SQLConvertible {
-  /// REAL.
+  /// Represents the value as REAL.
   public var sqlValue: SQLValue { .real(self) }
-  /// From REAL or INTEGER.
+  /// Converts from REAL or INTEGER.
   public init?(sqlValue: SQLValue) {
     switch sqlValue {
     case .real(let value): self = value
@@ -92,18 +92,18 @@ extension Double: SQLConvertible {
   }
 }
 extension String: SQLConvertible {
-  /// TEXT.
+  /// Represents the value as TEXT.
   public var sqlValue: SQLValue { .text(self) }
-  /// From TEXT.
+  /// Converts from TEXT.
   public init?(sqlValue: SQLValue) {
     guard case .text(let value) = sqlValue else { return nil }
     self = value
   }
 }
 extension [UInt8]: SQLConvertible {
-  /// BLOB.
+  /// Represents the value as BLOB.
   public var sqlValue: SQLValue { .blob(self) }
-  /// From BLOB.
+  /// Converts from BLOB.
   public init?(sqlValue: SQLValue) {
     guard case .blob(let value) = sqlValue else { return nil }
     self = value
@@ -112,7 +112,7 @@ extension [UInt8]: SQLConvertible {
 extension Optional: SQLConvertible where Wrapped: SQLConvertible {
   /// NULL for nil.
   public var sqlValue: SQLValue { self?.sqlValue ?? .null }
-  /// From NULL, or what the type is read from.
+  /// Converts NULL to nil, and any other value to the wrapped type.
   public init?(sqlValue: SQLValue) {
     if case .null = sqlValue {
       self = Wrapped?.none

@@ -2,7 +2,7 @@ import BorealisSystem
 
 /// An engine whose servers need the same secrets on all hosts of a cluster.
 package protocol SecretKeepingEngine: ComputeEngine {
-  /// Where this host keeps them.
+  /// Returns the secrets of a cluster on this host.
   func secrets(of cluster: String) -> ServerSecrets
   /// Returns whether the server at `address` accepts `password` for the superuser, or nil if that cannot be determined.
   ///
@@ -14,7 +14,7 @@ package protocol SecretKeepingEngine: ComputeEngine {
 ///
 /// All calls block.
 package struct ServerSecrets: Sendable {
-  /// While this file is there, the database may have another password than the one beside it.
+  /// The marker file that indicates that the database's password may differ from the stored one.
   package static let unsetMark = "superuser-password-unset"
   /// This file stands for a password that the database has and Borealis does not know, so none is generated.
   package static let unknownMark = "superuser-password-unknown"
@@ -24,9 +24,10 @@ package struct ServerSecrets: Sendable {
   package static let (pendingName, rotationName) = ("superuser-password-pending", "password-rotation")
   /// The files that an encrypted cluster encrypts.
   private static let confidential = [passwordName, pendingName, "cluster-password", "ca.key"]
-  /// No other names are written, whatever a copy says.
+  /// The files that may be written; any other name in a received copy is ignored.
   ///
-  /// The mark is read after the password, and written before it.
+  /// They are read in this order and written in reverse, so the markers are read after the password and written before
+  /// it.
   private static let names = [
     passwordName, "cluster-password", "ca.key", "ca.crt", "databases", pendingName, rotationName, unknownMark,
     unsetMark,
@@ -35,7 +36,7 @@ package struct ServerSecrets: Sendable {
   private let servers: String
   package var folder: SecretFolder { SecretFolder(servers) }
 
-  /// Names the folder that has `secrets`, and one folder for each instance.
+  /// Refers to the directory that contains `secrets` and a subdirectory for each instance.
   package init(in servers: String) { self.servers = servers }
 
   private func path(_ name: String) -> String { "\(servers)/secrets/\(name)" }
@@ -70,7 +71,7 @@ package struct ServerSecrets: Sendable {
   package func write(password: String) throws(SystemError) {
     try write(password + "\n", as: Self.passwordName)
   }
-  /// Makes the files those of another machine; durable on return.
+  /// Replaces the files with those of another machine; durable on return.
   ///
   /// - Parameters:
   ///   - secrets: The texts of the files, by name.
@@ -84,7 +85,7 @@ package struct ServerSecrets: Sendable {
     for name in [Self.passwordName, Self.unsetMark] where keepingPassword { secrets[name] = found[name] }
     guard found != secrets else { return }
     if found["ca.crt"] != secrets["ca.crt"] {
-      // They are signed by an authority that clients do not know.
+      // The instances' certificates were signed by the previous authority, which clients do not trust.
       for instance in Files.names(in: servers) { Files.removeAll("\(servers)/\(instance)/certificates") }
     }
     try Files.makeDirectory(servers + "/secrets", mode: 0o711)

@@ -1,11 +1,11 @@
 import BorealisSystem
 import Synchronization
 
-/// The thread of an engine's connection: what tasks ask for runs there, one thing after the other.
+/// A serial queue that runs the jobs of one engine connection on a dedicated thread.
 ///
-/// The session never leaves the thread.
+/// The session is confined to that thread.
 package final class SessionQueue<Session>: Sendable {
-  /// Is given nothing where the connection was closed.
+  /// A job, which receives nil if the connection is closed.
   package typealias Job = @Sendable (Session?) -> Void
   private struct State: Sendable {
     var jobs: [Job] = []
@@ -16,7 +16,7 @@ package final class SessionQueue<Session>: Sendable {
 
   package init() {}
 
-  /// Begins: `open` runs first, on the thread, and `end` last.
+  /// Starts the thread, which runs `open` before the first job and `end` after the last.
   package func start<Failure: Error>(
     _ open: @escaping @Sendable () throws(Failure) -> Session, end: @escaping @Sendable (Session) -> Void
   ) async throws(Failure) {
@@ -37,7 +37,7 @@ package final class SessionQueue<Session>: Sendable {
     try opened.get()
   }
 
-  /// Has `job` run on the thread.
+  /// Queues a job, or calls it immediately with nil if the connection is closed.
   package func add(_ job: @escaping Job) {
     let isClosed = state.withLock { state in
       if !state.isClosed { state.jobs.append(job) }
@@ -45,12 +45,10 @@ package final class SessionQueue<Session>: Sendable {
     }
     if isClosed { job(nil) } else { signal.raise() }
   }
-  /// Runs `body` on the thread, and gives what it gives.
+  /// Runs `body` on the thread, and returns its result.
   ///
-  /// - Parameters:
-  ///   - closed: what is thrown where the connection was closed.
-  ///   - cancelled: what is thrown where the task is cancelled before its turn.
-  ///   - interruption: ends `body` when the task is cancelled.
+  /// It throws `closed` if the connection is closed, and `cancelled` if the task is cancelled before `body` starts.
+  /// `interruption` stops `body` if the task is cancelled later.
   package func perform<T: Sendable>(
     closed: any Error, cancelled: any Error, _ interruption: Interruption,
     _ body: @escaping @Sendable (Session) throws -> T
@@ -74,9 +72,9 @@ package final class SessionQueue<Session>: Sendable {
       interruption.cancel()
     }
   }
-  /// Whether something waits for what runs now to end.
+  /// Whether another job is queued.
   var isAwaited: Bool { state.withLock { !$0.jobs.isEmpty } }
-  /// Ends the connection after what was asked before.
+  /// Closes the connection after the queued jobs have run.
   package func close() {
     state.withLock { $0.isClosed = true }
     signal.raise()

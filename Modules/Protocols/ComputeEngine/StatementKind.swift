@@ -1,16 +1,16 @@
-/// What a statement does to transactions, as far as its text tells.
+/// Classifies SQL text conservatively by whether it can commit a transaction.
 package enum StatementKind: Hashable {
   case commit
-  /// Never ends a transaction by committing it.
+  /// A statement that never commits a transaction.
   case harmless
   case single
-  /// May commit, and go on: a procedure, a block, and maintenance in steps.
+  /// A procedure, a block or a maintenance command, which may commit and then continue.
   case procedure
-  /// Several in one text: one of them may be a COMMIT.
+  /// Several statements, any of which may be a COMMIT.
   case several
 
   package init(_ sql: String) {
-    // A semicolon within a string counts as well: then the statement is taken for more than it is.
+    // A semicolon inside a string literal also counts, which errs on the safe side.
     guard !sql.trimmed.dropLast().contains(";") else {
       self = .several
       return
@@ -21,7 +21,7 @@ package enum StatementKind: Hashable {
       "close", "listen", "discard":
       self = .harmless
     case "call", "do", "vacuum", "cluster", "reindex": self = .procedure
-    // CREATE INDEX CONCURRENTLY, and what there is of that kind; nobody looks through the text of each INSERT for it.
+    // This finds commands such as CREATE INDEX CONCURRENTLY, without searching the text of every INSERT.
     case "create", "drop", "alter": self = sql.lowercased().contains("concurrently") ? .procedure : .single
     default: self = .single
     }
@@ -30,9 +30,9 @@ package enum StatementKind: Hashable {
   package static func firstWord(of sql: String) -> String {
     sql.withoutLeadingComments.prefix(while: { $0.isLetter }).lowercased()
   }
-  /// Whether it is committed as a whole or not at all: not several, nor a procedure, which may commit as it goes.
+  /// Whether the text commits atomically, which several statements or a procedure may not.
   package var isWhole: Bool { self != .several && self != .procedure }
-  /// Whether something may be committed when it runs; outside of a transaction, a SELECT may call what writes.
+  /// Returns whether the statement may commit; outside a transaction, even a SELECT can call a function that writes.
   package func mayCommit(isInTransaction: Bool) -> Bool {
     switch self {
     case .commit, .several: true
@@ -40,9 +40,9 @@ package enum StatementKind: Hashable {
     case .single, .procedure: !isInTransaction
     }
   }
-  /// The same of a text for any engine: in SQLite, `RELEASE` may commit, too.
+  /// Returns whether a text may commit in any engine, including with SQLite's `RELEASE`.
   ///
-  /// Within a transaction, several statements count only where a word that could end it stands somewhere in them.
+  /// Inside a transaction, several statements count only if they contain a keyword that could end it.
   package static func mayCommit(_ sql: String, isInTransaction: Bool) -> Bool {
     let kind = StatementKind(sql)
     guard isInTransaction else { return kind.mayCommit(isInTransaction: false) }
@@ -54,13 +54,13 @@ package enum StatementKind: Hashable {
   }
 }
 
-/// What a statement does to its transaction as a whole.
+/// A statement that begins, commits or rolls back a whole transaction.
 package enum TransactionBoundary: Sendable {
   case begin, commit, rollback
 
-  /// Returns nil for a statement that does nothing of this, or more than that (`ROLLBACK TO`, `AND CHAIN`).
+  /// Returns nil for any other statement, including variants such as `ROLLBACK TO` and `AND CHAIN`.
   package init?(_ sql: String) {
-    // None of them is longer, and others may have hundreds of megabytes.
+    // These statements are short, whereas others can have hundreds of megabytes.
     guard sql.utf8.count <= 4096,
       ["commit", "end", "rollback", "abort", "begin", "start"].contains(StatementKind.firstWord(of: sql))
     else { return nil }
@@ -76,7 +76,7 @@ package enum TransactionBoundary: Sendable {
 }
 
 extension String {
-  /// From its first word on.
+  /// The text without leading white space and comments.
   fileprivate var withoutLeadingComments: Substring {
     var rest = self[...]
     while true {
@@ -90,7 +90,7 @@ extension String {
       }
     }
   }
-  /// Without white space at the end.
+  /// The text without trailing white space.
   fileprivate var trimmed: Substring {
     var rest = self[...]
     while let last = rest.last, last.isWhitespace { rest.removeLast() }

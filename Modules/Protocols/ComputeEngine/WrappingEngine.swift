@@ -1,110 +1,109 @@
 public import BorealisClusterModel
 public import BorealisCore
 
-/// An engine over another one: what it does not say itself is handed on.
+/// An engine that forwards every call that it does not implement to another engine.
 ///
-/// For what measures, logs or changes some of the calls: an engine's instances and their connections are wrapped the
-/// same way.
+/// Use it to measure, log or change some of the calls. Instances and connections can be wrapped in the same way.
 public protocol WrappingEngine: ComputeEngine {
-  /// The engine that is called.
+  /// The wrapped engine.
   var base: any ComputeEngine { get }
 }
 
 extension WrappingEngine {
-  /// Handed on.
+  /// Forwards to `base`.
   public var name: String { base.name }
-  /// Handed on.
+  /// Forwards to `base`.
   public func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance {
     try await base.start(start)
   }
-  /// Handed on.
+  /// Forwards to `base`.
   public func certificateAuthority(of cluster: String) -> String? { base.certificateAuthority(of: cluster) }
 }
 
-/// An instance over another one: what it does not say itself is handed on.
+/// An instance that forwards every call that it does not implement to another instance.
 public protocol WrappingEngineInstance: EngineInstance {
-  /// The instance that is called.
+  /// The wrapped instance.
   var base: any EngineInstance { get }
 }
 
 extension WrappingEngineInstance {
-  /// Handed on.
+  /// Forwards to `base`.
   public var role: InstanceRole { base.role }
-  /// Handed on.
+  /// Forwards to `base`.
   public var address: EngineAddress? { base.address }
-  /// Handed on.
+  /// Forwards to `base`.
   public var statistics: EngineStatistics { base.statistics }
-  /// Handed on.
+  /// Forwards to `base`.
   public var position: LSN? { base.position }
-  /// Handed on.
+  /// Forwards to `base`.
   public var lagMilliseconds: Double? { base.lagMilliseconds }
-  /// Handed on.
+  /// Forwards to `base`.
   public func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool {
     await base.waitUntilVisible(lsn, timeoutMilliseconds: timeoutMilliseconds)
   }
-  /// Handed on.
+  /// Forwards to `base`.
   public func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError) {
     try await base.checkHealth(timeoutMilliseconds: timeoutMilliseconds)
   }
-  /// Handed on.
+  /// Forwards to `base`.
   public func attach(_ storage: EngineStorage) async throws(EngineError) { try await base.attach(storage) }
-  /// Handed on.
+  /// Forwards to `base`.
   public func resize(to capacity: InstanceCapacity) async { await base.resize(to: capacity) }
-  /// Handed on.
+  /// Forwards to `base`.
   public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { base.setBounds(bounds) }
-  /// Handed on.
+  /// Forwards to `base`.
   public func measure() async -> EngineUsage { await base.measure() }
-  /// Handed on.
+  /// Forwards to `base`.
   public func hasOtherClients() async -> Bool { await base.hasOtherClients() }
-  /// Handed on.
+  /// Forwards to `base`.
   public func connect() async throws(SQLError) -> any SQLConnection { try await base.connect() }
-  /// Handed on.
+  /// Forwards to `base`.
   public func prepareHandover() async { await base.prepareHandover() }
-  /// Handed on.
+  /// Forwards to `base`.
   public func drain(timeoutMilliseconds: UInt64) async -> Bool {
     await base.drain(timeoutMilliseconds: timeoutMilliseconds)
   }
-  /// Handed on.
+  /// Forwards to `base`.
   public func finishHandover(timeoutMilliseconds: UInt64) async {
     await base.finishHandover(timeoutMilliseconds: timeoutMilliseconds)
   }
-  /// Handed on.
+  /// Forwards to `base`.
   public func stop() async { await base.stop() }
-  /// Handed on.
+  /// Forwards to `base`.
   public func terminate() { base.terminate() }
-  /// Handed on.
+  /// Forwards to `base`.
   public func inject(_ fault: EngineFault) { base.inject(fault) }
 }
 
-/// A connection over another one: what it does not say itself is handed on.
+/// A connection that forwards every call that it does not implement to another connection.
 public protocol WrappingSQLConnection: SQLConnection {
-  /// The connection that is called.
+  /// The wrapped connection.
   var base: any SQLConnection { get }
 }
 
 extension WrappingSQLConnection {
-  /// Handed on.
+  /// Forwards to `base`.
   public var instance: InstanceIdentifier { base.instance }
-  /// Handed on.
+  /// Forwards to `base`.
   public var isUsable: Bool { base.isUsable }
-  /// Handed on.
+  /// Forwards to `base`.
   public var isInTransaction: Bool { base.isInTransaction }
-  /// Handed on.
+  /// Forwards to `base`.
   public func execute(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> Int {
     try await base.execute(sql, parameters: parameters)
   }
-  /// Handed on.
+  /// Forwards to `base`.
   public func rows(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> [SQLRow] {
     try await base.rows(sql, parameters: parameters)
   }
-  /// Handed on.
+  /// Forwards to `base`.
   public func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource {
     try await base.source(of: sql, parameters: parameters)
   }
-  /// Handed on.
+  /// Forwards to `base`.
   public func transaction<T: Sendable>(
     _ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T { try await base.transaction(kind, body) }
-  /// Handed on.
+  /// Forwards to `base`.
   public func close() { base.close() }
 }
