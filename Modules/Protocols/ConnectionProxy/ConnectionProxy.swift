@@ -90,13 +90,13 @@ public protocol ConnectionPool: Sendable {
   /// Unless `reusing`, each server connection is closed as soon as no client uses it. The cluster repeats this call
   /// every second.
   func limit(serverConnections: Int, reusing: Bool) async throws(ProxyError)
-  /// Asks the pooler what it is doing.
+  /// Returns the current statistics of the pool.
   func statistics() async throws(ProxyError) -> ProxyStatistics
   /// Closes all connections, and returns when the port is free.
   func stop() async
 }
 
-/// What a pool is doing.
+/// The current client and connection counts of a pool.
 public struct ProxyStatistics: Hashable, Sendable {
   /// The number of clients that are connected.
   public var clients = 0

@@ -11,9 +11,9 @@ public struct ProxySettings: Hashable, Sendable {
   }
   /// The address on which the proxy listens, or nil for the one on which the engine's servers listen.
   public var host: String?
-  /// The port that leads to the writer, or 0 for any free port.
+  /// The port that routes to the writer, or 0 for any free port.
   public var port: UInt16 = 0
-  /// The port that leads to the reader endpoint, 0 for any free port, or nil for none.
+  /// The port that routes to the reader endpoint, 0 for any free port, or nil for none.
   public var readerPort: UInt16?
   /// The address of `readerPort` if that is not `host`.
   package var readerHost: String?
