@@ -14,7 +14,7 @@ public struct EndpointMember: Hashable, Sendable {
   /// The number of open connections to the instance.
   public var connections: Int
 
-  /// Makes a member.
+  /// Creates a member.
   public init(
     _ instance: InstanceIdentifier, role: InstanceRole, zone: ZoneID, isAvailable: Bool = true, connections: Int = 0
   ) {
@@ -72,7 +72,7 @@ public struct CustomEndpoint: Hashable, Sendable {
     /// Readers and the writer.
     case any
   }
-  /// Which instances.
+  /// The selection of instances.
   public enum Members: Hashable, Sendable {
     /// Exactly these instances; instances that are added later are not included.
     case only([InstanceIdentifier])
@@ -86,7 +86,7 @@ public struct CustomEndpoint: Hashable, Sendable {
   /// The instances.
   public var members: Members
 
-  /// Makes an endpoint.
+  /// Creates an endpoint.
   public init(_ name: String, _ kind: Kind = .any, _ members: Members) {
     self.name = name
     self.kind = kind

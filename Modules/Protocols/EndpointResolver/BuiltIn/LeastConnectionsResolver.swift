@@ -4,7 +4,7 @@ public import BorealisCore
 /// Chooses the instance with the fewest open connections, and takes turns among equals.
 public struct LeastConnectionsResolver: EndpointResolver {
   private var ties = RoundRobinResolver()
-  /// Makes the resolver.
+  /// Creates the resolver.
   public init() {}
   /// The member with the fewest connections.
   public mutating func choose(among members: [EndpointMember], from zone: ZoneID?) -> InstanceIdentifier? {

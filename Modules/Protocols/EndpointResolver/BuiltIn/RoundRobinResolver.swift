@@ -4,11 +4,11 @@ public import BorealisCore
 /// Chooses the instances in turn, in the order of their names.
 public struct RoundRobinResolver: EndpointResolver {
   private var last: InstanceIdentifier?
-  /// Begins with the first by name.
+  /// Creates a resolver that starts with the first instance by name.
   public init() {}
-  /// The first after the one chosen last, by name.
+  /// Returns the instance whose name follows that of the previous choice.
   public mutating func choose(among members: [EndpointMember], from _: ZoneID?) -> InstanceIdentifier? {
-    // By name, not by place: who comes or goes does not move the turn of the others.
+    // Unlike an index, a name keeps the rotation stable when instances are added or removed.
     let names = members.map(\.instance).sorted()
     let next = last.flatMap { last in names.first { $0 > last } } ?? names.first
     last = next ?? last

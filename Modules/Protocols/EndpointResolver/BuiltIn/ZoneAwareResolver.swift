@@ -5,8 +5,8 @@ public import BorealisCore
 public struct ZoneAwareResolver: EndpointResolver {
   /// Balances clients whose zone is unknown or has no instance.
   private var base: any EndpointResolver
-  // Each zone has turns of its own: with one for all, a connection from another zone would move this zone's turn, and
-  // two zones that connect in turn would leave the second instance of each without any.
+  // A separate resolver for each zone. With a shared one, connections from other zones would advance a zone's rotation.
+  // If two zones connected alternately, the second instance of each would get no connections.
   private var near: [(zone: ZoneID, resolver: any EndpointResolver)] = []
   private let fresh: any EndpointResolver
   /// Balances by `base` within each zone.
@@ -14,7 +14,7 @@ public struct ZoneAwareResolver: EndpointResolver {
     self.base = base
     fresh = base
   }
-  /// A member in `zone`, or any.
+  /// Returns a member in `zone`, or any member if that zone has none.
   public mutating func choose(among members: [EndpointMember], from zone: ZoneID?) -> InstanceIdentifier? {
     let close = members.filter { $0.zone == zone }
     guard let zone, !close.isEmpty else { return base.choose(among: members, from: zone) }
