@@ -1,14 +1,16 @@
 import BorealisCore
 import BorealisWire
 
-/// A few facts as text: lines of `name value`, of which the first is `version` with the format level, and the last one
-/// `crc32c` in hexadecimal over all bytes before that line.
+/// A checksummed text record with lines of the form `name value`.
+///
+/// The first line is `version` with the format level. The last is `crc32c` with the hexadecimal checksum of all bytes
+/// before that line.
 package struct CheckedRecord: Sendable {
   private var fields: [(name: String, value: String)]
-  /// Where it was read, for errors.
+  /// The location of the record, for error messages.
   private var place = ""
 
-  /// Makes a record; names have no blanks, and neither names nor values have line feeds.
+  /// Creates a record; names have no blanks, and neither names nor values have line feeds.
   package init(_ fields: [(name: String, value: String)], formatLevel: Int = 1) {
     self.fields = [("version", "\(formatLevel)")] + fields
   }
@@ -40,7 +42,7 @@ package struct CheckedRecord: Sendable {
     }
   }
 
-  /// The value of a field; nil where there is none.
+  /// The value of a field, or nil if there is none.
   package subscript(name: String) -> String? { fields.last { $0.name == name }?.value }
 
   /// The value of a field that has to be a decimal number.

@@ -1,22 +1,23 @@
 import Synchronization
 
-/// Keeps the few facts on which the hosts of a cluster have to agree, as texts under keys.
+/// A key-value store for the small amount of state on which the hosts of a cluster must agree.
 ///
-/// Contract:
-/// 1. Calls are linearizable: a read shows every swap that has returned before it began.
-/// 2. `replace` compares values and changes one as a single step; what it has changed is durable.
-/// 3. Where `replace` says false or throws, the swap may have happened all the same, since an answer can be lost. True
-///   is said only to the caller whose own swap has happened, even where others write the same text. A try that was
-///   lost may also arrive after the call is over, and then swaps if the key has `old`.
-/// 4. Calls block for some seconds at most; they never run on Swift's pool.
+/// No acknowledged commit depends on the store. If it loses its contents, the running processes fill it again.
 ///
-/// No acknowledged commit rests on it: it may forget everything, and is filled again by those who run.
+/// ## Contract
+///
+/// 1. Calls are linearizable: a read reflects every swap that returned before the read began.
+/// 2. `replace` compares and changes a value atomically, and the change is durable.
+/// 3. If `replace` returns false or throws, the swap may still have happened, because a reply can be lost. It returns
+///    true only to the caller whose own swap happened, even if others write the same text. A lost attempt may also
+///    arrive after the call has ended, and then swaps if the key has `old`.
+/// 4. Calls block for at most a few seconds, and never run on Swift's cooperative pool.
 public protocol ClusterStore: Sendable {
-  /// The text under a key; nil where there is none.
+  /// Returns the value of a key, or nil if the key is absent.
   ///
-  /// - Throws: `.unavailable`; `.corrupt` where the key holds something that is no text.
+  /// - Throws: `.unavailable`, or `.corrupt` if the value is not text.
   func value(of key: String) throws(MetadataStoreError) -> String?
-  /// Puts a text that is not empty under a key, if that has `old` (nil: nothing); whether it had.
+  /// Sets a key to a non-empty text if its value is `old` (nil for an absent key), and returns whether it was.
   ///
   /// - Throws: `.unavailable`.
   func replace(_ key: String, expecting old: String?, with new: String) throws(MetadataStoreError) -> Bool
@@ -26,12 +27,12 @@ public protocol ClusterStore: Sendable {
 public final class InMemoryClusterStore: ClusterStore {
   private let values = Mutex<[String: String]>([:])
 
-  /// Makes an empty store.
+  /// Creates an empty store.
   public init() {}
 
-  /// The text under a key; nil where there is none.
+  /// The text under a key, or nil if there is none.
   public func value(of key: String) -> String? { values.withLock { $0[key] } }
-  /// Puts a text under a key, if that has `old`; whether it had.
+  /// Sets a key if its value is `old`, and returns whether it was.
   public func replace(_ key: String, expecting old: String?, with new: String) -> Bool {
     values.withLock { values in
       guard values[key].map({ Array($0.utf8) }) == old.map({ Array($0.utf8) }) else { return false }
@@ -39,6 +40,6 @@ public final class InMemoryClusterStore: ClusterStore {
       return true
     }
   }
-  /// Forgets everything, as a store does that has lost its disks.
+  /// Removes all keys, which simulates the loss of the store's disks.
   public func forget() { values.withLock { $0 = [:] } }
 }

@@ -7,7 +7,7 @@ package enum MetadataChange: Sendable {
   case advance(from: VolumeEpoch, atLeast: VolumeEpoch)
   case raise(formatLevel: Int)
 
-  /// What the store has afterwards; errors name `place` as where it keeps the metadata.
+  /// Returns the metadata after this change; `place` is the store's location for error messages.
   package func applied(to current: VolumeMetadata?, in place: String) throws(MetadataStoreError) -> VolumeMetadata {
     switch self {
     case .create(var new):

@@ -1,12 +1,12 @@
 import BorealisCore
 
-/// What the control plane knows of a volume: its shape, fixed at creation, and its volume epoch.
+/// The control plane's record of a volume, with its layout, which is fixed at creation, and its volume epoch.
 public struct VolumeMetadata: Sendable, Hashable {
   /// The volume.
   public var volume: VolumeID
   /// The highest epoch that has been issued.
   public var epoch: VolumeEpoch
-  /// Bytes of a page.
+  /// The page size in bytes.
   public var pageSize: Int
   /// Pages of an extent, the unit in which objects are assigned to protection groups.
   public var extentPages: Int
@@ -16,14 +16,14 @@ public struct VolumeMetadata: Sendable, Hashable {
   public var policy: String
   /// LSN allocation limit (LAL), in records.
   public var allocationLimit: UInt64
-  /// Whether the creation is unfinished, in which case nothing was written and the next opener starts it again.
+  /// Whether the creation is unfinished, in which case nothing was written and the next writer starts it again.
   public var isBeingCreated = false
   /// The active format level, from 1.
   ///
   /// Nothing that needs a higher level is sent or stored for this volume.
   public var formatLevel = 1
 
-  /// Makes metadata.
+  /// Creates metadata.
   public init(
     volume: VolumeID, epoch: VolumeEpoch, pageSize: Int, extentPages: Int, groupPages: Int, policy: String,
     allocationLimit: UInt64
@@ -41,7 +41,7 @@ public struct VolumeMetadata: Sendable, Hashable {
 /// Stores the metadata of one volume, which is used to create and open it but never on the data path (I15).
 ///
 /// No acknowledged commit depends on the store. If it is restored to an older state and issues an epoch again, the
-/// storage nodes reject that epoch and the opener requests a higher one.
+/// storage nodes reject that epoch and recovery requests a higher one.
 ///
 /// ## Contract
 ///
@@ -76,7 +76,7 @@ extension MetadataStore {
   }
 }
 
-/// What went wrong at the metadata store.
+/// A failure of a metadata store or a cluster store.
 public struct MetadataStoreError: Error, Sendable, CustomStringConvertible {
   /// The kinds of failure.
   public enum Code: String, Sendable, Hashable {
@@ -99,7 +99,7 @@ public struct MetadataStoreError: Error, Sendable, CustomStringConvertible {
   ///
   /// The code is then `.corrupt`, but the data is intact, and a later release can open it.
   public internal(set) var unsupportedFormatLevel: Int?
-  /// Makes an error.
+  /// Creates an error.
   public init(_ code: Code, _ detail: String, advice: String? = nil) {
     self.advice = advice
     self.code = code

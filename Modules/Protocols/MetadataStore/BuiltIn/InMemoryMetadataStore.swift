@@ -1,28 +1,28 @@
 import BorealisCore
 import Synchronization
 
-/// Metadata in memory: for tests and for volumes that end with the process.
+/// A metadata store in memory, for tests and for volumes that do not outlive their process.
 public final class InMemoryMetadataStore: MetadataStore {
   private let metadata = Mutex<VolumeMetadata?>(nil)
 
-  /// Makes an empty metadata store.
+  /// Creates an empty metadata store.
   public init() {}
 
-  /// The metadata of the volume; nil where there is none.
+  /// The metadata of the volume, or nil if there is none.
   public func load() throws(MetadataStoreError) -> VolumeMetadata? { metadata.withLock { $0 } }
 
   /// Records a new volume.
   public func create(_ new: VolumeMetadata) throws(MetadataStoreError) { _ = try change(.create(new)) }
 
-  /// Ends the creation.
+  /// Marks the creation of the volume as finished.
   public func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) { _ = try change(.finish(epoch)) }
 
-  /// Compare-and-swap of the epoch.
+  /// Increments the epoch with a compare-and-swap.
   public func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     try advanceEpoch(from: from, atLeast: .zero)
   }
 
-  /// The same in one step, to an epoch that is not below `atLeast`.
+  /// Advances the epoch to at least `atLeast` with one compare-and-swap.
   public func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     try change(.advance(from: from, atLeast: atLeast)).epoch
   }

@@ -1,27 +1,28 @@
 public import BorealisCore
 
-/// A volume's metadata under one key of a `ClusterStore`, as the text of `volume.meta`.
+/// Stores a volume's metadata under one key of a `ClusterStore`, in the format of `volume.meta`.
 ///
-/// A swap that says false may have happened. The change is then judged anew against its own result: it ends in
-/// `.conflict`, or an unfinished creation is replaced once more. An epoch may so stay unused, but none is given twice.
+/// A compare-and-swap that returns false may still have taken effect. The retry then applies the change to its own
+/// result, which causes `.conflict` or replaces an unfinished creation again. An epoch can therefore be skipped, but is
+/// never issued twice.
 public struct KeyedMetadataStore: MetadataStore {
   private let store: any ClusterStore
   private let key: String
 
-  /// Names the place; nothing is read yet.
+  /// Creates the store without reading the key.
   public init(_ store: any ClusterStore, key: String) { (self.store, self.key) = (store, key) }
 
-  /// The metadata of the volume; nil where there is none.
+  /// The metadata of the volume, or nil if there is none.
   public func load() throws(MetadataStoreError) -> VolumeMetadata? { try read().metadata }
   /// Records a new volume.
   public func create(_ new: VolumeMetadata) throws(MetadataStoreError) { _ = try change(.create(new)) }
-  /// Ends the creation.
+  /// Marks the creation of the volume as finished.
   public func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) { _ = try change(.finish(epoch)) }
-  /// Compare-and-swap of the epoch.
+  /// Increments the epoch with a compare-and-swap.
   public func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     try advanceEpoch(from: from, atLeast: .zero)
   }
-  /// The same in one step, to an epoch that is not below `atLeast`.
+  /// Advances the epoch to at least `atLeast` with one compare-and-swap.
   public func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     try change(.advance(from: from, atLeast: atLeast)).epoch
   }
