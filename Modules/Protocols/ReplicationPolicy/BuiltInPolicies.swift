@@ -1,12 +1,12 @@
 /// The policies that come with Borealis.
 public enum BuiltInPolicies {
-  /// All of them.
+  /// All built-in policies.
   public static var all: [any ReplicationPolicy] {
     [
       AuroraPolicy(), FullAndTailPolicy(), ZoneLostPolicy(), MajorityPolicy(), SingleCopyPolicy(),
       MirroredPagesPolicy(),
     ]
   }
-  /// The one with this name, for command lines.
+  /// Returns the built-in policy with a name, or nil if there is none.
   public static func named(_ name: String) -> (any ReplicationPolicy)? { all.first { $0.name == name } }
 }

@@ -3,11 +3,11 @@ public import BorealisWire
 
 /// A change of a group's members, as asked for by an operator or by repair.
 public enum MembershipPlan: Sendable, Hashable {
-  /// Begins to put `with` in the place of a member.
+  /// Starts a transition that replaces a member.
   case replace(NodeID, with: SegmentMember)
-  /// Begins to go on without a zone.
+  /// Starts a transition that removes the members in a zone.
   case loseZone(ZoneID)
-  /// Begins to go back to all copies, these added.
+  /// Starts a transition that adds these members to restore the full number of copies.
   case returnZone([SegmentMember])
   /// Ends the transition: the pending rule takes over.
   case commit
@@ -36,10 +36,10 @@ extension ReplicationPolicy {
     }
   }
 
-  /// Begins to replace the member on node `old` by `new`; or, in a transition, replaces it in what is to come.
+  /// Starts to replace the member on node `old` with `new`, or amends the pending membership during a transition.
   ///
-  /// - Throws: `.notMember`, `.alreadyMember`, `.tooManyMembers`, `.unsupported`, or what the check of the new rule
-  ///   says.
+  /// - Throws: `.notMember`, `.alreadyMember`, `.tooManyMembers`, `.unsupported`, or a validation error of the new
+  ///   rule.
   public func replacing(
     _ old: NodeID, with new: SegmentMember, in current: GroupConfiguration, target: LSN, by epoch: VolumeEpoch
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
@@ -52,9 +52,9 @@ extension ReplicationPolicy {
     return try begin(next, active: active, target: target, by: epoch, step: "replacing \(old) by \(new.node)")
   }
 
-  /// Begins to go on without the members in `zone`, by the policy's rule for a lost zone.
+  /// Starts a transition to the policy's rule for a lost zone, without the members in `zone`.
   ///
-  /// - Throws: `.notMember` where the group has no member there, `.unsupported` where the policy has no such rule.
+  /// - Throws: `.notMember` if the group has no member there, or `.unsupported` if the policy has no such rule.
   public func losingZone(
     _ zone: ZoneID, in current: GroupConfiguration, target: LSN, by epoch: VolumeEpoch
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
@@ -66,9 +66,9 @@ extension ReplicationPolicy {
       current, active: current.targetMembers.subtracting(lost), target: target, by: epoch, step: "zone \(zone) lost")
   }
 
-  /// Begins to go back to all copies by adding `members` (new ones, or those that were lost).
+  /// Starts a transition that restores the full number of copies by adding new or returning members.
   ///
-  /// - Throws: `.alreadyMember`, `.unsupported` unless that makes as many copies as the policy has.
+  /// - Throws: `.alreadyMember`, or `.unsupported` if the result differs from the policy's number of copies.
   public func returningZone(
     _ members: [SegmentMember], in current: GroupConfiguration, target: LSN, by epoch: VolumeEpoch
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
@@ -82,11 +82,12 @@ extension ReplicationPolicy {
     return try begin(next, active: active, target: target, by: epoch, step: "zone returned")
   }
 
-  /// The configuration in which an opener goes on without a zone of whose old rule only a read quorum is left.
+  /// Returns the configuration with which recovery abandons a zone when only a read quorum of the old rule remains.
   ///
-  /// Not a transition: the old rule's write quorum cannot be had any more. It is for an opener alone, who was told that
-  /// the copies are gone for good: `VolumeRecovery+Rebuild`.
-  /// - Throws: `.notMember` where the group has no member there, `.unsupported` where the policy has no rule for it.
+  /// There is no transition, because the old write quorum is unreachable. Only recovery may use this, and only after
+  /// the copies have been declared permanently lost (see `VolumeRecovery+Rebuild`).
+  ///
+  /// - Throws: `.notMember` if the group has no member there, or `.unsupported` if the policy has no such rule.
   public func givingUp(
     _ zone: ZoneID, in current: GroupConfiguration, by epoch: VolumeEpoch
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
@@ -111,7 +112,7 @@ extension ReplicationPolicy {
     return next
   }
 
-  /// The rule over `active`: the full one where all copies are there, else the one for a lost zone.
+  /// Returns the normal rule if `active` has all copies, and otherwise the rule for a lost zone.
   func ruleInForce(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule? {
     active.count == copies ? rule(for: active, of: members) : zoneLostRule(for: active, of: members)
   }
@@ -136,15 +137,16 @@ extension ReplicationPolicy {
 extension GroupConfiguration {
   /// The members of the rule in force.
   public var activeMembers: MemberSet { rule.members }
-  /// The members that the group will have when the transition is over; outside one, those it has.
+  /// The members after the transition, or the current members if there is no transition.
   public var targetMembers: MemberSet { (pending ?? rule).members }
 
-  /// Ends the transition with the pending rule in force, one membership epoch later; members it does not name go.
+  /// Returns the next configuration, in which the pending rule is in force and only its members remain.
   ///
-  /// The caller has made sure of hydration: every new member, and so a write quorum of the pending rule, holds
-  /// everything up to `hydrationTarget`. This is the one step of P18 §4.1; the writer takes it by way of a handover, in
-  /// which both rules still hold, so that an opener that finds the step half made can tell on whom to complete it.
-  /// - Throws: `.noTransition`, `.epochExhausted`.
+  /// The caller must ensure that every new member, and thus a write quorum of the pending rule, has all records up to
+  /// `hydrationTarget`. P18 §4.1 describes this as one step. The writer precedes it with a handover epoch in which both
+  /// rules apply, so that recovery can determine on which members to complete an interrupted step.
+  ///
+  /// - Throws: `.noTransition` or `.epochExhausted`.
   public func committing(by epoch: VolumeEpoch) throws(ReplicationPolicyError) -> GroupConfiguration {
     guard let pending else { throw ReplicationPolicyError(.noTransition, detail: "commit of \(group)") }
     var next = try following(by: epoch)
@@ -176,7 +178,7 @@ extension GroupConfiguration {
     return next
   }
 
-  /// Adds a member, or finds it where it is still there from before; refused where it belongs to what is to come.
+  /// Adds a member or reuses its existing entry, and throws if it is already among `targetMembers`.
   mutating func add(_ member: SegmentMember) throws(ReplicationPolicyError) -> MemberSet {
     if let index = index(of: member.node) {
       let bit = MemberSet(member: index)
@@ -190,7 +192,7 @@ extension GroupConfiguration {
     return MemberSet(member: members.count - 1)
   }
 
-  /// Drops all other members and moves the rules' bits along.
+  /// Removes all other members, and renumbers the member bits of both rules.
   mutating func keepOnly(_ kept: MemberSet) {
     members = members.indices.filter { kept.contains(MemberSet(member: $0)) }.map { members[$0] }
     rule = rule.compacted(keeping: kept)

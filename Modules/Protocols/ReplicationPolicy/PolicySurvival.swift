@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisWire
 
-/// What a policy survives, by its quorum rule: looks at every set of copies that can be lost.
+/// Describes the failures that a policy tolerates, by enumerating every set of copies that can be lost.
 ///
 ///     print(PolicySurvival(.aurora).ofWrites)    // 2 nodes, a zone
 ///     print(PolicySurvival(.aurora).ofReads)     // 3 nodes, a zone and 1
@@ -10,7 +10,7 @@ public struct PolicySurvival {
   private let rule: QuorumRule
   private let all: MemberSet
 
-  /// Looks at a policy's rule for whole groups; takes 2 to the number of copies steps.
+  /// Prepares to analyze a policy's normal rule, which takes 2^n steps for n copies.
   public init(_ policy: any ReplicationPolicy) {
     let members = policy.slots.enumerated().map { i, slot in
       SegmentMember(node: NodeID(UInt32(i)), zone: ZoneID(UInt8(slot.zone)), kind: slot.kind)
@@ -20,12 +20,12 @@ public struct PolicySurvival {
     rule = policy.rule(members: members)
     self.all = all
   }
-  /// What may be lost while writes go on: nodes, whichever they are, and a zone with nodes besides.
+  /// A description of the node and zone failures that leave a write quorum.
   public var ofWrites: String { describe(rule.isWriteQuorum) }
-  /// What may be lost while what was written can be read and recovered.
+  /// A description of the node and zone failures that leave a read quorum, so that the data can be recovered.
   public var ofReads: String { describe(rule.isReadQuorum) }
 
-  /// The most nodes, whichever they are; and a zone, whichever it is, with the most nodes besides.
+  /// Describes how many arbitrary nodes can fail, and how many can fail in addition to any one zone.
   private func describe(_ isQuorum: (MemberSet) -> Bool) -> String {
     let sets = (1...all.rawValue).map { MemberSet(rawValue: $0) }
     func survives(_ lost: [MemberSet]) -> Bool { lost.allSatisfy { isQuorum(all.subtracting($0)) } }

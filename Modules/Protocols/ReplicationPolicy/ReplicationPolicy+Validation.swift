@@ -1,21 +1,21 @@
 import BorealisCore
 import BorealisWire
 
-/// What a policy withstands, found by enumeration.
+/// The fault tolerance of a policy, determined by enumerating all member sets.
 public struct QuorumFacts: Sendable, Hashable {
-  /// Any so many members may be lost, and the group still takes writes.
+  /// The number of arbitrary members that can fail without losing the write quorum.
   public var writesSurvive: Int
-  /// Any so many members may be lost, and the group can still be recovered.
+  /// The number of arbitrary members that can fail without losing the read quorum.
   public var readsSurvive: Int
-  /// Whether writes go on without any one zone.
+  /// Whether a write quorum survives the loss of any one zone.
   public var writesSurviveZone: Bool
-  /// Whether the group can be recovered without any one zone and any one member more.
+  /// Whether a read quorum survives the loss of any one zone and one more member.
   public var readsSurviveZoneAndOne: Bool
   /// Number of smallest write quorums.
   public var minimalWriteQuorums: Int
   /// Number of smallest read quorums.
   public var minimalReadQuorums: Int
-  /// Makes facts.
+  /// Creates the result of an analysis.
   public init(
     writesSurvive: Int, readsSurvive: Int, writesSurviveZone: Bool, readsSurviveZoneAndOne: Bool,
     minimalWriteQuorums: Int, minimalReadQuorums: Int
@@ -30,16 +30,17 @@ public struct QuorumFacts: Sendable, Hashable {
 }
 
 extension ReplicationPolicy {
-  /// Checks by enumeration that no two quorums that have to meet can miss each other, in any membership.
+  /// Checks by enumeration that the quorums overlap as required in every membership.
   ///
-  /// Covered: the steady state; the replacement of each member, of each two at once, and of each while another
-  /// replacement is under way; each zone lost, replacements while it is lost, and its return; a zone lost during a
-  /// replacement. Of each transition: before, during (writes by both rules, reads by the old one), handed over,
-  /// committed, reverted.
-  /// Members are named A, B, C... in slot order; those that replace them get the letters after.
+  /// The check covers the steady state, and the replacement of each member, of each pair, and of each member during
+  /// another replacement. It also covers the loss of each zone, replacements while it is lost, its return, and its loss
+  /// during a replacement. Each transition is checked before it starts, while it is in progress (writes use both rules
+  /// and reads use the old one), at the handover, after a commit and after a revert. Errors name the members A, B, C
+  /// and so on in slot order, and replacements get the following letters.
   ///
-  /// Takes about 2^(copies + 2) · copies² / 2 steps: a few milliseconds for six copies.
-  /// - Throws: `.readMissesWrite` or `.writeMissesWrite` with the two sets and the step, `.malformedRule`,
+  /// It takes about 2^(copies + 2) · copies² / 2 steps, which is a few milliseconds for six copies.
+  ///
+  /// - Throws: `.readMissesWrite` or `.writeMissesWrite` with the two sets and the step, `.malformedRule`, or
   ///   `.malformedSlots`.
   public func validate() throws(ReplicationPolicyError) {
     try checkSlots()
@@ -57,7 +58,7 @@ extension ReplicationPolicy {
     }
   }
 
-  /// Facts for documentation and for people; checks nothing.
+  /// The fault tolerance of the policy, which is computed without validating it.
   public var facts: QuorumFacts {
     let members = slots.enumerated().map { index, slot in
       SegmentMember(
@@ -67,7 +68,7 @@ extension ReplicationPolicy {
     let writes = SubsetTable.writes(rule, count: copies)
     let reads = SubsetTable.reads(rule, count: copies)
     func survives(_ table: SubsetTable) -> Int {
-      // The most losses of which none ends the quorum; -1 where there is no quorum at all.
+      // The result is the largest number of failures that always leaves a quorum, or -1 if no quorum exists.
       let fatal = table.isQuorum.indices.filter { !table.isQuorum[$0] }
       return (fatal.map { copies - $0.nonzeroBitCount }.min() ?? copies + 1) - 1
     }
@@ -89,7 +90,7 @@ extension ReplicationPolicy {
 
   // MARK: Transitions
 
-  /// Every single and double replacement that can begin at `steady`, through commit and revert.
+  /// Validates every single and double replacement that starts from `steady`, including its commit and revert.
   private func validateReplacements(from steady: GroupConfiguration, prefix: String) throws(ReplicationPolicyError) {
     let fresh = UInt32(steady.members.map(\.node.value).max() ?? 0) + 1
     for (i, old) in steady.members.enumerated() {
@@ -110,7 +111,7 @@ extension ReplicationPolicy {
     }
   }
 
-  /// `zone` is lost and comes back with other nodes, and with the same; with replacements before, between and during.
+  /// Validates the loss of `zone` and its return with new or the same nodes, combined with replacements.
   private func validateLoss(of zone: ZoneID, from steady: GroupConfiguration) throws(ReplicationPolicyError) {
     let survivors = steady.activeMembers.filter(steady.members) { $0.zone != zone }
     guard zoneLostRule(for: survivors, of: steady.members) != nil else { return }
@@ -158,7 +159,7 @@ extension ReplicationPolicy {
 
   // MARK: One rule, one transition
 
-  /// Checks a configuration in transition: what is to be written and read before, during and after.
+  /// Checks that the quorums before, during and after a transition overlap.
   func checkTransition(
     _ c: GroupConfiguration, expecting active: MemberSet, step: String
   ) throws(ReplicationPolicyError) {
@@ -168,19 +169,18 @@ extension ReplicationPolicy {
     let (oldWrites, oldReads) = (SubsetTable.writes(c.rule, count: count), SubsetTable.reads(c.rule, count: count))
     let (newWrites, newReads) = (SubsetTable.writes(pending, count: count), SubsetTable.reads(pending, count: count))
     let both = oldWrites.and(newWrites)
-    // Writes before, and the proposal of the transition itself, against recovery that reads by the old rule.
+    // A recovery with the old rule must find earlier writes and the proposal of the transition.
     try meet(reads: oldReads, writes: oldWrites, step + ", begun")
-    // Writes during the transition, and its commit or revert, against recovery that still reads by the old rule.
+    // It must also find the writes during the transition, and its commit or revert.
     try meet(reads: oldReads, writes: both, step + ", in progress")
     try meet(writes: oldWrites, both, step + ", in progress")
-    // After the commit: what is written from then on, what hydration brought to a write quorum of the pending rule, and
-    // what was written during the transition.
+    // After the commit, the new quorums must cover later writes, hydrated data and the writes of the transition.
     try meet(reads: newReads, writes: newWrites, step + ", committed")
     try meet(writes: newWrites, newWrites, step + ", committed")
     try meet(reads: newReads, writes: both, step + ", committed")
     try meet(writes: both, newWrites, step + ", committed")
-    // The handover (the new rule in force, the old one still written): an opener that finds it reads by both, and must
-    // meet what was decided by either.
+    // In the handover, the new rule is in force but writes still need the old one too. Recovery then reads with both
+    // rules, and must find whatever was committed under either.
     let bothReads = oldReads.and(newReads)
     try meet(reads: bothReads, writes: oldWrites, step + ", handed over")
     try meet(reads: bothReads, writes: newWrites, step + ", handed over")
@@ -201,7 +201,7 @@ extension ReplicationPolicy {
       ReplicationPolicyError(.malformedRule, step: step, detail: "\(rule): \(detail)")
     }
     for clauses in [rule.write, rule.read] {
-      // Counts and clauses are bytes on the wire.
+      // The wire format stores each count in one byte.
       guard !clauses.isEmpty, clauses.count <= 255, clauses.allSatisfy({ !$0.isEmpty && $0.count <= 255 }) else {
         throw refuse("an empty clause")
       }
@@ -217,7 +217,7 @@ extension ReplicationPolicy {
 }
 
 private func meet(reads: SubsetTable, writes: SubsetTable, _ step: String) throws(ReplicationPolicyError) {
-  // The writes are looked through in order, so that the first ones that fail are named.
+  // The write quorums are searched in order, so the error names the first one that fails.
   if let (w, r) = writes.miss(reads) { throw ReplicationPolicyError(.readMissesWrite, step: step, sets: [r, w]) }
 }
 

@@ -15,7 +15,7 @@ public struct CopySlot: Sendable, Hashable {
   public var zone: Int
   /// Whether the copy keeps pages.
   public var kind: SegmentKind
-  /// Makes a slot.
+  /// Creates a slot.
   public init(zone: Int, kind: SegmentKind = .full) {
     self.zone = zone
     self.kind = kind
@@ -88,7 +88,7 @@ extension ReplicationPolicy {
   public var zones: Int { (slots.map(\.zone).max() ?? -1) + 1 }
   /// Log records.
   public var payload: ReplicationPayload { .logRecords }
-  /// None.
+  /// Returns nil, because a policy has no rule for a lost zone by default.
   public func zoneLostRule(for survivors: MemberSet, of members: [SegmentMember]) -> QuorumRule? { nil }
   /// The rule of a group that has exactly these members.
   public func rule(members: [SegmentMember]) -> QuorumRule { rule(for: .first(members.count), of: members) }
@@ -97,7 +97,7 @@ extension ReplicationPolicy {
 }
 
 extension MemberSet {
-  /// Those of the set that `isIncluded` accepts.
+  /// Returns the members of this set that satisfy `isIncluded`.
   public func filter(_ members: [SegmentMember], _ isIncluded: (SegmentMember) -> Bool) -> MemberSet {
     var result = MemberSet()
     for i in members.indices where contains(MemberSet(member: i)) && isIncluded(members[i]) {

@@ -32,16 +32,16 @@ public struct ReplicationPolicyError: Error, Sendable, Hashable, CustomStringCon
   }
   /// The kind of refusal.
   public var code: Code
-  /// The step in which it shows (`replacing F by G, committed`); empty where there is none.
+  /// The step that failed, such as `replacing F by G, committed`, or an empty string.
   public var step: String
-  /// The sets that do not meet (for `readMissesWrite` the reads first, then the writes); empty elsewhere.
+  /// The two disjoint quorums, with the read quorum first for `readMissesWrite`; empty for other failures.
   public var sets: [MemberSet]
   /// The zone that has too few nodes.
   public var zone: ZoneID?
-  /// Details for people.
+  /// A human-readable description of the cause.
   public var detail: String
 
-  /// Makes an error.
+  /// Creates an error.
   public init(_ code: Code, step: String = "", sets: [MemberSet] = [], zone: ZoneID? = nil, detail: String = "") {
     self.code = code
     self.step = step
@@ -49,7 +49,7 @@ public struct ReplicationPolicyError: Error, Sendable, Hashable, CustomStringCon
     self.zone = zone
     self.detail = detail
   }
-  /// Never: the same arguments give the same refusal.
+  /// Always false, because the same arguments cause the same error.
   public var isRetryable: Bool { false }
   /// What to do about it.
   public var hint: String {
@@ -68,7 +68,7 @@ public struct ReplicationPolicyError: Error, Sendable, Hashable, CustomStringCon
     case .epochExhausted: "create a new volume"
     }
   }
-  /// One line for people: `reads {D,E,F} miss writes {A,B,C} (steady)`.
+  /// A one-line message, such as `reads {D,E,F} miss writes {A,B,C} (steady)`, followed by the hint.
   public var description: String {
     func list(_ set: MemberSet) -> String {
       "{" + (set.isEmpty ? "" : set.description.map(String.init).joined(separator: ",")) + "}"

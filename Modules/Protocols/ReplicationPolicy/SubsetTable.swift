@@ -1,13 +1,13 @@
 public import BorealisWire
 
-/// Every set of up to 16 members, and which of them are quorums: what the checks look up instead of asking the rule.
+/// A precomputed table of which subsets of up to 16 members are quorums, so that checks need not evaluate the rule.
 struct SubsetTable {
   /// All members.
   let all: MemberSet
-  /// Index: the bits of a set.
+  /// Whether each set is a quorum, indexed by its raw value.
   private(set) var isQuorum: [Bool]
 
-  /// Asks `predicate` about every subset of the first `count` members.
+  /// Evaluates `predicate` for every subset of the first `count` members.
   init(count: Int, _ predicate: (MemberSet) -> Bool) {
     all = .first(count)
     isQuorum = (0..<(1 << count)).map { predicate(MemberSet(rawValue: UInt16(truncatingIfNeeded: $0))) }
@@ -24,10 +24,10 @@ struct SubsetTable {
   }
   func contains(_ set: MemberSet) -> Bool { isQuorum[Int(set.rawValue)] }
 
-  /// Two disjoint quorums, one of this table and one of `other`, as small as can be; nil when every two meet.
+  /// Returns two minimal disjoint quorums, one from each table, or nil if all pairs overlap.
   ///
-  /// Rules are monotone, so a quorum misses some other one exactly when the rest of the members is another one: that
-  /// takes one look at each set instead of one at each pair.
+  /// Rules are monotone, so a quorum is disjoint from some quorum of `other` exactly if its complement is one. The
+  /// search therefore tests each set instead of each pair.
   func miss(_ other: SubsetTable) -> (MemberSet, MemberSet)? {
     for i in isQuorum.indices where isQuorum[i] {
       let mine = MemberSet(rawValue: UInt16(truncatingIfNeeded: i))
@@ -37,13 +37,13 @@ struct SubsetTable {
         let smaller = theirs.subtracting(MemberSet(member: member))
         if smaller != theirs, other.contains(smaller) { theirs = smaller }
       }
-      // Ascending order: the first one found has no smaller quorum inside.
+      // The sets are visited in ascending order, so the first match is minimal.
       return (mine, theirs)
     }
     return nil
   }
 
-  /// The quorums that hold no smaller one.
+  /// The quorums that contain no smaller quorum.
   var minimal: [MemberSet] {
     isQuorum.indices.compactMap { i in
       guard isQuorum[i] else { return nil }
@@ -79,7 +79,7 @@ extension MemberSet {
   /// One more than the highest member's index.
   var highest: Int { UInt16.bitWidth - rawValue.leadingZeroBitCount }
 
-  /// The bits of this set moved together, for members from which only `kept` are left.
+  /// Returns this set renumbered for a member list in which only `kept` remain.
   func compacted(keeping kept: MemberSet) -> MemberSet {
     var result = MemberSet()
     var next = 0
@@ -92,7 +92,7 @@ extension MemberSet {
 }
 
 extension QuorumRule {
-  /// The rule over members from which only `kept` are left.
+  /// Returns this rule renumbered for a member list in which only `kept` remain.
   func compacted(keeping kept: MemberSet) -> QuorumRule {
     func move(_ clauses: [[Threshold]]) -> [[Threshold]] {
       clauses.map { $0.map { Threshold($0.count, of: $0.members.compacted(keeping: kept)) } }

@@ -1,10 +1,11 @@
 public import BorealisWire
 
-/// Six copies, two in each of three zones; writes 4/6, reads 3/6; 3/4 and 2/4 while a zone is lost.
+/// Six full copies, two in each of three zones, with a write quorum of four and a read quorum of three.
 ///
-/// Survives the loss of a zone for writes, of a zone and one more copy for reads. Source: P17 §2.1, P18 §4.1.
+/// While a zone is lost, the quorums are three and two of the remaining four. Writes survive the loss of a zone, and
+/// reads survive the loss of a zone and one more copy. Source: P17 §2.1, P18 §4.1.
 public struct AuroraPolicy: ReplicationPolicy {
-  /// Makes the policy.
+  /// Creates the policy.
   public init() {}
   /// `aurora`.
   public var name: String { "aurora" }

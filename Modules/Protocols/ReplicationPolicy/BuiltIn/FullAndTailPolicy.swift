@@ -1,12 +1,13 @@
 public import BorealisWire
 
-/// Three full and three tail copies, one of each in every zone; writes 4/6 or 3/3 full, reads 3/6 with a full one.
+/// One full segment and one tail segment in each of three zones.
 ///
-/// Costs about half the space of six full copies. Source: P18 §4.2.
+/// A write quorum is any four segments or all three full ones. A read quorum is any three that include a full one. The
+/// policy needs about half the space of six full copies. Source: P18 §4.2.
 public struct FullAndTailPolicy: ReplicationPolicy {
   /// Whether this is `standard`.
   fileprivate var isStandard = false
-  /// Makes the policy.
+  /// Creates the policy.
   public init() {}
   /// `full-and-tail`.
   public var name: String { "full-and-tail" }
@@ -18,7 +19,7 @@ public struct FullAndTailPolicy: ReplicationPolicy {
   public func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule {
     let full = active.filter(members) { $0.kind == .full }
     var write = [Threshold(4, of: active)]
-    // All the full copies meet four of six only where there are three or more of them.
+    // The full copies overlap every set of four out of six only if there are at least three of them.
     if full.count >= 3 { write.append(Threshold(full.count, of: full)) }
     return QuorumRule(write: [write], read: [[Threshold(3, of: active), Threshold(1, of: full)]])
   }

@@ -1,8 +1,8 @@
 public import BorealisWire
 
-/// Three copies, one in each of three zones; writes 2/3, reads 2/3: the common quorum that P17 §2.1 finds too weak.
+/// One copy in each of three zones, with write and read quorums of two, which P17 §2.1 considers too weak.
 public struct MajorityPolicy: ReplicationPolicy {
-  /// Makes the policy.
+  /// Creates the policy.
   public init() {}
   /// `majority`.
   public var name: String { "majority" }

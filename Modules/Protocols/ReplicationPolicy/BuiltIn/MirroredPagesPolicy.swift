@@ -2,7 +2,7 @@ public import BorealisWire
 
 /// Aurora's quorums, but each changed page is sent whole to every copy: the baseline for comparison of bytes written.
 public struct MirroredPagesPolicy: ReplicationPolicy {
-  /// Makes the policy.
+  /// Creates the policy.
   public init() {}
   /// `mirrored-pages`.
   public var name: String { "mirrored-pages" }

@@ -1,6 +1,6 @@
 public import BorealisWire
 
-/// "At least so many of these copies", before it is known which nodes they are.
+/// A quorum threshold that selects copies by kind, independently of their nodes.
 public struct QuorumRequirement: Sendable, Hashable {
   /// Which copies count.
   public enum Selection: String, Sendable, Hashable {
@@ -11,40 +11,40 @@ public struct QuorumRequirement: Sendable, Hashable {
     /// Those that keep the log only.
     case tail
   }
-  /// How many are needed.
+  /// The number of copies that are required.
   public var count: Int
-  /// Out of which.
+  /// The copies that count toward the requirement.
   public var selection: Selection
-  /// Makes a requirement.
+  /// Creates a requirement.
   public init(_ count: Int, of selection: Selection = .any) {
     self.count = count
     self.selection = selection
   }
 }
 
-/// A policy of one's own, built from numbers: copies, zones and quorums.
+/// A custom policy that is defined by its copies, zones and quorum sizes.
 ///
 ///     let five = QuorumPolicy(name: "five", slots: CopySlot.full(copiesPerZone: 1, zones: 5), write: 3, read: 3)
 ///     try five.validate()
 ///
-/// Nothing is checked when it is made: `validate()` does.
+/// The initializers check nothing, so call `validate()`.
 public struct QuorumPolicy: ReplicationPolicy {
-  /// The name for people and command lines.
+  /// The name in messages and on the command line.
   public var name: String
   /// The copies.
   public var slots: [CopySlot]
   /// What each copy is sent.
   public var payload: ReplicationPayload
-  /// All of these clauses, each by at least one of its requirements, make a write quorum.
+  /// The clauses of a write quorum, which must meet at least one requirement of every clause.
   public var write: [[QuorumRequirement]]
-  /// One of these clauses, by every one of its requirements, makes a read quorum.
+  /// The clauses of a read quorum, which must meet every requirement of at least one clause.
   public var read: [[QuorumRequirement]]
   /// The write clauses while a zone is lost; empty where the policy has no rule for that.
   public var zoneLostWrite: [[QuorumRequirement]]
   /// The read clauses while a zone is lost.
   public var zoneLostRead: [[QuorumRequirement]]
 
-  /// Makes a policy from clauses.
+  /// Creates a policy from clauses.
   public init(
     name: String, slots: [CopySlot], write: [[QuorumRequirement]], read: [[QuorumRequirement]],
     zoneLostWrite: [[QuorumRequirement]] = [], zoneLostRead: [[QuorumRequirement]] = [],
@@ -72,7 +72,7 @@ public struct QuorumPolicy: ReplicationPolicy {
       zoneLostRead: zoneLost.map { [[QuorumRequirement($0.read)]] } ?? [], payload: payload)
   }
 
-  /// The clauses over the members named.
+  /// Returns the rule that applies the clauses to the `active` members.
   public func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule {
     QuorumRule(write: resolve(write, active, members), read: resolve(read, active, members))
   }

@@ -2,7 +2,7 @@ public import BorealisWire
 
 /// One copy, for development: the loss of its node loses the data.
 public struct SingleCopyPolicy: ReplicationPolicy {
-  /// Makes the policy.
+  /// Creates the policy.
   public init() {}
   /// `single`.
   public var name: String { "single" }

@@ -1,10 +1,11 @@
 public import BorealisWire
 
-/// Four copies, two in each of two zones; writes 3/4, reads 2/4: what a group of six becomes while a zone is lost.
+/// Two copies in each of two zones, with a write quorum of three and a read quorum of two.
 ///
-/// Source: P18 §4.1 (the write quorum; the read quorum follows).
+/// A group of six uses these quorums while a zone is lost. Source: P18 §4.1 gives the write quorum, from which the read
+/// quorum follows.
 public struct ZoneLostPolicy: ReplicationPolicy {
-  /// Makes the policy.
+  /// Creates the policy.
   public init() {}
   /// `zone-lost`.
   public var name: String { "zone-lost" }
