@@ -1,7 +1,7 @@
-/// A set of offsets as sorted ranges that do not touch.
+/// A set of offsets, stored as sorted ranges that neither overlap nor adjoin.
 ///
-/// In place of the standard library's `RangeSet`, whose code is not specialised for a client's types: this is on every
-/// write of a simulated disk.
+/// Every write to a simulated disk uses it. The standard library's `RangeSet` is slower, because it is not specialized
+/// for the caller's types.
 package struct ByteRanges: Equatable, Sendable {
   /// The ranges, in order.
   package private(set) var ranges: [Range<UInt64>] = []

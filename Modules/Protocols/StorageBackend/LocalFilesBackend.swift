@@ -1,7 +1,7 @@
-/// What a storage node asks and tells a backend that keeps its data in local files.
+/// The additional calls of a backend that stores its data in local files.
 package protocol LocalFilesBackend: StorageBackend {
   /// The disk space that the files take, without their holes; nil if it cannot be determined.
   var allocatedBytes: UInt64? { get }
-  /// Tells whether what is appended to the log will be read soon, so that it is worth keeping in a cache.
+  /// Hints whether new log data will be read soon, and is therefore worth caching.
   func expectLogReads(_ isExpected: Bool)
 }

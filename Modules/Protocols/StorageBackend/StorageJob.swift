@@ -8,7 +8,7 @@ public enum StorageOperation: Sendable, Hashable {
   case sync(StorageFile)
   /// Reserve space up to a size.
   case reserve(StorageFile, upTo: UInt64)
-  /// Give a range back.
+  /// Free the space of a range.
   case release(StorageFile, from: UInt64, length: UInt64)
   /// Cut or extend the file.
   case truncate(StorageFile, to: UInt64)
@@ -30,7 +30,7 @@ public struct StorageJob: Sendable, Hashable {
   public var lane: StorageLane
   /// What to do, in order.
   public var operations: [StorageOperation]
-  /// Makes a job.
+  /// Creates a job.
   public init(id: UInt64, lane: StorageLane, operations: [StorageOperation]) {
     self.id = id
     self.lane = lane

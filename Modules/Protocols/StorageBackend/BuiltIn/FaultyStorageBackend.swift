@@ -1,17 +1,17 @@
 public import BorealisCore
 import Synchronization
 
-/// A storage backend that goes wrong on request: loses power, tears writes, fails calls, fills up, rots, lies.
+/// A wrapper that injects power losses, torn writes, errors, a full disk, bit flips and silently ignored calls.
 ///
-/// Decorates any backend; the tests and the simulator put it around `InMemoryStorageBackend`. Every change is passed to
-/// the base at once, so reads see it, and the old bytes of the sectors it touches are kept until a sync; `crash` puts
-/// them back, sector by sector. So the object stays usable after `crash`, and a crash with nothing unsynced costs four
+/// Tests and the simulator use it with `InMemoryStorageBackend`, but any backend works. Each change reaches the base
+/// immediately, so reads see it. The previous contents of its sectors are kept until a sync, and `crash` restores them
+/// sector by sector. The wrapper remains usable afterwards. A crash without unsynced changes costs only four
 /// uncontended locks.
 ///
-/// Deterministic: with one thread, the same calls after the same `seed` do the same. Several threads may call it; it
-/// serialises the calls for one file.
+/// With one thread, the same seed and calls produce the same results. Concurrent calls are allowed, and are serialized
+/// for each file.
 ///
-/// `close` closes the decorator only, `reopen` opens it again: the base stays open in between, as `crash` needs it.
+/// `close` and `reopen` affect only the wrapper. The base stays open, because `crash` needs it.
 public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
   /// The decorated backend; what is done to it directly is not tracked.
   public let base: Base
@@ -25,7 +25,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
     files = StorageFile.allCases.map { _ in TrackedFile() }
   }
 
-  // MARK: the seam
+  // MARK: StorageBackend
 
   /// The base's size of the file.
   public func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount {
@@ -34,7 +34,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
     }
     return try base.size(of: file)
   }
-  /// Reads through to the base, unless a fault says otherwise.
+  /// Reads from the base, unless a fault applies.
   public func read(
     _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
   ) throws(StorageBackendError) {
@@ -46,7 +46,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
       }
     }
   }
-  /// Writes through to the base and remembers what was there.
+  /// Writes to the base, and saves the previous contents for `crash`.
   public func write(
     _ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer
   ) throws(StorageBackendError) {
@@ -86,7 +86,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
       tracked.blank.insert(old..<size.value)
     }
   }
-  /// Releases in the base and remembers what was there.
+  /// Releases a range of the base, and saves its contents for `crash`.
   public func release(_ file: StorageFile, from offset: UInt64, length: ByteCount) throws(StorageBackendError) {
     try perform(.release, file) { (tracked, effect) throws(StorageBackendError) in
       let size = try knownSize(file, &tracked)
@@ -100,7 +100,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
       tracked.blank.insert(offset..<end)
     }
   }
-  /// Truncates the base and remembers what was there.
+  /// Truncates the base, and saves the removed contents for `crash`.
   public func truncate(_ file: StorageFile, to size: ByteCount) throws(StorageBackendError) {
     try perform(.truncate, file) { (tracked, effect) throws(StorageBackendError) in
       let old = try knownSize(file, &tracked)
@@ -116,9 +116,9 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
       }
     }
   }
-  /// None while it is set full; else the base's.
+  /// The free space of the base, or zero while a full disk is simulated.
   public var freeBytes: ByteCount? { isFull ? ByteCount(0) : base.freeBytes }
-  /// What `setLost` says, or the base.
+  /// Returns the loss that `setLost` simulates, or otherwise that of the base.
   public func findLoss() -> StorageBackendError? {
     if control.withLock({ $0.isLost }) {
       return StorageBackendError(.lost, operation: "look", file: nil, detail: "set lost")
@@ -137,10 +137,10 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
       control.isClosed = false
     }
   }
-  /// Loses power: what was not synced is kept or lost as `crash` says, sector by sector.
+  /// Simulates a power loss, in which `crash` determines which unsynced sectors survive.
   ///
-  /// May be called open or closed, and changes neither. Faults stay. Constant time when nothing is unsynced; the
-  /// generator is then not touched. A base that refuses to take old bytes back is a programmer's error.
+  /// The backend stays open or closed, and injected faults remain. Without unsynced changes, the call takes constant
+  /// time and does not use the generator. It traps if the base fails while old contents are restored.
   @discardableResult
   public func crash(
     using generator: inout DeterministicGenerator, _ crash: StorageCrash = .random
@@ -161,16 +161,17 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
     }
     return report
   }
-  /// Whether any change of the file would be at stake in a crash.
+  /// Returns whether a crash could lose any change to the file.
   public func hasUnsyncedChanges(_ file: StorageFile) -> Bool {
     files[Int(file.rawValue)].state.withLock { !$0.unsynced.isEmpty }
   }
 
   // MARK: faults
 
-  /// Adds a rule.
+  /// Adds a fault rule.
   ///
-  /// Of several that pick the same call, the one added first has its way; those that skip calls count it all the same.
+  /// If several rules select a call, the one that was added first applies. Rules that are still skipping calls count it
+  /// regardless.
   public func inject(_ fault: StorageFault) {
     control.withLock { $0.rules.append(FaultControl.Rule(fault: fault, skipping: fault.skipping, left: fault.times)) }
   }
@@ -178,7 +179,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
   public func removeFaults(labelled label: String) {
     control.withLock { $0.rules.removeAll { $0.fault.label == label } }
   }
-  /// Removes every rule, makes the disk not full and fast again.
+  /// Removes all rules, and clears `isFull` and `slowDown`.
   public func heal() {
     control.withLock { control in
       control.rules.removeAll()
@@ -190,20 +191,20 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
   public func firings(of label: String) -> Int {
     control.withLock { control in control.fired.first { $0.label == label }?.count ?? 0 }
   }
-  /// Full: writes beyond the end or into released ranges and reservations that grow throw `.noSpace`.
+  /// Simulates a full disk, on which growing reservations and writes past the end or into holes throw `.noSpace`.
   public func setFull(_ isFull: Bool) { control.withLock { $0.isFull = isFull } }
-  /// Has the files deleted, as somebody else does while they are open: all goes on, until the backend is closed.
+  /// Simulates the deletion of the open files, which `findLoss` reports while all other calls keep working.
   public func setLost(_ isLost: Bool) { control.withLock { $0.isLost = isLost } }
   /// Whether the disk is set full.
   public var isFull: Bool { control.withLock { $0.isFull } }
-  /// Nanoseconds that a shell should add to each write and sync; the backend itself never waits.
+  /// The nanoseconds that a driver should add to each write and sync; the backend itself never waits.
   public var slowDown: UInt64 {
     get { control.withLock { $0.slowDown } }
     set { control.withLock { $0.slowDown = newValue } }
   }
-  /// Flips `count` random bits of synced bytes in `range`, as a rotting disk does; returns the offsets hit.
+  /// Flips `count` random bits of synced data in `range` to simulate corruption, and returns their byte offsets.
   ///
-  /// Sectors with unsynced changes are passed over; fewer bits are flipped when there are not enough others.
+  /// Sectors with unsynced changes are skipped, so fewer bits may be flipped.
   @discardableResult
   public func flipBits(
     _ file: StorageFile, in range: Range<UInt64>, count: Int, using generator: inout DeterministicGenerator
@@ -233,11 +234,11 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
 
   // MARK: counters
 
-  /// What was called on one file so far.
+  /// Returns the call counts of one file.
   public func counters(of file: StorageFile) -> StorageCounters {
     files[Int(file.rawValue)].state.withLock { $0.counters }
   }
-  /// What was called on all files so far.
+  /// The call counts of all files together.
   public var counters: StorageCounters {
     StorageFile.allCases.reduce(StorageCounters()) { $0 + counters(of: $1) }
   }
@@ -294,7 +295,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
       throw StorageBackendError(.noSpace, operation: operation, file: file, detail: "set full")
     }
   }
-  /// Runs a change of the base; afterwards, whether it threw or not, the size is asked for anew.
+  /// Changes the base, and invalidates the cached file size whether or not the change succeeds.
   private func settleSize(
     _ file: StorageFile, _ tracked: inout TrackedFile.State, _ body: () throws(StorageBackendError) -> Void
   ) throws(StorageBackendError) {
@@ -338,7 +339,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
   }
 }
 
-/// The faults asked for, and the state of the decorator as a whole.
+/// The injected faults and the state that all files share.
 private struct FaultControl {
   struct Rule {
     var fault: StorageFault
@@ -385,12 +386,12 @@ private struct FaultControl {
 /// What is known of one file: its size, its unsynced changes, its holes, its counters.
 private final class TrackedFile: Sendable {
   struct State {
-    /// nil: ask the base.
+    /// The cached size, or nil if it must be read from the base.
     var size: UInt64?
     var unsynced = UnsyncedChanges()
-    /// Ranges below the end known to be without space of their own: writes there need some.
+    /// The ranges within the file that are known to be unallocated, so writing to them needs free space.
     var holes = ByteRanges()
-    /// Ranges below the end known to be zero: no need to read what was there.
+    /// The ranges within the file that are known to be zero, so their contents need not be saved.
     var blank = ByteRanges()
     var counters = StorageCounters()
   }

@@ -1,16 +1,17 @@
 public import BorealisCore
 import Synchronization
 
-/// A storage backend in memory: for tests, the simulator and volumes that need not outlive their process.
+/// A storage backend in memory, for tests, the simulator and volumes that need not outlive their process.
 ///
-/// Sparse: memory is taken in blocks of 64 KiB when they are first written, so a large reserved file costs next to
-/// nothing. Every call is atomic (one lock), so a failed write changes nothing. The contents live as long as the
-/// object: `close` and `reopen` stand for a process that ends and another that opens the same place. A crash is
-/// `FaultyStorageBackend`'s business; alone, everything written is durable at once.
+/// Files are sparse. Memory is allocated in blocks of 64 KiB on the first write, so reservations cost almost nothing.
+/// One lock makes every call atomic, and a failed write changes nothing.
+///
+/// The contents last as long as the object, and `close` and `reopen` simulate a process restart. Every write counts as
+/// durable immediately; use `FaultyStorageBackend` to simulate crashes.
 public final class InMemoryStorageBackend: StorageBackend {
   private let memory: Mutex<Memory>
 
-  /// Makes an empty, open backend; with a `capacity`, writes and reservations beyond it throw `.noSpace`.
+  /// Creates an empty, open backend; with a `capacity`, writes and reservations beyond it throw `.noSpace`.
   public init(capacity: ByteCount? = nil) {
     memory = Mutex(Memory(capacity: capacity?.value))
   }
@@ -21,7 +22,7 @@ public final class InMemoryStorageBackend: StorageBackend {
   public var resident: ByteCount { memory.withLock { ByteCount(UInt64($0.residentBlocks) * SparseFile.blockSize) } }
   /// Changes the capacity; nil is no limit, and below `used` nothing is lost but nothing can grow.
   public func setCapacity(_ capacity: ByteCount?) { memory.withLock { $0.capacity = capacity?.value } }
-  /// Opens the place again after `close`; throws `.locked` while it is open.
+  /// Opens the backend again after `close`, or throws `.locked` if it is open.
   public func reopen() throws(StorageBackendError) {
     try memory.withLock { (memory: inout sending Memory) throws(StorageBackendError) in
       if memory.isOpen { throw StorageBackendError(.locked, operation: "open", file: nil) }
@@ -45,7 +46,7 @@ public final class InMemoryStorageBackend: StorageBackend {
       memory.files[Int(file.rawValue)].read(at: offset, into: buffer)
     }
   }
-  /// Memory is always ready, unless the backend is closed.
+  /// Reads immediately, and returns false only if the backend is closed.
   public func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
     (try? read(file, at: offset, into: buffer)) != nil
   }
@@ -89,10 +90,9 @@ public final class InMemoryStorageBackend: StorageBackend {
   public func close() { memory.withLock { $0.isOpen = false } }
 }
 
-/// The four files and what they count against the capacity; owns the blocks' memory.
+/// The four files and their space accounting.
 ///
-/// Unchecked, as pointers are not Sendable: the blocks are this value's alone, it cannot be copied, and no pointer
-/// leaves.
+/// The unchecked `Sendable` conformance is safe because this noncopyable value owns its blocks, and no pointer escapes.
 private struct Memory: ~Copyable, @unchecked Sendable {
   var files = StorageFile.allCases.map { _ in SparseFile() }
   var capacity: UInt64?
@@ -144,7 +144,7 @@ private struct Memory: ~Copyable, @unchecked Sendable {
     let old = files[index].size
     if size <= old { return }
     let end = try Memory.end(of: 0, size, "reserve", file)
-    // Whole blocks from the present end on: what was released before stays released.
+    // Only blocks from the current end on are reserved, so released ranges stay released.
     try charge(file, old / SparseFile.blockSize...(end - 1) / SparseFile.blockSize, "reserve")
     files[index].size = size
   }
@@ -165,7 +165,7 @@ private struct Memory: ~Copyable, @unchecked Sendable {
     files[index].size = end
   }
 
-  /// Takes the blocks that have no space yet, all or (when it throws) none.
+  /// Counts all unallocated blocks of the range against the capacity, or throws without counting any.
   private mutating func charge(
     _ file: StorageFile, _ blocks: ClosedRange<UInt64>, _ operation: String
   ) throws(StorageBackendError) {
@@ -184,7 +184,7 @@ private struct Memory: ~Copyable, @unchecked Sendable {
     chargedBlocks += missing
   }
 
-  /// Zeroes `start..<end`, giving whole blocks back.
+  /// Zeroes `start..<end`, and frees the blocks that it covers completely.
   private mutating func clear(_ index: Int, _ start: UInt64, _ end: UInt64) {
     var block = start / SparseFile.blockSize
     let last = min(SparseFile.roundedUp(end) / SparseFile.blockSize, files[index].blockLimit)
@@ -270,7 +270,7 @@ private struct SparseFile {
       let within = position % SparseFile.blockSize
       let count = min(buffer.count - done, Int(SparseFile.blockSize - within))
       let target = UnsafeMutableRawBufferPointer(rebasing: buffer[done..<done + count])
-      // Bytes beyond `size` in a block are always zero: `clear` sees to it.
+      // `clear` ensures that the bytes of a block beyond `size` are zero.
       if !overflow, case .memory(let memory) = self[position / SparseFile.blockSize] {
         target.copyMemory(from: UnsafeRawBufferPointer(start: memory + Int(within), count: count))
       } else {

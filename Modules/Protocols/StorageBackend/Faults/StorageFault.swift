@@ -25,17 +25,16 @@ public enum StorageOperationKind: UInt8, CaseIterable, Sendable, Hashable, Custo
   }
 }
 
-/// A rule for a `FaultyStorageBackend`: which call goes wrong, and how.
+/// A rule that selects calls of a `FaultyStorageBackend` and defines how they fail.
 public struct StorageFault: Sendable, Hashable {
   /// What happens to a call that the rule picks.
   public enum Effect: Sendable, Hashable {
-    /// Throws this code; nothing is applied. A failed sync leaves unsynced changes unsynced, and a later one keeps
-    /// them.
+    /// Throws this code without any effect, so a later sync can still make the unsynced changes durable.
     case fail(StorageBackendError.Code)
-    /// Applies the first sectors of a write, then throws `.injected`; nil: a random number of them, never all.
+    /// Writes only the first sectors (a random number for nil, and never all), and then throws `.injected`.
     case tear(sectors: Int?)
-    /// Returns as if all were well: a write, truncation, release or reservation is not applied, a sync makes nothing
-    /// durable.
+    /// Reports success without any effect: a change is not applied, a sync makes nothing durable, and a read returns
+    /// zeros.
     case lie
     /// Fails a sync as Linux does: throws `.inputOutput`, and a later successful sync does *not* make the changes
     /// durable, although reads show them; only writing them again does.
@@ -48,14 +47,14 @@ public struct StorageFault: Sendable, Hashable {
   public var file: StorageFile?
   /// The call.
   public var operation: StorageOperationKind
-  /// How many matching calls go well first: 0 picks the next one.
+  /// The number of matching calls that succeed before the fault applies.
   public var skipping: Int
-  /// How many calls are picked after that; nil: all, until the rule is removed.
+  /// The number of calls to which the fault applies, or nil for all until the rule is removed.
   public var times: Int?
-  /// What happens to them.
+  /// The effect on those calls.
   public var effect: Effect
 
-  /// Makes a rule that picks `times` matching calls after `skipping` of them.
+  /// Creates a rule that picks `times` matching calls after `skipping` of them.
   public init(
     _ label: String, file: StorageFile?, operation: StorageOperationKind, skipping: Int = 0, times: Int? = 1,
     effect: Effect
@@ -92,21 +91,21 @@ public struct StorageFault: Sendable, Hashable {
 
 /// What becomes of the changes that were not synced when power is lost.
 public enum StorageCrash: Sendable, Hashable {
-  /// Each unsynced sector is kept or lost by the toss of a coin: torn writes.
+  /// Each unsynced sector is kept or lost at random, which produces torn writes.
   case random
-  /// All of them are lost.
+  /// All unsynced changes are lost.
   case dropAll
-  /// All of them are kept: kill -9.
+  /// All unsynced changes are kept, as after `kill -9`.
   case keepAll
 }
 
-/// What a crash did.
+/// The numbers of sectors that a simulated crash kept and lost.
 public struct StorageCrashReport: Sendable, Hashable {
   /// Unsynced 512-byte sectors that survived.
   public var keptSectors = 0
   /// Unsynced 512-byte sectors that went back to older contents.
   public var lostSectors = 0
-  /// Makes a report of no damage.
+  /// Creates a report of no damage.
   public init() {}
 }
 
@@ -130,7 +129,7 @@ public struct StorageCounters: Sendable, Hashable {
   public var bytesWritten: UInt64 = 0
   /// Calls that threw.
   public var failures: UInt64 = 0
-  /// Makes counters at zero.
+  /// Creates counters at zero.
   public init() {}
 
   /// The sum of both.

@@ -1,20 +1,20 @@
 import BorealisCore
 import BorealisSystem
 
-/// What a file looked like before each change that was not synced: an undo log, newest change last.
+/// An undo log of a file's unsynced changes, with the newest change last.
 ///
-/// A crash goes through it backwards. Each sector comes to rest at some version between the newest and the last durable
-/// one: at every change that touched it a coin says whether it stays as that change left it ("settled"), or goes back
-/// to what it was before and meets the next older change.
+/// A crash processes the log backwards, and leaves each sector at a version between the last durable one and the
+/// newest. For each change of a sector, it either keeps the result, after which the sector is "settled", or restores
+/// the previous contents and continues with the next older change.
 struct UnsyncedChanges {
   static let sectorSize: UInt64 = 512
-  /// A released range goes or comes back in blocks of this size, as on a file system.
+  /// The granularity at which a crash keeps or undoes a release, like the block size of a file system.
   static let releaseUnit: UInt64 = 4096
-  /// Buffers beyond this size are given back after a sync.
+  /// The size in bytes above which `arena` is freed after a sync.
   private static let keptCapacity = 1 << 20
 
   private enum Kind { case write, release, truncate, reserve }
-  /// Old bytes of one piece of the file; what a change touched outside its pieces was zero.
+  /// The saved contents of a range; the parts of a change without a piece were zero.
   private struct Piece {
     var offset: UInt64
     var position: Int
@@ -34,14 +34,16 @@ struct UnsyncedChanges {
 
   private var changes: [Change] = []
   private var pieces: [Piece] = []
-  /// The pieces' bytes, in the first `used` of it: it grows by doubling and is not cleared, so that saving is a copy.
+  /// The buffer whose first `used` bytes hold the pieces.
+  ///
+  /// It grows by doubling and is never zeroed again, so saving a piece costs only a copy.
   private var arena: [UInt8] = []
   private var used = 0
   /// The first `forgotten` changes were lost by a failed sync: a later sync does not make them durable.
   private var forgotten = 0
   /// Ranges written and synced after they were lost: those are durable after all.
   private var rewritten = ByteRanges()
-  /// Whether a sync has succeeded since: then the file's size is durable too.
+  /// Whether a sync has succeeded since the failed one, which makes the file's size durable.
   private var hasSyncedSince = false
 
   var isEmpty: Bool { changes.isEmpty }
@@ -101,7 +103,7 @@ struct UnsyncedChanges {
         kind: .reserve, start: size, end: size, exactEnd: newSize, sizeBefore: size, sizeAfter: newSize,
         pieces: pieces.count..<pieces.count))
   }
-  /// The newest change failed part way: the file now ends at `size`.
+  /// Limits the newest change, which failed partway, to the resulting file size.
   mutating func clipNewest(to size: UInt64) {
     guard let last = changes.indices.last else { return }
     changes[last].sizeAfter = max(changes[last].sizeBefore, min(changes[last].sizeAfter, size))
@@ -110,7 +112,7 @@ struct UnsyncedChanges {
 
   // MARK: syncing
 
-  /// Everything recorded is durable now, except what a failed sync lost.
+  /// Discards the changes that a successful sync has made durable, but not those that a failed sync lost.
   mutating func synced() {
     if forgotten > 0 {
       hasSyncedSince = true
@@ -129,7 +131,7 @@ struct UnsyncedChanges {
       if arena.count > UnsyncedChanges.keptCapacity { arena = [] }
     }
   }
-  /// A sync failed for good: what is recorded now will not become durable by syncing again.
+  /// Marks the recorded changes as lost by a failed sync, so that later syncs do not make them durable.
   mutating func forget() { forgotten = changes.count }
 
   // MARK: crashing
@@ -145,7 +147,7 @@ struct UnsyncedChanges {
     let currentSize = try base.size(of: file).value
     var size = currentSize
     var sizeIsSettled = false
-    // The file ends at or behind the last sector that survived of a write that made it grow.
+    // The file must include the last surviving sector of any write that extended it.
     var sizeFloor: UInt64 = 0
     for index in changes.indices.reversed() {
       let change = changes[index]
@@ -208,7 +210,7 @@ struct UnsyncedChanges {
   ) throws(StorageBackendError) -> Int {
     var sectors = 0
     var sector = start
-    // What a release or truncation zeroed and did not save was zero before: nothing to do there.
+    // Ranges that a release or a truncation did not save were already zero, so they need no undo.
     var next = change.pieces.lowerBound
     while sector < end {
       while next < change.pieces.upperBound, pieces[next].offset + UInt64(pieces[next].length) <= sector { next += 1 }
@@ -244,7 +246,7 @@ struct UnsyncedChanges {
 
   // MARK: saving old bytes
 
-  /// Saves what is not zero of a range of any size.
+  /// Saves the nonzero parts of a range of any size.
   private mutating func saveAll<Base: StorageBackend>(
     _ file: StorageFile, _ start: UInt64, _ end: UInt64, _ blank: borrowing ByteRanges, _ base: Base
   ) throws(StorageBackendError) {
