@@ -1,34 +1,36 @@
 public import BorealisCore
 public import BorealisWire
 
-/// Something that messages can be delivered to: a storage node or a database instance.
+/// A recipient of messages, which is a storage node or a database instance.
 public protocol MessageReceiver: AnyObject, Sendable {
-  /// Takes one message. May be called from any thread, also from several at once; must not block for long.
-  func receive(_ bytes: [UInt8])
-  /// The messages that were sent together have all been delivered: the time to wake whoever works on them.
+  /// Receives one message.
   ///
-  /// Called after `receive`, on the same thread. A receiver that wakes its thread in `receive` may be overtaken by it
-  /// while the others have not had their copy yet.
+  /// It may be called concurrently from any thread, and must not block for long.
+  func receive(_ bytes: [UInt8])
+  /// Signals that all messages that were sent together have been delivered, so the receiver can wake its worker.
+  ///
+  /// It is called after `receive`, on the same thread. A worker that is woken in `receive` instead could preempt the
+  /// sender before the other receivers have their copies.
   func endOfBurst()
 }
 
 extension MessageReceiver {
-  /// Nothing to do.
+  /// Does nothing.
   public func endOfBurst() {}
 }
 
-/// How compute reaches storage, and storage its peers.
+/// Carries messages between instances and storage nodes, and among storage nodes.
 ///
-/// Contract:
-/// 1. `send` never blocks on the receiver's disk and never throws: a message may be lost, delayed, reordered or
-///   repeated.
+/// The sender never holds its locks during `send`, so a receiver may reply immediately on the same thread.
+///
+/// ## Contract
+///
+/// 1. `send` never blocks on the receiver's disk and never throws. A message may be lost, delayed, reordered or
+///    duplicated.
 /// 2. The bytes are delivered whole and unchanged, or not at all.
-/// 3. After `unregister` returns no further message is delivered to that receiver by calls that begin later.
+/// 3. After `unregister` returns, calls that begin later deliver no further message to that receiver.
 /// 4. Messages to a peer that is not registered are dropped and counted.
-/// 5. `send` may be called from any thread, also from inside a delivery.
-///
-/// Implementing: the sender's locks are never held during `send`, so that a delivery may answer at once on the same
-/// thread.
+/// 5. `send` may be called from any thread, including from inside a delivery.
 public protocol Transport: Sendable {
   /// Delivers later messages for `peer` to `receiver`; replaces an earlier one.
   func register(_ peer: PeerID, _ receiver: any MessageReceiver)
@@ -38,23 +40,25 @@ public protocol Transport: Sendable {
   func send(_ bytes: [UInt8], to peer: PeerID)
   /// Sends several messages, in order, as `send` does each.
   func send(_ messages: [Outgoing])
-  /// What has been sent so far.
+  /// The counters of the messages sent so far.
   var statistics: TransportStatistics { get }
-  /// False where `peer` is known not to run; one that hangs or cannot be reached counts as listening. Never waits.
-  func isListening(_ peer: PeerID) -> Bool
-  /// Calls `body`, which sends records, on a thread that has nothing to do but wait until they are durable.
+  /// Returns false only if `peer` is known not to be running.
   ///
-  /// Where the nodes share one disk in this process and nobody is flushing, the thread then writes and flushes their
-  /// logs itself before this returns: a client that is alone wakes nobody. By default only `body` is called.
+  /// A peer that hangs or is unreachable counts as listening. The call never waits.
+  func isListening(_ peer: PeerID) -> Bool
+  /// Calls `body`, which sends records, on a thread that would otherwise only wait for them to become durable.
+  ///
+  /// If the nodes share one disk in this process and no flush is in progress, the thread writes and flushes their logs
+  /// before it returns. A single client then needs no thread switch. The default only calls `body`.
   func flushingOnThisThread<T, Failure>(_ body: () throws(Failure) -> T) throws(Failure) -> T
 }
 
 extension Transport {
-  /// True: nothing is known of peers.
+  /// Returns true, because the state of peers is unknown by default.
   public func isListening(_ peer: PeerID) -> Bool { true }
   /// Calls `body`; the nodes flush their logs themselves.
   public func flushingOnThisThread<T, Failure>(_ body: () throws(Failure) -> T) throws(Failure) -> T { try body() }
-  /// Sends one after the other.
+  /// Sends the messages one at a time.
   public func send(_ messages: [Outgoing]) {
     for message in messages { send(message.bytes, to: message.to) }
   }
@@ -64,11 +68,11 @@ extension Transport {
 public struct TransportStatistics: Sendable, Hashable {
   /// Messages handed to `send`.
   public var messages: UInt64
-  /// Their bytes.
+  /// The total size of those messages in bytes.
   public var bytes: UInt64
-  /// Messages for peers that were not there.
+  /// The number of messages that were dropped, for example because their peer was not registered.
   public var dropped: UInt64
-  /// Makes counters.
+  /// Creates counters.
   public init(messages: UInt64 = 0, bytes: UInt64 = 0, dropped: UInt64 = 0) {
     self.messages = messages
     self.bytes = bytes

@@ -5,23 +5,23 @@ import BorealisStorageBackend
 import CBorealisSystem
 import Synchronization
 
-/// Delivers messages by calling the receiver on the sender's thread: for everything in one process.
+/// A transport for peers in one process, which calls the receiver on the sender's thread.
 ///
-/// A peer can be cut off (`setReachable`) to play a dead network, node or zone.
+/// `setReachable` disconnects a peer to simulate the failure of a network, a node or a zone.
 public final class InProcessTransport: Transport {
   private struct Entry: Sendable {
     let peer: PeerID
     var receiver: (any MessageReceiver)?
     var isReachable = true
   }
-  // A handful of peers: a linear search in a small array beats hashing, and keeps a fixed order.
+  // The peers, which are so few that a linear search is faster than hashing; an array also keeps their order fixed.
   private let entries = Guarded<[Entry]>([])
   private let sharedFlush = Guarded<(any FlushLeadership)?>(nil)
   private let messages = Atomic<UInt64>(0)
   private let bytesSent = Atomic<UInt64>(0)
   private let dropped = Atomic<UInt64>(0)
 
-  /// Makes a transport that knows nobody yet.
+  /// Creates a transport without peers.
   public init() {}
 
   /// Delivers later messages for `peer` to `receiver`.
@@ -39,14 +39,14 @@ public final class InProcessTransport: Transport {
   public func unregister(_ peer: PeerID) {
     entries.withLock { entries in
       guard let i = entries.firstIndex(where: { $0.peer == peer }) else { return }
-      // That it is cut off outlasts it.
+      // An unreachable peer keeps its entry, so that it is still unreachable if it registers again.
       if entries[i].isReachable { entries.remove(at: i) } else { entries[i].receiver = nil }
     }
   }
 
-  /// Cuts a peer off from everybody, or lets it back.
+  /// Disconnects or reconnects a peer.
   ///
-  /// Both what it is sent and what it answers is lost meanwhile.
+  /// Messages to a disconnected peer are dropped, so it does not reply to them. Messages from it are not filtered.
   public func setReachable(_ peer: PeerID, _ isReachable: Bool) {
     entries.withLock { entries in
       if let i = entries.firstIndex(where: { $0.peer == peer }) {
@@ -57,44 +57,42 @@ public final class InProcessTransport: Transport {
     }
   }
 
-  /// Whether a receiver is registered for `peer`, cut off or not.
+  /// Returns whether a receiver is registered for `peer`, even if it is unreachable.
   public func isListening(_ peer: PeerID) -> Bool {
     entries.withLock { $0.contains { $0.peer == peer && $0.receiver != nil } }
   }
 
-  /// Names the one queue in which all nodes flush their logs; nil where they have several, or none.
+  /// Sets the queue through which all nodes flush their logs, or nil if they do not share one.
   ///
-  /// Nobody must wait for one device where a quorum of others suffices.
+  /// With separate devices, a commit must not wait for one of them when a quorum of the others suffices.
   package func share(_ flush: (any FlushLeadership)?) { sharedFlush.withLock { $0 = flush } }
-  /// Calls `body`, and then flushes what it has sent, where the nodes share a queue and nobody else is at it.
+  /// Calls `body`, and then flushes the records that it sent if the nodes share a queue that is idle.
   public func flushingOnThisThread<T, Failure>(_ body: () throws(Failure) -> T) throws(Failure) -> T {
     guard let flush = sharedFlush.withLock({ $0 }), flush.take() else { return try body() }
     defer { flush.lead() }
     return try body()
   }
 
-  /// Answers within answers on one thread: what comes beyond these is delivered when the innermost one has returned.
+  /// The maximum nesting of deliveries on one thread, beyond which messages wait until the innermost one returns.
   ///
-  /// Each of them keeps its message in memory as long as it lasts, and the pieces of a segment that is copied have up
-  /// to a MiB.
+  /// Each level keeps its message in memory, and a message of a segment copy has up to 1 MiB.
   private static let depthMax: Int32 = 8
-  /// Messages that are delivered so, one after the other; those beyond are lost, as on any network.
+  /// The maximum number of postponed messages that are delivered in a row; further ones are dropped.
   ///
-  /// Peers that each have something new for the other can answer one another for as long as that is so, on the thread
-  /// of somebody who has other things to do.
+  /// Without a limit, peers that keep replying to each other could occupy the original sender's thread indefinitely.
   private static let postponedMax = 200
   private struct Postponed {
     var transport: InProcessTransport
     var message: Outgoing
   }
 
-  /// Calls the receiver on this thread, unless it is gone or cut off.
+  /// Calls the receiver on this thread, unless it is unregistered or unreachable.
   public func send(_ bytes: [UInt8], to peer: PeerID) {
     let isDelivered = InProcessTransport.nested { deliver(bytes, to: peer) }
     if !isDelivered { postpone(Outgoing(to: peer, bytes: bytes)) }
   }
 
-  /// Delivers all of them before any receiver is told to go on.
+  /// Delivers all messages before it calls `endOfBurst` on any receiver.
   public func send(_ messages: [Outgoing]) {
     if messages.count == 1 { return send(messages[0].bytes, to: messages[0].to) }
     let isDelivered = InProcessTransport.nested {
@@ -116,8 +114,7 @@ public final class InProcessTransport: Transport {
     receiver.endOfBurst()
   }
 
-  /// Runs `body`, which delivers, and then what was postponed meanwhile; false where it would be one within too many
-  /// others.
+  /// Runs the delivery `body` and then the postponed messages, or returns false if the nesting limit is reached.
   private static func nested(_ body: () -> Void) -> Bool {
     guard let thread = borealis_thread_deliveries(), thread.pointee.depth < depthMax else { return false }
     thread.pointee.depth += 1
@@ -163,7 +160,7 @@ public final class InProcessTransport: Transport {
     return receiver
   }
 
-  /// What has been sent so far.
+  /// The counters of the messages sent so far.
   public var statistics: TransportStatistics {
     TransportStatistics(
       messages: messages.load(ordering: .relaxed), bytes: bytesSent.load(ordering: .relaxed),
