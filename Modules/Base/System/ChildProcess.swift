@@ -92,7 +92,7 @@ package final class ChildProcess: Sendable {
     let (output, input) = (ends[0], ends[1])
     // The program can then open /dev/stderr.
     if let user = program.user { _ = fchown(input, user.user, user.group) }
-    _ = WorkerThread { [self] in guardProgram(program, input, onEnd) }
+    _ = WorkerThread { [self] in superviseProgram(program, input, onEnd) }
     started.wait()
     let code = state.withLock { $0.failure }
     guard code == 0 else {
@@ -106,7 +106,7 @@ package final class ChildProcess: Sendable {
     }
   }
 
-  private func guardProgram(_ program: Program, _ output: Int32, _ onEnd: (pid_t, Ending) -> Void) {
+  private func superviseProgram(_ program: Program, _ output: Int32, _ onEnd: (pid_t, Ending) -> Void) {
     var pid: pid_t = 0
     let code = ChildProcess.spawn(program, output, &pid)
     close(output)
@@ -227,7 +227,7 @@ package final class ChildProcess: Sendable {
   }
 
   /// The maximum number of timeout periods for a program that keeps using CPU time.
-  private static let patience = 10
+  private static let timeoutPeriodsMax = 10
 
   /// Runs a program to completion, and returns the lines of its output.
   ///
@@ -240,7 +240,7 @@ package final class ChildProcess: Sendable {
     let lines = Mutex<[String]>([])
     let child = try ChildProcess(program, failing: failing, onLine: { line in lines.withLock { $0.append(line) } })
     var (ending, ticks) = (child.waitForEnd(milliseconds: milliseconds), UInt64(0))
-    for _ in 1..<patience where ending == nil {
+    for _ in 1..<timeoutPeriodsMax where ending == nil {
       let now = ProcessTree.descendants(of: child.pid).reduce(ProcessTree.processorTicks(of: child.pid)) {
         $0 + ProcessTree.processorTicks(of: $1)
       }
