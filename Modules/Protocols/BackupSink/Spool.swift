@@ -7,11 +7,11 @@ import Synchronization
 /// Each object in `near` has a marker object there, which preserves the order across restarts. The marker's name is the
 /// sequence number, and its content is the object's name. It is written before the object and deleted after it.
 final class Spool: Sendable {
-  private static let notes = "zz.spool/"
-  static func isNote(_ name: String) -> Bool { name.hasPrefix(notes) }
-  private static func note(_ number: UInt64) -> String {
+  private static let markerPrefix = "zz.spool/"
+  static func isMarker(_ name: String) -> Bool { name.hasPrefix(markerPrefix) }
+  private static func marker(_ number: UInt64) -> String {
     let digits = String(number, radix: 16)
-    return notes + String(repeating: "0", count: 16 - digits.count) + digits
+    return markerPrefix + String(repeating: "0", count: 16 - digits.count) + digits
   }
 
   private struct Entry: Equatable {
@@ -76,14 +76,14 @@ final class Spool: Sendable {
       guard let number else { return try await near.write(name, bytes) }
       let entry = Entry(object: BackupObject(name: name, size: bytes.count), number: number)
       do throws(BackupSinkError) {
-        try await near.write(Self.note(number), Array(name.utf8))
+        try await near.write(Self.marker(number), Array(name.utf8))
         try await near.write(name, bytes)
         state.withLock { $0.add(entry) }
       } catch {
         // The failed write may have taken effect, and any readable object must reach `far`. It is therefore queued
         // unless it is known to be absent.
         if let found = try? await near.list(name, after: nil, limit: 1), found.first?.name != name {
-          try? await near.delete(Self.note(number))
+          try? await near.delete(Self.marker(number))
         } else {
           state.withLock { $0.add(entry) }
         }
@@ -105,7 +105,7 @@ final class Spool: Sendable {
     try await near.delete(name)
     guard let entry = state.withLock({ $0.remove(name) }), entry.number > 0 else { return }
     // A leftover marker is harmless, and the next process removes it.
-    try? await near.delete(Self.note(entry.number))
+    try? await near.delete(Self.marker(entry.number))
   }
 
   // MARK: Loading the queue
@@ -121,17 +121,17 @@ final class Spool: Sendable {
         page = try await near.list("", after: found.last?.name, limit: 1000)
         found += page
       } while page.count == 1000
-      let objects = found.filter { !Self.isNote($0.name) }
+      let objects = found.filter { !Self.isMarker($0.name) }
       var unnumbered = Set(objects.map(\.name))
       var numbers: [String: UInt64] = [:]
       // If a name has two markers, the later one is valid, because the object of the earlier one was deleted.
-      for note in found.reversed() where Self.isNote(note.name) {
-        let name = String(decoding: try await near.read(note.name, nil), as: UTF8.self)
-        let number = Int64(note.name.dropFirst(Self.notes.count), radix: 16).flatMap { UInt64(exactly: $0) }
+      for marker in found.reversed() where Self.isMarker(marker.name) {
+        let name = String(decoding: try await near.read(marker.name, nil), as: UTF8.self)
+        let number = Int64(marker.name.dropFirst(Self.markerPrefix.count), radix: 16).flatMap { UInt64(exactly: $0) }
         if let number, unnumbered.remove(name) != nil {
           numbers[name] = number
         } else {
-          try await near.delete(note.name)
+          try await near.delete(marker.name)
         }
       }
       let entries = objects.map { Entry(object: $0, number: numbers[$0.name] ?? 0) }.sorted { $0.number < $1.number }

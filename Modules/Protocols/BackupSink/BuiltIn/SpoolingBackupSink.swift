@@ -49,7 +49,7 @@ public final class SpoolingBackupSink: BackupSink {
     var page: [BackupObject] = []
     repeat {
       page = try await spool.near.list(prefix, after: page.last?.name ?? after, limit: limit)
-      near += page.filter { !Spool.isNote($0.name) }
+      near += page.filter { !Spool.isMarker($0.name) }
     } while near.count < limit && page.count == limit
     let names = Set(near.map(\.name))
     let far = try await spool.far.list(prefix, after: after, limit: limit).filter { !names.contains($0.name) }
@@ -78,7 +78,7 @@ public final class SpoolingBackupSink: BackupSink {
 
   private static func check(_ name: String, size: Int = 0) throws(BackupSinkError) {
     try BackupObject.check(name, size: size)
-    guard !Spool.isNote(name + "/") else {
+    guard !Spool.isMarker(name + "/") else {
       throw BackupSinkError(.invalid, name, "this name is reserved for the spool")
     }
   }
