@@ -15,7 +15,7 @@ public struct ServerlessScaler: CapacityScaler, Hashable {
   public static let defaultPause = Duration.seconds(300)
   private static let pauses = Duration.seconds(1)...Duration.seconds(86_400)
   private static let (growAbove, target, shrinkBelow) = (0.9, 0.7, 0.8)
-  private static let (calmNanoseconds, stepNanoseconds): (UInt64, UInt64) = (60_000_000_000, 15_000_000_000)
+  private static let (holdNanoseconds, stepNanoseconds): (UInt64, UInt64) = (60_000_000_000, 15_000_000_000)
 
   /// The minimum and maximum capacity in ACU outside the windows of the schedule.
   public let range: ClosedRange<Double>
@@ -94,7 +94,7 @@ public struct ServerlessScaler: CapacityScaler, Hashable {
       return demand > Self.growAbove * Double(size) ? needed : size
     }
     guard let due = shrinkAt else {
-      (shrinkAt, peak) = (now.advanced(byNanoseconds: Self.calmNanoseconds), needed)
+      (shrinkAt, peak) = (now.advanced(byNanoseconds: Self.holdNanoseconds), needed)
       return size
     }
     peak = max(peak, needed)
