@@ -38,7 +38,7 @@ package final class RowFeed<Row: Sendable, Failure: Error>: Sendable {
   private let wanted = ThreadSignal()
   private let interruption: Interruption
   /// The interval at which a blocked producer checks for other jobs on the connection.
-  private static var lookMilliseconds: UInt64 { 20 }
+  private static var pollMilliseconds: UInt64 { 20 }
 
   /// Queues a statement on the connection's thread.
   ///
@@ -64,10 +64,10 @@ package final class RowFeed<Row: Sendable, Failure: Error>: Sendable {
         self?.put(.failure(finished(session, error) ?? error))
         return
       }
-      var isHurried = false
+      var buffersAll = false
       var sink = Sink(batch) { rows in
         guard self?.put(.rows(rows)) != nil else { return false }
-        while !isHurried, !wanted.wait(milliseconds: Self.lookMilliseconds) { isHurried = queue?.isAwaited != false }
+        while !buffersAll, !wanted.wait(milliseconds: Self.pollMilliseconds) { buffersAll = queue?.isAwaited != false }
         return self != nil
       }
       var failure: Failure?
