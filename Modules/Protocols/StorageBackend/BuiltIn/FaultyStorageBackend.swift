@@ -52,7 +52,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
   ) throws(StorageBackendError) {
     try perform(.write, file, bytes: bytes.count) { (tracked, effect) throws(StorageBackendError) in
       if effect == .lie || bytes.isEmpty { return }
-      try checkRoom("write", file, tracked, offset, bytes.count)
+      try checkFreeSpace("write", file, tracked, offset, bytes.count)
       guard case .tear(let sectors) = effect else {
         return try apply(file, &tracked, offset, bytes)
       }
@@ -82,7 +82,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
       if effect == .lie || size.value <= old { return }
       if isFull { throw StorageBackendError(.noSpace, operation: "reserve", file: file, detail: "set full") }
       tracked.unsynced.recordReserve(upTo: size.value, size: old)
-      try settleSize(file, &tracked) { () throws(StorageBackendError) in try base.reserve(file, upTo: size) }
+      try changeBase(file, &tracked) { () throws(StorageBackendError) in try base.reserve(file, upTo: size) }
       tracked.blank.insert(old..<size.value)
     }
   }
@@ -106,7 +106,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
       let old = try knownSize(file, &tracked)
       if effect == .lie || size.value == old { return }
       try tracked.unsynced.recordTruncate(file, to: size.value, size: old, blank: tracked.blank, base: base)
-      try settleSize(file, &tracked) { () throws(StorageBackendError) in try base.truncate(file, to: size) }
+      try changeBase(file, &tracked) { () throws(StorageBackendError) in try base.truncate(file, to: size) }
       if size.value < old {
         tracked.holes.remove(size.value..<UInt64.max)
         tracked.blank.remove(size.value..<UInt64.max)
@@ -277,7 +277,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
     try tracked.unsynced.recordWrite(
       file, at: offset, length: bytes.count, size: size, blank: tracked.blank, base: base)
     tracked.blank.remove(offset..<end)
-    try settleSize(file, &tracked) { () throws(StorageBackendError) in try base.write(file, at: offset, bytes) }
+    try changeBase(file, &tracked) { () throws(StorageBackendError) in try base.write(file, at: offset, bytes) }
     tracked.size = max(size, end)
     tracked.holes.remove(offset..<end)
     if offset > size {
@@ -285,7 +285,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
       tracked.blank.insert(size..<offset)
     }
   }
-  private func checkRoom(
+  private func checkFreeSpace(
     _ operation: String, _ file: StorageFile, _ tracked: TrackedFile.State, _ offset: UInt64, _ count: Int
   ) throws(StorageBackendError) {
     if !isFull { return }
@@ -296,7 +296,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
     }
   }
   /// Changes the base, and invalidates the cached file size whether or not the change succeeds.
-  private func settleSize(
+  private func changeBase(
     _ file: StorageFile, _ tracked: inout TrackedFile.State, _ body: () throws(StorageBackendError) -> Void
   ) throws(StorageBackendError) {
     tracked.size = nil
