@@ -1,10 +1,9 @@
 import BorealisClusterModel
 
 extension LogLevel {
-  /// How much a line of a server's log matters to the cluster, by the severity that PostgreSQL gives it; lines that
-  /// continue another one are `info`.
+  /// Derives the level from the severity in a line of the server log, and uses `info` for continuation lines.
   ///
-  /// An `ERROR` is a statement that has failed, a `FATAL` a connection, a `PANIC` the server.
+  /// `ERROR` ends only a statement and `FATAL` only a connection, so both are warnings. `PANIC` ends the server.
   init(ofServerLine line: String) {
     // "2026-12-19 17:00:00.123 UTC [4711] client backend ERROR:  …"
     let text = line.utf8

@@ -1,27 +1,29 @@
 import BorealisCore
 
-/// How the room that tables leave for the log is shared out among those who keep log.
+/// Divides the disk space that is reserved for the WAL among checkpoints, readers and replication slots.
 struct LogRoom: Sendable {
-  /// Of all the room, what tables leave for the log at most; and replication slots may keep as much besides.
+  /// The WAL reserve is at most the capacity divided by this number, and replication slots may retain as much again.
   private static let part = GrowthLimit.logPart
-  /// What the log needs where there is enough room.
+  /// The upper bounds in MiB, which apply if there is enough space.
   private static let (checkpointsMax, readersMax): (UInt64, UInt64) = (512, 256)
-  /// The least, in MiB: a checkpoint has two segments of 16 MiB, and a reader is a moment behind.
+  /// The lower bounds in MiB, because a checkpoint needs two segments of 16 MiB and readers always lag slightly.
   private static let (checkpointsMin, readersMin): (UInt64, UInt64) = (64, 32)
-  /// What slots may keep: less would end logical replication at each load, and nobody needs more than an hour of it.
+  /// The bounds on the WAL that replication slots retain, in MiB.
+  ///
+  /// With less, every bulk load would break logical replication. More than an hour of WAL is not needed.
   private static let slots: ClosedRange<UInt64> = 64...65_536
 
-  /// MiB for one copy.
+  /// The capacity for one copy of the volume, or nil if it is unknown.
   private let mebibytes: UInt64?
 
-  /// - Parameter room: what one copy of the volume may take; nil: not known.
+  /// Creates the limits for the capacity that one copy of the volume may use, which is nil if unknown.
   init(_ room: ByteCount?) { mebibytes = room.map { $0.value >> 20 } }
 
-  /// `max_wal_size`: half of what tables leave.
+  /// The value of `max_wal_size`, which is half of the WAL reserve.
   var checkpoints: String { Self.text(share(2), Self.checkpointsMin...Self.checkpointsMax) }
-  /// `wal_keep_size`: a quarter of it.
+  /// The value of `wal_keep_size`, which is a quarter of the WAL reserve.
   var readers: String { Self.text(share(4), Self.readersMin...Self.readersMax) }
-  /// `max_slot_wal_keep_size`: as much as tables leave, in addition.
+  /// The value of `max_slot_wal_keep_size`, which equals the WAL reserve and is in addition to it.
   var slots: String { mebibytes == nil ? "-1" : Self.text(share(1), Self.slots) }
 
   private func share(_ divisor: UInt64) -> UInt64 { (mebibytes ?? .max) / Self.part / divisor }

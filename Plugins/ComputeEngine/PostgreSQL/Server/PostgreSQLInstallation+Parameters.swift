@@ -13,7 +13,7 @@ extension PostgreSQLInstallation {
     return Dictionary(table.map { ($0.name, $0.value) }) { $1 }
   }
 
-  /// The answers of `accepts`, by the program and its arguments.
+  /// The cached results of `accepts`, by the program and its arguments.
   private static let answers = Guarded<[[String]: Bool]>([:])
 
   /// Returns whether this version accepts a parameter, or nil if it could not be asked; the first call blocks.

@@ -41,7 +41,7 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
   /// The call runs each server to get its version, so it blocks for a few milliseconds.
   public static func all(in places: [String] = places) -> [PostgreSQLInstallation] { look(in: places).found }
 
-  /// The servers, those of other versions, and why one that is there could not be asked.
+  /// Returns the supported installations, the unsupported ones, and the last error from querying a version.
   private static func look(
     in places: [String]
   ) -> (found: [PostgreSQLInstallation], others: [PostgreSQLInstallation], failure: PostgreSQLError?) {
@@ -56,7 +56,7 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
       found.filter { !versions.contains($0.version) }, failure
     )
   }
-  /// What programs have said of themselves: a failover waits for the answer.
+  /// The cached results of `postgres --version`, which would otherwise delay a failover.
   private static let known = Mutex<[String: (file: SystemFiles.Version, installation: PostgreSQLInstallation)]>([:])
 
   private static func inspect(_ directory: String) throws(PostgreSQLError) -> PostgreSQLInstallation? {
@@ -103,7 +103,7 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
           + "postgresql-\(version)', or put its bin directory on the PATH of the cluster's process")
     }
     let range = "version \(versions.lowerBound) to \(versions.upperBound)"
-    // What the plain package name brings may be just what is there already.
+    // If an unsupported version is installed, the advice names a version, because the default package may be that one.
     throw PostgreSQLError(
       .notInstalled, "PostgreSQL",
       others.isEmpty

@@ -3,11 +3,11 @@ import BorealisComputeEngine
 import BorealisCore
 import BorealisSystem
 
-// What comparisons with servers on ordinary directories need.
+// Support for comparing a cluster with servers on ordinary directories.
 extension PostgreSQLServer {
-  /// Copies this running server's data directory to `path`, as that of a standby; blocks for as long as that takes.
+  /// Creates a standby's data directory at `path` from this running server; blocks.
   ///
-  /// - Throws: `.file`, `.program` with the last lines of `pg_basebackup`, `.timedOut`.
+  /// - Throws: `.file`, `.timedOut`, or `.program` with the last lines of `pg_basebackup`.
   package func copy(to path: String, milliseconds: UInt64 = 600_000) throws(PostgreSQLError) {
     let owner = try ServiceUser.needed(configuration.serviceUser)
     try SystemFiles.makeDirectory(path, mode: 0o700, owner: owner)
@@ -24,17 +24,17 @@ extension PostgreSQLServer {
 }
 
 extension PostgreSQLInstallation {
-  /// Runs one of the client programs, `pgbench` or `psql`, to its end; what it wrote.
+  /// Runs a client program such as `pgbench` or `psql` to completion, and returns its output.
   ///
-  /// It ends with this process, whatever ends that.
+  /// The program never outlives this process.
   ///
   /// - Parameters:
-  ///   - name: the program's name.
-  ///   - arguments: its arguments, without passwords.
-  ///   - password: what it shows to the server.
-  ///   - milliseconds: how long it may take.
-  ///   - mayGoOn: asked every now and then: whether it still may.
-  /// - Throws: `.program` with its last lines where it failed, was ended or is not there; `.timedOut`.
+  ///   - name: The program's name.
+  ///   - arguments: The arguments, which must not contain passwords.
+  ///   - password: The password, which is passed in the environment.
+  ///   - milliseconds: The timeout.
+  ///   - mayGoOn: Is polled, and returns false to kill the program.
+  /// - Throws: `.notInstalled` if the program is missing, `.program` if it fails or is killed, or `.timedOut`.
   package func run(
     _ name: String, _ arguments: [String], password: String, milliseconds: UInt64,
     while mayGoOn: @Sendable () -> Bool = { true }
@@ -49,7 +49,7 @@ extension PostgreSQLInstallation {
     let deadline = SystemClock.now.advanced(byMilliseconds: milliseconds)
     while true {
       if let ending = child.waitForEnd(milliseconds: 50) {
-        // Its last lines may still be on their way.
+        // The last lines of output may not have been read yet.
         _ = child.waitForEnd(milliseconds: 2000)
         guard ending == .exited(0) else {
           let last = log.lines.suffix(8).map { "\n  " + $0 }.joined()
@@ -65,6 +65,6 @@ extension PostgreSQLInstallation {
         isLate ? .timedOut : .program, path, isLate ? "timed out after \(milliseconds) ms" : "was terminated")
     }
   }
-  /// Lines of a client program's output kept: a summary, or a few rows.
+  /// The number of output lines that are kept, which suffices for a summary or a small result.
   private static var clientLinesKept: Int { 10_000 }
 }

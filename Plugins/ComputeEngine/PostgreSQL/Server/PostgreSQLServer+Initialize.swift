@@ -2,25 +2,26 @@ import BorealisCore
 import BorealisSystem
 
 extension PostgreSQLServer {
-  /// Bytes of a block, as PostgreSQL is built by everybody who distributes it.
+  /// The block size in bytes that all distributions of PostgreSQL use.
   private static let blockSize = 8192
 
-  /// Makes a database at `path`, which must not be there; durable when it returns, and whole or not there.
+  /// Creates a data directory at `path` atomically, and makes it durable before returning.
   ///
-  /// Without data checksums: the volume has a CRC32C of every page on every node and of every message already, and with
-  /// checksums a hint bit that is set has to be logged with its page. Encoding UTF8 and locale C.UTF-8 are the same on
-  /// every machine, whatever is installed there: an index sorted by one C library and read by another would be damaged.
-  /// From version 17 on PostgreSQL has that locale itself.
+  /// Data checksums are off. The volume already protects every page and message with a CRC32C, and checksums would
+  /// require a page image in the WAL for hint bit changes.
+  ///
+  /// The encoding is UTF8 and the locale is C.UTF-8, which sorts the same on every machine. Otherwise, an index that
+  /// was built with one C library could be corrupt under another. Version 17 and later have this locale built in.
   ///
   /// - Parameters:
-  ///   - path: the directory, in one that is there.
-  ///   - superuser: the superuser's name.
-  ///   - password: the superuser's password; stored as a SCRAM verifier.
-  ///   - workDirectory: a directory for the password while it is handed over.
-  ///   - serviceUser: who shall own it where this process is root's.
-  ///   - group: the group with which `initdb` runs, or nil for that of the user.
-  ///   - places: where servers are looked for; the newest is taken.
-  /// - Throws: `.notInstalled`, `.file`, `.program` with the last lines of `initdb`, `.timedOut`.
+  ///   - path: The data directory, which must not exist yet, in an existing parent directory.
+  ///   - superuser: The superuser's name.
+  ///   - password: The superuser's password, which is stored as a SCRAM verifier.
+  ///   - workDirectory: The directory for the temporary password file of `initdb`.
+  ///   - serviceUser: The owner of the files if this process runs as root.
+  ///   - group: The group with which `initdb` runs, or nil for that of the user.
+  ///   - places: The directories that are searched for installations, of which the newest is used.
+  /// - Throws: `.notInstalled`, `.file`, `.timedOut`, or `.program` with the last lines of `initdb`.
   package static func initialize(
     at path: String, superuser: String = "postgres", password: String, workDirectory: String,
     serviceUser: String = "postgres", group: gid_t? = nil, places: [String] = PostgreSQLInstallation.places
@@ -29,7 +30,7 @@ extension PostgreSQLServer {
       ServiceUser(name: $0.name, user: $0.user, group: group ?? $0.group)
     }
     let installation = try PostgreSQLInstallation.find(in: places)
-    // What an earlier try left, which may be anything, is under another name.
+    // The directory is built under a temporary name, so that an interrupted attempt leaves nothing at `path`.
     let new = path + ".new"
     let user = owner.map { "\($0.user):\($0.group)" } ?? "\(geteuid())"
     try shell(
@@ -46,12 +47,12 @@ extension PostgreSQLServer {
       "-D", new, "-U", superuser, "--auth=scram-sha-256", "--pwfile=\(secret)", "-E", "UTF8", "--locale=C.UTF-8",
     ]
     if installation.version >= 17 { arguments += ["--locale-provider=builtin"] }
-    // It switches them on unless it is told not to.
+    // Version 18 enables data checksums by default.
     if installation.version >= 18 { arguments += ["--no-data-checksums"] }
     _ = try ChildProcess.run(
       Program(path: installation.program("initdb"), arguments: arguments, user: owner, directory: workDirectory),
       milliseconds: 300_000)
-    // The mount keeps blocks of that size whole, which is why pages need no images in the log.
+    // The mount writes blocks of this size atomically, which is why `full_page_writes` can be off.
     let blockBytes = try ControlData(of: new, by: installation, owner)["Database block size"] ?? ""
     guard blockBytes == "\(blockSize)" else {
       throw PostgreSQLError(
@@ -62,10 +63,10 @@ extension PostgreSQLServer {
     }
     try shell(#"rm -rf "$1" && mv "$0" "$1" && sync "$2""#, new, path, SystemFiles.parent(of: path))
   }
-  /// Runs commands of the shell, with arguments from `$0` on.
+  /// Runs shell commands, with the arguments starting at `$0`.
   ///
-  /// This process may be the one that serves the mount on which they work: if it did that itself and was killed, it
-  /// would wait for ever.
+  /// A child process is used because this process may serve the mount that the commands access. If it were killed
+  /// during an access to its own mount, it would hang forever.
   @discardableResult
   static func shell(_ commands: String, _ arguments: String...) throws(PostgreSQLError) -> [String] {
     var program = Program(path: "/bin/sh", arguments: ["-c", commands] + arguments)

@@ -2,11 +2,11 @@ extension PostgreSQLServer {
   /// The file of the data directory that `ALTER SYSTEM` writes.
   private static let settingsFile = "postgresql.auto.conf"
 
-  /// What `ALTER SYSTEM` has set in vain, with the reason; blocks for as long as the file takes.
+  /// A warning for each `ALTER SYSTEM` setting that the command line overrides; blocks while reading the file.
   ///
-  /// PostgreSQL takes the statement without a word, also where its own command line stands above it.
+  /// PostgreSQL accepts such a statement without a warning.
   var settingsWithoutEffect: [String] {
-    // "synchronous_commit = 'off'"; the server has written it, one in a line.
+    // The server writes one setting per line, such as "synchronous_commit = 'off'".
     configuration.dataFile(Self.settingsFile).split(separator: "\n").compactMap { line in
       let parts = line.split(separator: " = ", maxSplits: 1)
       guard parts.count == 2, let ours = promised.first(where: { $0.name == parts[0] }),

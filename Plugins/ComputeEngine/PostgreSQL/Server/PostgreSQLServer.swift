@@ -4,18 +4,18 @@ import BorealisCore
 import Synchronization
 import BorealisSystem
 
-/// One run of a PostgreSQL server on a data directory, from its start to its end.
+/// Supervises one postmaster from its start to its exit, and kills it on deinitialization.
 ///
-/// All methods but `terminate` block for as long as the server takes: they are for threads, not for tasks.
+/// Methods other than `terminate` can block on the server, so call them on threads and not in tasks.
 package final class PostgreSQLServer: Sendable {
-  /// Lines of the log kept for the error that tells of its end.
+  /// The number of log lines that are kept for the error that reports the server's exit.
   private static let linesKept = 12
 
-  /// How it was started.
+  /// The configuration with which the server was started.
   package let configuration: ServerConfiguration
   /// The program that runs.
   package let installation: PostgreSQLInstallation
-  /// Parameters that stand above `ALTER SYSTEM`.
+  /// The parameters on the command line, which override `ALTER SYSTEM`.
   let promised: [ServerParameter]
   /// The inputs from which its parameters were derived.
   let settings: ServerSettings
@@ -23,31 +23,31 @@ package final class PostgreSQLServer: Sendable {
   private let process: ChildProcess
   private let models: ModelSocket?
   private let log: LastLines
-  /// What was found of its processes when they were measured last.
+  /// The state of the resource measurements of the server's processes.
   let meter = Mutex(ServerMeter())
   private let leftovers: LeftoversOnEnd
 
-  /// Whether the process is there.
+  /// Whether the postmaster is running.
   package var isRunning: Bool { process.ending == nil }
   /// Is called when the server has exited, just before `isRunning` shows that.
   let onExit = Callback<@Sendable () -> Void>()
-  /// The postmaster's number.
+  /// The postmaster's process ID.
   package var pid: Int32 { process.pid }
   /// The last lines of its log, the newest last.
   package var lastLines: [String] { log.lines }
-  /// Where its socket is; the port is that of its address.
+  /// The directory of the Unix socket, which has the same port number as the TCP address.
   package var socketDirectory: String { files.socketDirectory }
 
-  /// Starts a server; returns when it takes connections, read-only ones where it is a standby.
+  /// Starts a server, and returns when it accepts connections, which are read-only on a standby.
   ///
   /// - Parameters:
-  ///   - configuration: how it runs.
-  ///   - startMilliseconds: the longest that it may do nothing: one that goes on, however slowly, is waited for, a
-  ///     standby up to five times as long. One that has replayed enough waits for transactions of its primary, for as
-  ///     long as they take (`onWait`).
-  ///   - isWanted: false: nobody needs it any more, and it is ended.
-  /// - Throws: `.notInstalled`, `.refusedParameter`, `.file`, `.unusableData`; `.notStarted` or `.timedOut` with the
-  ///   last lines of its log, when nothing of it runs any more.
+  ///   - configuration: The server's configuration.
+  ///   - startMilliseconds: The maximum time without progress. While it makes progress, a primary may take any time,
+  ///     and a standby up to five times this long. A standby that has reached consistency waits without a timeout for
+  ///     transactions on its primary, and reports that to `onWait`.
+  ///   - isWanted: Returns false to cancel the start and kill the server.
+  /// - Throws: `.notInstalled`, `.refusedParameter`, `.file` or `.unusableData`; or `.notStarted` or `.timedOut` with
+  ///   the last lines of the log, after the server has ended.
   package init(
     _ configuration: ServerConfiguration, startMilliseconds: UInt64 = 60_000,
     isWanted: @Sendable () -> Bool = { true }
@@ -66,8 +66,8 @@ package final class PostgreSQLServer: Sendable {
       room: configuration.room)
     settings.least = configuration.bounds.lowerBound
     settings.grantedBuffers = configuration.resources?.reserveBuffers(UInt64(settings.bounds.sharedMebibytes) << 20)
-    // Version 15 has the parameter that allows them from its beginning on; older ones got it later, and where there is
-    // one, they have it.
+    // All releases of version 15 have `allow_in_place_tablespaces`. Older versions got it in a minor release, which
+    // must be installed if such a tablespace exists.
     settings.mayHaveOwnTablespaces =
       configuration.hasOwnTablespaces || configuration.role != .primary && version >= 15
     settings.progressMilliseconds = configuration.progressMilliseconds
@@ -92,8 +92,8 @@ package final class PostgreSQLServer: Sendable {
     var program = Program(
       path: installation.program("postgres"), arguments: files.arguments(parameters), user: owner,
       directory: files.directory)
-    // It ends its backends at once. Were it killed itself, those that wait for a lock of another one would wait for
-    // ever.
+    // SIGQUIT makes the postmaster end its backends immediately. After SIGKILL, a backend that waits for another
+    // backend's lock would wait forever.
     (program.signalAtDeath, program.group) = (SIGQUIT, configuration.resources?.group)
     program.environment = MemoryScore.environmentOfServers + (try files.prepareManaged(version: version))
     if hasModels { program.environment += ["\(ModelSocket.variable)=\(files.directory)"] }
@@ -108,7 +108,7 @@ package final class PostgreSQLServer: Sendable {
         onLog(line)
       },
       onEnd: { [onExit] _, _ in
-        // Somebody may have killed it alone.
+        // Backends can survive if only the postmaster was killed.
         ProcessTree.killOrphans(below: data)
         leftovers.remove()
         unlink(files.leftovers)
@@ -147,23 +147,27 @@ package final class PostgreSQLServer: Sendable {
     try files.writeClientRules(rules, hasLDAP: rules.loginPort != nil && installation.hasLDAP)
     process.signal(SIGHUP)
   }
-  /// Has the server read its certificate again; open connections are not affected.
+  /// Makes the server reload its certificate, without affecting open connections.
   package func reloadCertificate() { process.signal(SIGHUP) }
 
-  /// How long a start may take before it is told what it waits for.
+  /// The time after which the reason for a slow start is reported.
   private static let quietMilliseconds: UInt64 = 3000
-  /// Of such a transaction its primary does not tell which others belong to it: a standby lets nobody in before it is
-  /// over.
+  /// The reason that is reported for a subtransaction overflow on the primary.
+  ///
+  /// The WAL does not list all subtransactions of such a transaction, so a standby refuses connections until it ends.
   private static let savepoints =
     "transactions on the writer with more than 64 subtransactions (savepoints or EXCEPTION blocks) to finish"
 
-  /// How often a standby has the time of a start: one whose writer sends nothing looks for log again and again.
+  /// A standby's total time to start, as a multiple of the start timeout.
+  ///
+  /// This bound is needed because a standby that receives no WAL keeps polling for it, which looks like progress.
   private static let standbyPatience: UInt64 = 5
 
   private func waitForConnections(_ milliseconds: UInt64, _ isWanted: () -> Bool) throws(PostgreSQLError) {
     let pause = ThreadSignal()
     let begin = SystemClock.now
-    // One process writes page after page then, and nobody else is at work: the clients wait for its end.
+    // The end-of-recovery checkpoint shares one CPU with the mount's threads. It writes one page at a time, and nothing
+    // else runs because clients are waiting for it.
     var together: OneProcessor?
     var written = (bytes: UInt64(0), at: begin)
     var (hasTold, nextCheck) = (false, begin)
@@ -172,7 +176,7 @@ package final class PostgreSQLServer: Sendable {
     while true {
       if let writer = log.endOfRecovery(below: pid) {
         if together == nil { together = OneProcessor(for: configuration.mountThreads() + [writer], owner: pid) }
-        // It says nothing until it is done.
+        // The checkpoint logs nothing until it completes, so its writes count as progress.
         let bytes = ProcessTree.bytesWritten(by: writer) ?? 0
         if bytes != written.bytes { written = (bytes, SystemClock.now) }
       }
@@ -181,12 +185,12 @@ package final class PostgreSQLServer: Sendable {
       if let status, status.pid == pid, status.isReady {
         let found = SharedLeftovers(of: pid, segment: status.segment)
         leftovers.set(found)
-        // For the next start, should this process be killed as well.
+        // The next start uses this file to free the shared memory if this process is killed too.
         try SystemFiles.write(found.text, to: files.leftovers, mode: 0o600)
         return
       }
       if let ending = process.ending {
-        // Its last lines may still be on their way.
+        // The last lines of the log may not have been read yet.
         _ = process.waitForEnd(milliseconds: 200)
         throw PostgreSQLError(.notStarted, "server of \(configuration.instance)", "\(ending)\(lastWords)")
       }
@@ -227,7 +231,7 @@ package final class PostgreSQLServer: Sendable {
     }
     return nil
   }
-  /// The end of its log, for an error.
+  /// The last lines of the log, formatted as the suffix of an error message.
   package var lastWords: String {
     let lines = lastLines
     return lines.isEmpty ? "; its log is empty" : ":" + lines.map { "\n  " + $0 }.joined()
@@ -235,9 +239,10 @@ package final class PostgreSQLServer: Sendable {
 
   /// Requests a fast shutdown and returns immediately.
   func beginStop() { process.signal(SIGINT) }
-  /// Ends it in good order: transactions are rolled back, connections closed, a checkpoint is written.
+  /// Performs a fast shutdown, which rolls back transactions, closes connections and writes a checkpoint.
   ///
-  /// - Returns: whether that was done in time; else it was ended at once, and recovers when it is started again.
+  /// - Returns: Whether the server exited cleanly in time. After a timeout it is killed, and recovers at its next
+  ///   start.
   @discardableResult
   package func stop(milliseconds: UInt64 = 10_000) -> Bool {
     guard process.signal(SIGINT) else { return process.ending == .exited(0) }
@@ -246,18 +251,18 @@ package final class PostgreSQLServer: Sendable {
     _ = process.waitForEnd(milliseconds: 2000)
     return false
   }
-  /// Ends it and all its processes at once, as a loss of power would; does not wait for their end.
+  /// Kills the postmaster and all its processes, without waiting for them to exit.
   package func terminate() {
     _ = process.whileThere { pid in
       leftovers.setUnlessKnown(SharedLeftovers(of: pid, segment: nil))
       ProcessTree.kill(pid)
     }
   }
-  /// Blocks until the process is gone, or the time is over; whether it is.
+  /// Blocks until the postmaster exits or the timeout expires, and returns whether it has exited.
   @discardableResult
   package func waitForEnd(milliseconds: UInt64) -> Bool { process.waitForEnd(milliseconds: milliseconds) != nil }
 
-  /// Where a connection of the cluster itself leads: through the socket, as the superuser, without a password.
+  /// Returns the target of an internal connection, which uses the Unix socket as the superuser without a password.
   package func ownTarget(
     database: String = PostgreSQLServer.ownDatabase, for use: OwnConnection = .session
   ) -> ConnectionTarget {
@@ -269,14 +274,14 @@ package final class PostgreSQLServer: Sendable {
     if use == .session, database == Self.ownDatabase { target.otherDatabases = ["template1"] }
     return use.isLasting ? target : target.orElse(configuration.databases(), version: target.version)
   }
-  /// Where the cluster's own connections are, as long as users leave it there.
+  /// The preferred database of internal connections.
   package static let ownDatabase = "postgres"
-  /// Whether it says that it takes connections; nil: it says nothing.
+  /// Whether `postmaster.pid` reports that the server accepts connections, or nil if the file cannot be read.
   var isReady: Bool? { PostmasterFile(configuration.dataFile("postmaster.pid"))?.isReady }
 
-  /// Asks the server, on a connection made for it, whether it replays another's log; blocks up to the time limit.
+  /// Opens a connection within the timeout, and returns whether the server is in recovery; blocks.
   ///
-  /// - Throws: as a connection does.
+  /// - Throws: The error of the connection or the query.
   package func isInRecovery(milliseconds: UInt64) throws(SQLError) -> Bool {
     let session = try PQSession(ownTarget(for: .health), timeoutMilliseconds: milliseconds)
     defer { session.close() }
@@ -285,18 +290,18 @@ package final class PostgreSQLServer: Sendable {
   }
 }
 
-/// What the end of a server is to clean away, once it is known.
+/// Holds the shared memory segments that must be removed when the server exits.
 private final class LeftoversOnEnd: Sendable {
   private let known = Mutex<SharedLeftovers?>(nil)
   func set(_ leftovers: SharedLeftovers) { known.withLock { $0 = leftovers } }
-  /// Of a server that is killed before it was ready.
+  /// Records the segments of a server that is killed before it is ready.
   func setUnlessKnown(_ leftovers: @autoclosure () -> SharedLeftovers) {
     known.withLock { if $0 == nil { $0 = leftovers() } }
   }
   func remove() { known.withLock { $0 }?.remove() }
 }
 
-/// The last lines of a log.
+/// Keeps the last lines of a log, and tracks the phases of server startup that the log reports.
 final class LastLines: Sendable {
   private let count: Int
   private let kept = Mutex<[String]>([])
@@ -307,17 +312,17 @@ final class LastLines: Sendable {
 
   init(_ count: Int) { self.count = count }
   var lines: [String] { kept.withLock { $0 } }
-  /// When a server that starts last said how far it is; zero: it did not.
+  /// When the starting server last logged its progress, or zero if it has not.
   var progressAt: Instant { progress.withLock { $0 } }
-  /// When a standby said that it has replayed as much as it needs; nil: it has not.
+  /// When a standby logged that it had reached a consistent recovery state, or nil if it has not.
   var consistentAt: Instant? { consistency.withLock { $0 } }
   /// Whether the server has logged that it was not shut down cleanly.
   var isRecovering: Bool { phases.withLock { $0.isRecovering } }
   /// Whether the server has logged that it accepts connections.
   var isOpen: Bool { phases.withLock { $0.isOpen } }
-  /// The process of `server` that writes the checkpoint by which a recovery ends, once it has begun.
+  /// Returns the child of `server` that writes the end-of-recovery checkpoint, once that has started.
   func endOfRecovery(below server: pid_t) -> pid_t? {
-    // What stands in a log is not to be believed: who may change its prefix could name any process of this machine.
+    // The PID is verified, because a user who can change the log prefix could name any process on this machine.
     checkpointer.withLock { $0 }.flatMap { ProcessTree.parent(of: $0) == server ? $0 : nil }
   }
   func add(_ line: String) {
@@ -335,7 +340,7 @@ final class LastLines: Sendable {
       phases.withLock { $0.isRecovering = true }
     }
     if line.contains("] postmaster LOG:  database system is ready") { phases.withLock { $0.isOpen = true } }
-    // "redo in progress, elapsed time: 10.00 s, current LSN: 0/1A2B3C4D", and the same of its other steps.
+    // All phases of startup log lines like "redo in progress, elapsed time: 10.00 s, current LSN: 0/1A2B3C4D".
     if line.contains("elapsed time: ") { progress.withLock { $0 = SystemClock.now } }
     kept.withLock { lines in
       if lines.count == count { lines.removeFirst() }
@@ -344,7 +349,7 @@ final class LastLines: Sendable {
   }
 }
 
-/// What a postmaster tells in `postmaster.pid`.
+/// The parsed contents of `postmaster.pid`.
 struct PostmasterFile: Hashable, Sendable {
   let pid: Int32
   let segment: Int32?
@@ -354,14 +359,14 @@ struct PostmasterFile: Hashable, Sendable {
     let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
     guard let first = lines.first, let pid = Int32(first) else { return nil }
     self.pid = pid
-    // Line 7: key and number of the segment; line 8: "starting", "stopping", "ready" or "standby", with spaces after
-    // it.
+    // Line 7 has the key and the ID of the System V segment. Line 8 is "starting", "stopping", "ready" or "standby",
+    // padded with spaces.
     segment = lines.count > 6 ? lines[6].split(separator: " ").last.flatMap { Int32($0) } : nil
     isReady = lines.count > 7 && lines[7].hasPrefix("ready")
   }
 }
 
-/// What `pg_controldata` tells of a data directory.
+/// The parsed output of `pg_controldata`.
 struct ControlData: Sendable {
   private let fields: [String: String]
 
@@ -379,7 +384,7 @@ struct ControlData: Sendable {
   }
   subscript(name: String) -> String? { fields[name] }
 
-  /// What no standby of it may be below.
+  /// The primary's parameter values that a standby must match or exceed.
   var minima: [String: Int] {
     let names = [
       "max_connections": "max_connections setting", "max_worker_processes": "max_worker_processes setting",

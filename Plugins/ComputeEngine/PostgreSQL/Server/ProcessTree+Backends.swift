@@ -1,10 +1,10 @@
 import BorealisSystem
 
-// What the titles of a server's processes tell.
+// Inspecting a server's processes by their titles.
 extension ProcessTree {
-  /// Whether a new connection to a server waits for a lock, which somebody has on a catalog or a database.
+  /// Returns whether a new connection is waiting for a lock on a catalog or a database.
   ///
-  /// Its process says so in its title: "postgres: shop orders [local] authentication waiting".
+  /// Its backend then has a title such as "postgres: shop orders [local] authentication waiting".
   static func hasClientWaitingForLock(below server: pid_t) -> Bool {
     descendants(of: server).contains { pid in
       let title = SystemFiles.text(of: "/proc/\(pid)/cmdline")?.prefix { $0 != "\0" } ?? ""
@@ -12,10 +12,10 @@ extension ProcessTree {
     }
   }
 
-  /// Ends servers' backends that work in a directory, or below it, and have no postmaster any more.
+  /// Kills the backends whose postmaster has died and whose working directory is in or below `directory`.
   ///
-  /// Not each of them notices by itself: one that waits for a lock which another one held at its end waits for ever,
-  /// and its client with it.
+  /// Some do not exit by themselves. A backend that waits for a lock of a killed backend hangs forever, as does its
+  /// client.
   static func killOrphans(below directory: String) {
     for name in SystemFiles.names(in: "/proc") {
       guard let pid = pid_t(name), isServer(pid), let place = SystemFiles.target(of: "/proc/\(pid)/cwd"),

@@ -3,43 +3,44 @@ import BorealisComputeEngine
 import BorealisCore
 import BorealisSystem
 
-/// All that a server needs to know; its data directory may be anywhere, a mount or not.
+/// The inputs for starting a server, whose data directory may be on a mount of the volume or on any other file system.
 package struct ServerConfiguration: Sendable {
-  /// What the server does.
+  /// The replication role of a server.
   package enum Role: Hashable, Sendable {
-    /// Reads and writes.
+    /// The server accepts reads and writes.
     case primary
-    /// Replays what a primary writes: where that listens, and the file with its CA; nil: unencrypted.
+    /// The server streams from the primary at an address, and verifies it with the CA file `authority` unless that is
+    /// nil.
     case standby(of: EngineAddress, authority: String?)
   }
   /// The instance's name.
   package var instance: InstanceIdentifier
   /// The data directory, made by `initialize`.
   package var dataDirectory: String
-  /// The server's own directory, for what only this instance needs: its configuration and its socket.
+  /// The local directory for the instance's configuration and socket.
   package var runDirectory: String
-  /// Where it listens.
+  /// The listening address.
   package var address: EngineAddress
-  /// The least and the most that it may use.
+  /// The minimum and the maximum capacity of the instance.
   package var bounds = InstanceClass.localSmall.capacity...InstanceClass.localSmall.capacity
   /// The control group and the memory budget, or nil for a server that belongs to no instance.
   var resources: InstanceResources?
   var features = EngineFeatures()
-  /// What it does.
+  /// The replication role.
   package var role = Role.primary
-  /// Whether its data directory is thrown away when it ends.
+  /// Whether the data directory is discarded when the server exits.
   package var isTransient = false
   /// The superuser's name.
   package var superuser = "postgres"
   /// The superuser's password.
   package var password: String
-  /// As whom a standby streams from its primary; nil: as the superuser.
+  /// The credentials with which a standby streams from its primary, or nil for those of the superuser.
   package var streamingLogin: (user: String, password: String)?
-  /// Who this server is to its primary.
+  /// The effective credentials for connections to the primary.
   var login: (user: String, password: String) { streamingLogin ?? (superuser, password) }
-  /// Certificates; nil: no TLS.
+  /// The server's certificates, or nil to disable TLS.
   package var certificates: ServerCertificates?
-  /// Whether clients on this machine have to encrypt as others do.
+  /// Whether local TCP clients must also use TLS.
   package var encryptsLocally = false
   var access = AccessRules()
   /// The cluster's folder, which decides where files with a secret in plaintext are kept.
@@ -48,32 +49,32 @@ package struct ServerConfiguration: Sendable {
   package var parameters: [String: String] = [:]
   /// The lowest values with which a server starts on its data directory; they override `parameters`.
   var requirements = DataRequirements()
-  /// What one copy of its volume may take on the disks, from which follows how much log is kept; nil: not known.
+  /// The disk capacity for one copy of the volume, which determines WAL retention, or nil if it is unknown.
   package var room: ByteCount?
-  /// How often it says how far it is while it recovers, in milliseconds; from version 15 on.
+  /// The value of `log_startup_progress_interval`, which version 15 and later have.
   var progressMilliseconds = 10_000
-  /// As whom it runs where this process is root's.
+  /// The account that runs the server if this process runs as root.
   package var serviceUser = "postgres"
   /// The cluster's identity, which takes the place of `serviceUser`.
   var account: ServerAccount?
-  /// Reads a file of the data directory by its name there; default: by its path.
+  /// Reads a file by its name in the data directory, or is nil to read it through the operating system.
   ///
-  /// For who serves the mount on which the directory is: a process that waits for itself cannot even be killed.
+  /// A process that serves the mount must bypass it, because it cannot be killed while it waits for its own mount.
   package var readData: (@Sendable (String) -> String?)?
-  /// Databases for the cluster's own connections, the first that lets in.
+  /// Returns the databases that internal connections try, in order.
   var databases: @Sendable () -> [String] = { [PostgreSQLServer.ownDatabase, "template1"] }
-  /// The threads that serve its data directory, where that is a mount.
+  /// Returns the threads that serve the data directory, if it is a mount.
   var mountThreads: @Sendable () -> [Int32] = { [] }
-  /// Where servers are looked for.
+  /// The directories that are searched for an installation.
   package var places = PostgreSQLInstallation.places
-  /// Whether its data directory has tablespaces within itself (`LOCATION ''`).
+  /// Whether the data directory has in-place tablespaces (`LOCATION ''`).
   package var hasOwnTablespaces = false
   /// Called with every line of its log, on a thread of its own; must not block for long.
   package var onLog: @Sendable (String) -> Void = { _ in }
-  /// Called with what its start waits for, where that takes long.
+  /// Called with the reason for a slow start.
   package var onWait: @Sendable (String) -> Void = { _ in }
 
-  /// A primary.
+  /// Creates the configuration of a primary.
   package init(
     _ instance: InstanceIdentifier, dataDirectory: String, runDirectory: String, address: EngineAddress,
     password: String

@@ -3,16 +3,17 @@ import BorealisComputeEngine
 import BorealisCore
 import BorealisSystem
 
-/// The files that a server reads when it starts, all outside of its data directory: that is the cluster's, these are
-/// the instance's.
+/// Generates a server's configuration files and command line.
+///
+/// The files are specific to the instance, so they are outside the data directory, which all instances share.
 struct ServerFiles: Sendable {
-  /// The longest path of a socket that every system takes.
+  /// The maximum length of a Unix socket path that all systems accept.
   private static let socketPathMax = 100
-  /// The directory of a socket whose path would be longer: 64 bits that nobody can guess follow.
+  /// The prefix of the socket directory if the usual path is too long, to which 64 random bits are appended.
   private static let elsewhere = "/tmp/borealis-"
-  /// What notes the shared memory of a server, for who comes after its process was killed.
+  /// The file that lists the server's shared memory, so that the next start can free it if this process is killed.
   private static let memoryNote = "/leftovers"
-  /// The same for the directory of a socket that is elsewhere: a link to it.
+  /// The link to a temporary socket directory, so that the next start can remove that directory.
   private static let socketNote = "/socket"
 
   /// The name of the link to `AccessRules.topologyFile`.
@@ -42,15 +43,15 @@ struct ServerFiles: Sendable {
     try SystemFiles.checkWay(to: settings, for: owner)
   }
 
-  /// Removes what is not in the instance's own directory; the server has ended.
+  /// Removes the temporary socket directory, if there is one, after the server has exited.
   func removeElsewhere() { if isElsewhere { Self.removeSocket(socketDirectory) } }
   private static func removeSocket(_ directory: String) {
     SystemFiles.removeFiles(in: directory)
     rmdir(directory)
   }
-  /// Removes what a server has left outside of the instance's directory because its process was killed.
+  /// Removes the shared memory and the temporary socket directory of a server that was killed.
   ///
-  /// - Parameter directory: the one with its files.
+  /// - Parameter directory: The directory of the server's configuration files.
   static func removeLeftovers(notedIn directory: String) {
     if let text = SystemFiles.text(of: directory + memoryNote), let found = SharedLeftovers(text) {
       // This may be a copy of a directory whose server runs.
@@ -58,7 +59,7 @@ struct ServerFiles: Sendable {
       found.remove()
     }
     let link = directory + socketNote
-    // Nothing else, wherever it leads.
+    // Only a temporary socket directory may be removed, regardless of where the link points.
     if let place = SystemFiles.target(of: link), place.hasPrefix(elsewhere),
       !place.dropFirst(elsewhere.count).contains("/")
     {
@@ -82,17 +83,17 @@ struct ServerFiles: Sendable {
     }
   }
 
-  /// Writes all of them.
+  /// Writes all configuration files, and prepares the socket directory.
   func write(_ parameters: [ServerParameter], hasLDAP: Bool) throws(PostgreSQLError) {
     try SystemFiles.makeOwnDirectory(directory)
     if isElsewhere { try Self.makeTemporaryDirectory(socketDirectory, notedIn: directory) }
-    // The one that the server writes in: nothing of this process's is ever put there.
+    // The server can write to this directory, so this process never stores its own files there.
     try SystemFiles.makeDirectory(socketDirectory, mode: 0o700, owner: owner)
     SystemFiles.removeFiles(in: socketDirectory)
     try writeSettings(parameters)
     try writeClientRules(configuration.access, hasLDAP: hasLDAP)
     try put(userMap, users)
-    // libpq takes it from nobody else.
+    // libpq accepts a password file only if it is private to the server's user.
     if case .standby(let primary, _) = configuration.role {
       try SystemFiles.write(passwordLine(primary), to: passwords, mode: 0o600, owner: owner)
     } else {
@@ -129,24 +130,24 @@ struct ServerFiles: Sendable {
     }
     return lines.joined(separator: "\n") + "\n"
   }
-  /// A value as the file and connection strings want it.
+  /// Quotes a value for `postgresql.conf` or a connection string.
   static func quoted(_ value: String) -> String {
     "'" + value.map { $0 == "'" ? "\\'" : $0 == "\\" ? "\\\\" : String($0) }.joined() + "'"
   }
 
-  /// What the server is started with: what depends on the instance, and what nobody may change.
+  /// Returns the command line, which has the instance-specific settings and those that users must not override.
   func arguments(_ parameters: [ServerParameter]) -> [String] {
     var all = [("config_file", settings), ("data_directory", configuration.dataDirectory), ("hba_file", clients)]
     all += [("ident_file", users), ("listen_addresses", configuration.address.host)]
     all += [("port", "\(configuration.address.port)"), ("unix_socket_directories", socketDirectory)]
     all += [("unix_socket_permissions", "0700"), ("cluster_name", configuration.instance.name)]
-    // With none given here, `ALTER SYSTEM` could name one for all instances; an empty name is an error in the log at
+    // Without this argument, `ALTER SYSTEM` could set one path for all instances. An empty path would log an error at
     // each start.
     all.append(("external_pid_file", socketDirectory + "/pid"))
     if let certificates = configuration.certificates {
       all += [("ssl", "on"), ("ssl_cert_file", certificates.certificate), ("ssl_key_file", certificates.key)]
-      // Passwords tell who a client is. With an authority here the server would ask for certificates, and refuse what a
-      // client may have for other servers.
+      // Clients authenticate with passwords. With a CA file, the server would request client certificates and reject
+      // those that are meant for other servers.
       all += [("ssl_ca_file", ""), ("ssl_crl_file", ""), ("ssl_min_protocol_version", "TLSv1.2")]
     } else {
       // There is no certificate: with `ALTER SYSTEM SET ssl = on` it would not start.
@@ -164,11 +165,11 @@ struct ServerFiles: Sendable {
     var parts = [
       ("host", primary.host), ("port", "\(primary.port)"), ("user", configuration.login.user), ("passfile", passwords),
       ("application_name", configuration.instance.name), ("connect_timeout", "2"), ("gssencmode", "disable"),
-      // Not what the servers' user has in its home directory.
+      // This keeps libpq from using files in the home directory of the server's user.
       ("sslcert", "/dev/null/none"), ("sslcrl", "/dev/null/none"),
       // Other consumers of the WAL keep PostgreSQL's longer default.
       ("options", "-c wal_sender_timeout=10s"),
-      // A writer that is gone without a word is noticed after about five seconds.
+      // An unreachable writer is detected after about five seconds.
       ("keepalives_idle", "2"), ("keepalives_interval", "1"), ("keepalives_count", "3"), ("tcp_user_timeout", "5000"),
     ]
     if let authority {
@@ -198,12 +199,12 @@ struct ServerFiles: Sendable {
   }
   private var userMap: String {
     let names = Set(["root", ServiceUser.ownName] + (owner.map { [$0.name] } ?? [])).sorted()
-    // Somebody may have renamed the superuser, or forbidden it to log in.
+    // The cluster's role is a fallback for a superuser that was renamed or may not log in.
     return [Self.name(configuration.superuser), ClusterRole.name].flatMap { role in
       names.map { "borealis \(Self.name($0)) \(role)\n" }
     }.joined()
   }
-  /// A name as those two files want it.
+  /// Quotes a name for `pg_hba.conf` or `pg_ident.conf`.
   private static func name(_ name: String) -> String {
     "\"" + name.replacing("\"", with: "\"\"") + "\""
   }

@@ -1,6 +1,6 @@
-// What users may set, and what not.
+// The validation of the user's parameters.
 extension ServerParameter {
-  /// Parameters that users do not set at all, and why.
+  /// The parameters that users cannot set, with the reasons.
   private static let ours: [String: String] = [
     "data_directory": "the cluster mounts the data directory", "config_file": "the cluster generates this file",
     "hba_file": "the cluster generates this file",
@@ -26,7 +26,7 @@ extension ServerParameter {
     "restart_after_crash": "the cluster handles restarts and failover",
     "superuser_reserved_connections": "the cluster reserves connections for itself",
   ]
-  /// Values without which an acknowledged commit could be lost, a damage be hidden, or a reader not run.
+  /// The parameters that are limited to values that keep commits durable, corruption visible and readers working.
   private static let needed: [(name: String, allowed: [String], reason: String)] = [
     ("fsync", on, "acknowledged commits could be lost"),
     ("synchronous_commit", on + ["local", "remote_write", "remote_apply"], "acknowledged commits could be lost"),
@@ -48,29 +48,29 @@ extension ServerParameter {
       "the servers accept only SCRAM authentication, so the role could not log in"
     ),
   ]
-  /// Numbers that a user may raise, and not lower.
+  /// The minimum values of parameters that users may raise.
   private static let least: [(name: String, value: Int, reason: String)] = [
     (
       "max_wal_senders", 16,
       "up to 15 readers stream from the writer, and a replacement may connect before the old reader disconnects"
     )
   ]
-  /// All that users may not set, or not to any value.
+  /// The names of all parameters that users cannot set freely.
   static var restricted: Set<String> {
     Set(ours.keys).union(needed.map(\.name)).union(least.map(\.name))
   }
   private static let on = ["on", "true", "yes", "1"]
   private static let off = ["off", "false", "no", "0"]
 
-  /// Whether a name could be a parameter's: `work_mem`, `pg_stat_statements.max`.
+  /// Returns whether `name` has the syntax of a parameter name, such as `work_mem` or `pg_stat_statements.max`.
   private static func isName(_ name: String) -> Bool {
     guard let first = name.utf8.first, first == 95 || (97...122).contains(first) else { return false }
     return name.utf8.allSatisfy { $0 == 95 || $0 == 46 || (97...122).contains($0) || (48...57).contains($0) }
   }
 
-  /// The cluster's parameters with those of a user in their place.
+  /// Returns the cluster's parameters, overridden by those of the user.
   ///
-  /// - Throws: `.refusedParameter`, naming the one that cannot be set, and why.
+  /// - Throws: `.refusedParameter`, with the name of the parameter and the reason.
   static func table(
     _ settings: ServerSettings, user: [String: String]
   ) throws(PostgreSQLError) -> [ServerParameter] {
@@ -90,7 +90,7 @@ extension ServerParameter {
         ServerParameter(name: "log_connections", value: "on", reason: "the lines of pgaudit do not name their user"))
     }
     if settings.isTransient, settings.version >= 17 {
-      // Log that was replayed is emptied, whether it was summarized or not.
+      // A reader empties replayed WAL files whether or not they have been summarized.
       all.removeAll { $0.name == "summarize_wal" }
       all.append(
         ServerParameter(
@@ -99,8 +99,8 @@ extension ServerParameter {
     }
     for i in all.indices {
       guard let least = settings.minima[all[i].name] else { continue }
-      // What `ALTER SYSTEM` has set on the writer, which may not have been started again since, is in the reader's
-      // files, too.
+      // The command line overrides `ALTER SYSTEM`, whose values reach the reader through the volume even if the writer
+      // has not yet restarted with them.
       all[i].place = .commandLine
       guard let number = Int(all[i].value), number < least else { continue }
       all[i] = ServerParameter(
@@ -110,7 +110,7 @@ extension ServerParameter {
     }
     return all
   }
-  /// Whether a user may set a parameter to a value.
+  /// Throws `.refusedParameter` if a user may not set a parameter to a value.
   static func check(_ name: String, _ value: String) throws(PostgreSQLError) {
     guard isName(name) else {
       throw PostgreSQLError(.refusedParameter, "'\(name)'", "invalid parameter name; use a name such as 'work_mem'")

@@ -3,14 +3,13 @@ import BorealisCore
 
 /// A parameter of a server, with the reason for its value.
 struct ServerParameter: Sendable {
-  /// Where it is set.
+  /// Where a parameter is set, which determines what can override it.
   enum Place: Sendable {
-    /// In the server's file; `ALTER SYSTEM`, roles and databases may set it otherwise.
+    /// The parameter is in `postgresql.conf`, and `ALTER SYSTEM`, roles and databases can override it.
     case file
-    /// On the command line, above everything that SQL can set for the whole server: what the cluster promises or relies
-    /// on.
+    /// The parameter is on the command line, which overrides `ALTER SYSTEM`, because the cluster depends on its value.
     ///
-    /// A session, a role or a database may still have another value, where PostgreSQL lets them choose.
+    /// A session, a role or a database can still override it if the parameter's context allows that.
     case commandLine
   }
   let name: String
@@ -19,23 +18,23 @@ struct ServerParameter: Sendable {
   var place = Place.file
 }
 
-/// What the parameters of a server depend on.
+/// The inputs from which a server's parameters are derived.
 struct ServerSettings: Sendable {
   /// The major version.
   var version: Int
-  /// The most that the instance may use.
+  /// The maximum capacity of the instance.
   var capacity: InstanceCapacity
-  /// Whether what it writes is thrown away when it ends.
+  /// Whether the server's writes are discarded when it exits.
   var isTransient = false
-  /// What one copy of the volume may take on the disks; nil: not known, and there is enough.
+  /// The disk capacity for one copy of the volume, or nil if it is unknown and assumed to be sufficient.
   var room: ByteCount?
-  /// Whether it may find tablespaces within the data directory.
+  /// Whether the server may encounter in-place tablespaces.
   var mayHaveOwnTablespaces = false
-  /// The least that a standby must have, by parameter: what the writer had, by its control file.
+  /// The minimum parameter values for a standby, from the writer's control file.
   var minima: [String: Int] = [:]
-  /// How often a server that recovers says in its log how far it is, in milliseconds.
+  /// The interval at which a recovering server logs its progress.
   var progressMilliseconds = 10_000
-  /// The least that the instance may have; nil: it has one size.
+  /// The minimum capacity of the instance, or nil if its size is fixed.
   var least: InstanceCapacity?
   /// The bytes of `shared_buffers` that the memory budget allows, or nil if the server has no budget.
   var grantedBuffers: UInt64?
@@ -49,8 +48,9 @@ struct ServerSettings: Sendable {
 }
 
 extension ClosedRange<InstanceCapacity> {
-  /// MiB of `shared_buffers`, which cannot change while a server runs: a quarter of the least size, and 128 MiB to 1
-  /// GiB where the size changes.
+  /// The size of `shared_buffers` in MiB, which cannot change while a server runs.
+  ///
+  /// It is a quarter of the minimum memory. For an instance that scales, it is between 128 MiB and 1 GiB.
   var sharedMebibytes: Int {
     let quarter = Int(clamping: lowerBound.memory.value >> 22)
     return lowerBound == upperBound ? Swift.max(16, quarter) : Swift.min(1024, Swift.max(128, quarter))
@@ -58,11 +58,10 @@ extension ClosedRange<InstanceCapacity> {
 }
 
 extension ServerParameter {
-  /// Connections that only the cluster itself may use: health checks, standbys that ask for the writer's position,
-  /// repairs.
+  /// The connection slots that are reserved for health checks, queries for the writer's position, and repairs.
   static let reservedConnections = 5
 
-  /// Locks that a server has with PostgreSQL's own defaults: 64 for each of 100 connections.
+  /// The size of the lock table with PostgreSQL's defaults of 64 locks for each of 100 connections.
   private static let stockLocks = 6400
 
   /// The parameters that every server of a cluster gets, in the order of the file.
@@ -86,7 +85,7 @@ extension ServerParameter {
   }
 
   private static func durability(_ settings: ServerSettings) -> [ServerParameter] {
-    // Before it replays, version 13 syncs every file of the database, one by one, and cannot be told to do otherwise.
+    // Unless `fsync` is off, version 13 syncs every file of the database individually before WAL replay.
     let syncs = settings.version >= 14 || !settings.isTransient
     var all = [
       ServerParameter(
@@ -122,7 +121,7 @@ extension ServerParameter {
     return all
   }
 
-  /// What keeps damage from being served, or replayed, as data.
+  /// The parameters that prevent corrupt data from being served or replayed.
   private static let damage = [
     ServerParameter(
       name: "data_sync_retry", value: "off",
@@ -170,7 +169,7 @@ extension ServerParameter {
     ServerParameter(name: "backend_flush_after", value: "0", reason: "see checkpoint_flush_after"),
   ]
 
-  /// How much log there may be: with a full disk every commit would wait, so what keeps log is bounded by the room.
+  /// Returns the WAL limits, which depend on the disk capacity because a full disk would block every commit.
   private static func log(_ settings: ServerSettings) -> [ServerParameter] {
     let room = LogRoom(settings.room)
     return [
@@ -219,7 +218,7 @@ extension ServerParameter {
     ServerParameter(name: "wal_receiver_timeout", value: "10s", reason: "detects broken replication connections"),
   ]
 
-  /// What would keep readers from following their writer: it is in their files, too, since those are the volume's.
+  /// Returns overrides for the settings that could stop replication, which readers would inherit through the volume.
   private static func streaming(_ settings: ServerSettings) -> [ServerParameter] {
     let why = "a reader starts from a read point of the volume and streams from the writer from there"
     var all = [
@@ -281,7 +280,7 @@ extension ServerParameter {
   }
 
   private static func operation(_ settings: ServerSettings) -> [ServerParameter] {
-    // Version 13 notices when it has something to send.
+    // Version 13 lacks this parameter, and detects a disconnected client only when it sends data.
     let checks = ServerParameter(
       name: "client_connection_check_interval", value: "1s",
       reason: "cancels a statement whose client has disconnected, which releases its locks")
@@ -318,7 +317,7 @@ extension ServerParameter {
       reason: "several servers may share a machine and must not compete for huge pages"),
   ]
 
-  /// What would keep the cluster, or everybody, from connecting.
+  /// Returns overrides for the settings that could prevent internal or client connections.
   private static func access(_ settings: ServerSettings) -> [ServerParameter] {
     var all = [
       ServerParameter(

@@ -1,19 +1,21 @@
 import BorealisSystem
 import CBorealisSystem
 
-/// Shared memory that outlives a server that was killed, and nobody would remove: its data directory is another mount,
-/// with another device number, the next time, by which PostgreSQL knows its own.
+/// The shared memory segments that must be removed after a server is killed.
+///
+/// PostgreSQL cannot reclaim them. It recognizes its segments by the device number of the data directory, which changes
+/// with each mount.
 struct SharedLeftovers: Hashable, Sendable {
   /// The postmaster.
   let creator: pid_t
-  /// The System V segment; nil: none is known.
+  /// The ID of the System V segment, or nil if it is unknown.
   let segment: Int32?
   /// Names of POSIX segments.
   let names: [String]
 
   private static let folder = "/dev/shm/"
 
-  /// What a running server would leave.
+  /// Finds the segments of a running server.
   init(of postmaster: pid_t, segment: Int32?) {
     creator = postmaster
     self.segment = segment
@@ -29,11 +31,11 @@ struct SharedLeftovers: Hashable, Sendable {
       }
     ).filter { isSegment($0) && SystemFiles.owner(of: folder + $0) == owner }
   }
-  /// Whether this is the name of a segment and nothing else.
+  /// Returns whether `name` is the name of a PostgreSQL segment, without any path components.
   ///
-  /// A superuser of the database can have a server map any file; root removes what is found here.
+  /// The check is needed because a database superuser can make the server map any file, and root deletes these files.
   private static func isSegment(_ name: String) -> Bool { name.hasPrefix("PostgreSQL.") && !name.contains("/") }
-  /// Reads `text`; nil where it is none of ours.
+  /// Parses the format of `text`, and returns nil if it is invalid.
   init?(_ text: String) {
     let fields = text.split(whereSeparator: \.isWhitespace)
     guard fields.count >= 2, let creator = pid_t(fields[0]) else { return nil }
@@ -41,13 +43,13 @@ struct SharedLeftovers: Hashable, Sendable {
     segment = Int32(fields[1])
     names = fields.dropFirst(2).map(String.init).filter(Self.isSegment)
   }
-  /// For a file.
+  /// The stored form, which is one line with the PID, the System V ID or `-`, and the POSIX names.
   var text: String { ([String(creator), segment.map(String.init) ?? "-"] + names).joined(separator: " ") + "\n" }
 
-  /// Whether the server may still run: there is a process of its number.
+  /// Whether the server may still be running, because a process with its PID exists.
   var isInUse: Bool { SystemFiles.exists("/proc/\(creator)") }
 
-  /// Removes them; the server has ended.
+  /// Removes the segments of a server that has exited.
   func remove() {
     if let segment { _ = borealis_remove_shared_memory(segment, creator) }
     for name in names {
@@ -59,12 +61,11 @@ struct SharedLeftovers: Hashable, Sendable {
     }
   }
 
-  /// What PostgreSQL's list of its segments, one that the postmaster always has, tells of: others may be mapped by
-  /// nobody.
+  /// Returns the segments that a dynamic shared memory control segment lists, including those that no process maps.
   ///
-  /// Source: `dsm_control_header` and `dsm_control_item` in PostgreSQL's `dsm.c`: magic, items in use, items, then for
-  /// each item its handle first; an item has 40 bytes, 24 before version 14. A number that is no handle is no name of a
-  /// file.
+  /// The postmaster always maps the control segment. Its layout is that of `dsm_control_header` and `dsm_control_item`
+  /// in PostgreSQL's `dsm.c`: a magic number, the used and the maximum item counts, and items that start with a handle.
+  /// An item has 40 bytes, or 24 before version 14. Both sizes are tried, because a misread handle matches no file.
   private static func names(listedIn name: String) -> Set<String> {
     let (magic, header, itemSizes) = (UInt32(0x9a50_3d32), 16, [40, 24])
     let bytes = SystemFiles.bytes(of: folder + name)

@@ -1,19 +1,18 @@
 import BorealisCore
 import BorealisSystem
 
-/// Sees whether a server that starts goes on.
+/// Detects from CPU time whether a starting server is making progress.
 ///
-/// On a machine that has no time for anybody that takes minutes, and a server that is ended for it begins at the same
-/// place.
+/// On an overloaded machine, startup can take minutes, and a server that is killed would have to repeat its work.
 struct StartProgress {
-  /// Time between two looks; a start that is quick is not looked at.
+  /// The interval between samples, and the delay before the first one.
   private static let pauseMilliseconds: UInt64 = 1000
   private let server: pid_t
-  /// What the titles of its processes begin with.
+  /// The prefix of the server's process titles.
   private let title: String
   private var ticks: UInt64 = 0
   private var nextAt: Instant
-  /// When it was last seen to have done something.
+  /// When progress was last observed.
   private(set) var at: Instant
 
   init(of server: pid_t, named name: String, _ now: Instant) {
@@ -29,8 +28,9 @@ struct StartProgress {
     if new != ticks { at = now }
     ticks = new
   }
-  /// Processor time of those who have a part in the start: clients that come too early have the first process work,
-  /// too.
+  /// The CPU ticks of the startup process and the checkpointer, or of the postmaster if neither exists.
+  ///
+  /// The postmaster is otherwise excluded, because refusing early clients also uses its CPU time.
   private var work: UInt64 {
     let helpers = ProcessTree.children(of: server) {
       $0.hasPrefix(title + "startup") || $0.hasPrefix(title + "checkpointer")
