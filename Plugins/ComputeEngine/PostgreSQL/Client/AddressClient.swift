@@ -1,18 +1,17 @@
 import BorealisComputeEngine
 import Synchronization
 
-/// A client as other programs are: it knows an address and nothing of the cluster, and connects again after whatever
-/// went wrong.
+/// A client that, like an external application, knows only an address and reconnects after any error.
 package final class AddressClient: Sendable {
   private let target: ConnectionTarget
   private let connection = Mutex<SessionThread?>(nil)
 
-  /// Makes the client; connects with the first transaction.
+  /// Creates a client, which connects at its first transaction.
   package init(_ target: ConnectionTarget) { self.target = target }
 
-  /// Runs `body` as one transaction; one at a time.
+  /// Runs `body` as one transaction; calls must not overlap.
   ///
-  /// - Throws: `SQLError`; with `isOutcomeUnknown` where the connection was lost before the commit's answer.
+  /// - Throws: An `SQLError`, with `isOutcomeUnknown` if the connection was lost before the commit was acknowledged.
   package func transaction<T: Sendable>(_ body: @escaping @Sendable (any SQLSession) throws -> T) async throws -> T {
     let thread: SessionThread
     if let known = connection.withLock({ $0 }) {

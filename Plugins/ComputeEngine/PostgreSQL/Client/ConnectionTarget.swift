@@ -1,37 +1,37 @@
 import BorealisComputeEngine
 import BorealisCore
 
-/// Where a connection leads, and as whom.
+/// The server, the database and the credentials of a libpq connection.
 package struct ConnectionTarget: Hashable, Sendable {
   /// How the connection is secured.
   package enum Security: Hashable, Sendable {
-    /// Not at all: a socket of this machine.
+    /// The connection is not encrypted, as is usual for a local socket.
     case plain
-    /// Encrypted, and the server shows a certificate of the authority in this file for the name it was called by.
+    /// The connection uses TLS, and the server's certificate must match the host name and the CA in this file.
     case verified(authority: String)
   }
   /// A name or address, or the directory of a socket.
   package var host: String
-  /// The port; of a socket, too.
+  /// The port, which also determines the name of a Unix socket.
   package var port: UInt16
   /// The user.
   package var user: String
-  /// The password; nil where the server knows the user by its process.
+  /// The password, or nil for peer authentication.
   package var password: String?
   /// The database.
   package var database: String
-  /// Databases to try where that one does not let in: users may drop, rename and close any of them.
+  /// The fallback databases, because users can drop or rename any database, or disallow connections to it.
   var otherDatabases: [String] = []
-  /// Users to try where that one may not log in, or is no superuser.
+  /// The fallback roles for when `user` cannot log in or is not a superuser.
   var otherUsers: [String] = []
-  /// The server's major version; 0: not known.
+  /// The server's major version, or 0 if it is unknown.
   var version = 0
-  /// How it is secured.
+  /// The TLS mode.
   package var security = Security.plain
-  /// What the server's lists of connections show.
+  /// The `application_name` that `pg_stat_activity` shows.
   package var application: String
 
-  /// Makes a target.
+  /// Creates a target without fallback databases or roles.
   package init(
     host: String, port: UInt16, user: String, password: String? = nil, database: String = "postgres",
     security: Security = .plain, application: String = OwnConnection.session.rawValue
@@ -45,15 +45,14 @@ package struct ConnectionTarget: Hashable, Sendable {
     self.application = application
   }
 
-  /// A value as a connection string wants it: with quotes where it needs them.
+  /// Quotes a value for a connection string, if necessary.
   package static func quoted(_ value: String) -> String {
     let needsNone = value.utf8.allSatisfy { $0 > 32 && $0 != 39 && $0 != 92 }
     return needsNone && !value.isEmpty ? value : ServerFiles.quoted(value)
   }
-  /// What libpq is told.
+  /// Returns the connection parameters for libpq.
   ///
-  /// Everything that the environment or files of the user could say otherwise is said; `/dev/null/none` is what cannot
-  /// be there.
+  /// They are explicit so that the user's environment and files have no effect. The path `/dev/null/none` cannot exist.
   func settings(timeoutMilliseconds: UInt64) -> [(String, String)] {
     var all = [
       ("host", host), ("port", "\(port)"), ("user", user), ("dbname", database), ("application_name", application),
@@ -72,7 +71,7 @@ package struct ConnectionTarget: Hashable, Sendable {
     }
     return all
   }
-  /// The same server, of that version, and the first of some databases that lets in.
+  /// Returns a copy that tries `databases` in order, for a server of the major version `version`.
   func orElse(_ databases: [String], version: Int) -> ConnectionTarget {
     var target = self
     target.version = version
@@ -81,27 +80,26 @@ package struct ConnectionTarget: Hashable, Sendable {
     }
     return target
   }
-  /// Takes another user or database after a refusal; false: there is no other that could help.
+  /// Switches to the next role or database after a refusal, and returns false if no fallback can help.
   mutating func goOn(after error: SQLError) -> Bool {
     guard error.code == .engine, let state = error.state else { return false }
-    // Not allowed to log in, or to set what only a superuser sets.
+    // The role may not log in, or may not set parameters that require a superuser.
     if state.hasPrefix("28") || state == "42501", !otherUsers.isEmpty {
       user = otherUsers.removeFirst()
       return true
     }
     guard !otherDatabases.isEmpty else { return false }
-    // A user's statements must not land in another database while theirs is there, and only closed for the moment.
+    // A user's statements must not run in another database if theirs exists and only refuses connections.
     guard application != OwnConnection.session.rawValue || state == SQLState.noDatabase else { return false }
     database = otherDatabases.removeFirst()
     return true
   }
 
-  /// What the cluster's own connections need besides, whatever is set for the server, the role or the database.
+  /// The options that make internal connections independent of the settings of the server, the role and the database.
   ///
-  /// They are the superuser's: a function or an operator that a user has made must not be found in place of the
-  /// server's own. A standby refuses all queries of serializable transactions, and a server whose libraries for
-  /// sessions have a wrong name all sessions. And the log is for the statements of users: the cluster has ten each
-  /// second.
+  /// These sessions have superuser privileges, so user-defined functions and operators must not shadow built-in ones. A
+  /// standby rejects serializable transactions, and a misspelled preload library would prevent every login. Statement
+  /// logging is off because the cluster runs about ten statements per second.
   private var ownOptions: String {
     guard let use = OwnConnection(rawValue: application), use != .session else { return "" }
     var all = [
@@ -113,7 +111,7 @@ package struct ConnectionTarget: Hashable, Sendable {
       "log_disconnections=off",
     ]
     if version >= 14 { all.append("idle_session_timeout=0") }
-    // Triggers of logins may refuse anybody.
+    // A login event trigger could reject the connection.
     if version >= 17 { all += ["transaction_timeout=0", "event_triggers=off"] }
     return all.map { " -c " + $0 }.joined()
   }

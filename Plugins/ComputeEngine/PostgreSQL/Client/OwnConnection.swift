@@ -1,31 +1,31 @@
-/// What the cluster's own connections are for; the server's lists show it as the application's name.
+/// The purpose of an internal connection, whose raw value is its `application_name`.
 ///
-/// Everybody else's are clients of other processes: they are counted, and a planned failover waits for their
+/// Connections with other names are external clients. They are counted, and a planned failover waits for their
 /// transactions.
 package enum OwnConnection: String, CaseIterable, Sendable {
-  /// A client in this process; the instance knows its transactions itself.
+  /// A client in this process, whose transactions the instance tracks directly.
   case session = "borealis session"
   /// Health checks.
   case health = "borealis health"
-  /// Asks how far a server's log is written or replayed.
+  /// Queries a WAL flush or replay position.
   case position = "borealis position"
   /// Moves a reader's view.
   case view = "borealis view"
-  /// Has a writer write a checkpoint before a reader begins.
+  /// Requests a checkpoint on the writer before a reader starts.
   case checkpoint = "borealis checkpoint"
-  /// Makes the cluster's own role what it has to be.
+  /// Repairs `ClusterRole`, or runs other administrative statements.
   case role = "borealis role"
-  /// A writer's, kept for the checkpoints of a handover.
+  /// Is reserved on a writer for the checkpoints of a planned failover.
   case handover = "borealis handover"
 
-  /// How long it waits for a lock, in milliseconds; 0: for as long as it takes.
+  /// The `lock_timeout` in milliseconds, or 0 for none.
   ///
-  /// Users can lock any catalog. A server that says so works; one that says nothing may not.
+  /// Users can lock any catalog. A lock timeout error shows a health check that the server is alive.
   var lockMilliseconds: Int { self == .health ? 100 : 0 }
-  /// Whether it stays open, and in the way of who wants to drop, rename or copy its database.
+  /// Whether the connection stays open, which prevents its database from being dropped, renamed or copied.
   var isLasting: Bool { self == .health || self == .handover || self == .session }
 
-  /// In SQL: a row of `pg_stat_activity`, or of its function, is a client of another process.
+  /// The SQL condition that a row of `pg_stat_activity` or `pg_stat_get_activity` is an external client.
   static let isOther: String = {
     let names = allCases.map { "'\($0.rawValue)'" }.joined(separator: ", ")
     return "backend_type = 'client backend' and application_name not in (\(names))"

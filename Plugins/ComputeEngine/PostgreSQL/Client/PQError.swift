@@ -1,7 +1,7 @@
 import BorealisComputeEngine
 import CBorealisPQ
 
-/// SQLSTATE codes in the terms that all engines share.
+/// Maps SQLSTATE codes to the engine-independent `SQLError.Code`.
 enum SQLState {
   /// The kind of a failure.
   ///
@@ -10,7 +10,7 @@ enum SQLState {
     switch state {
     case "25006": return .readOnly
     case "40001", "40P01", "55P03", "55006": return .busy
-    // The server says this of a wrong number of values, and keeps the connection: another try would end the same way.
+    // The server uses this code for a wrong number of parameters and keeps the connection, so a retry would not help.
     case "08P01": return .statement
     case "53300": return .tooManyConnections
     case "57P03": return .unavailable
@@ -25,22 +25,22 @@ enum SQLState {
     default: return .engine
     }
   }
-  /// The server has rolled the transaction back and then ended the connection: that is known, not lost.
+  /// The code `admin_shutdown`, with which the server rolls back the transaction and closes the connection.
   static let shutdown = "57P01"
-  /// It takes no connections: it starts, or ends.
+  /// The code `cannot_connect_now`, which means that the server is starting or shutting down.
   static let notThere = "57P03"
   /// There is no database of that name.
   static let noDatabase = "3D000"
-  /// Somebody else has a lock, and the time for it is over.
+  /// The code `lock_not_available`, which reports a lock timeout.
   static let lockNotAvailable = "55P03"
-  /// A code as errors have it.
+  /// Formats an SQLSTATE as an `SQLError.engineCode`.
   static func engineCode(_ state: String) -> String { "SQLSTATE \(state)" }
 }
 
 extension SQLError {
-  /// The server's own code; nil where it said nothing.
+  /// The SQLSTATE, or nil if the server sent none.
   var state: String? { engineCode.hasPrefix("SQLSTATE ") ? String(engineCode.dropFirst(9)) : nil }
-  /// Whether this is the answer of a server that works: it refuses, or fails, in words.
+  /// Whether this is an error response from a working server, which is neither starting nor shutting down.
   var isAnswer: Bool { state.map { $0 != SQLState.notThere } ?? false }
 }
 

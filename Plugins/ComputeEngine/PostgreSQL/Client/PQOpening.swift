@@ -3,18 +3,19 @@ import BorealisCore
 import CBorealisPQ
 import BorealisSystem
 
-/// Opens a connection of libpq; blocks.
+/// A blocking libpq connection attempt, which has a deadline and can be aborted from another thread.
 struct PQOpening {
-  /// What it can say of the connection's other end.
+  /// The instance's name, for errors.
   let instance: String?
-  /// Cuts the attempt off.
+  /// Aborts the attempt.
   let cutter: PQSession.Cutter
-  /// When it gives up.
+  /// The deadline for the attempt, including all fallbacks.
   let deadline: Instant
 
-  /// Connects; where a target has other databases and users, to the first that lets in.
+  /// Connects to the target, and tries its fallback databases and roles after a refusal.
   ///
-  /// - Throws: `.unavailable` where nobody answers, or not yet; else what the server said, with its code.
+  /// - Throws: `.unavailable` if the server is unreachable or not ready; otherwise the server's error with its
+  ///   SQLSTATE.
   func open(_ target: ConnectionTarget) throws(SQLError) -> OpaquePointer {
     var target = target
     while true {
@@ -36,7 +37,7 @@ struct PQOpening {
       }
     }
     guard let begun else { throw SQLError(.engine, "out of memory while creating a connection", instance: instance) }
-    // Else libpq keeps the server's words and drops its code.
+    // libpq includes the SQLSTATE of a connection error only in verbose mode.
     PQsetErrorVerbosity(begun, PQERRORS_VERBOSE)
     guard finish(begun) else {
       let error = failure(begun, target)
@@ -52,7 +53,7 @@ struct PQOpening {
     var wants = PGRES_POLLING_WRITING
     while PQstatus(connection) != CONNECTION_BAD {
       let socket = PQsocket(connection)
-      // Each time: where a host's first address refuses, libpq has a new socket under the same number.
+      // This is repeated because libpq opens a new socket, with the same descriptor, for each address of a host.
       cutter.follow(socket)
       let now = SystemClock.now
       guard now < deadline else { return false }
@@ -72,8 +73,8 @@ struct PQOpening {
         refusal.code, refusal.message, engineCode: SQLState.engineCode(refusal.state), instance: instance)
     }
     let message = text.isEmpty ? "the connection to \(target.host):\(target.port) timed out" : text
-    // Of libpq itself: the server has answered, and this end is not content. Before that it names the socket, whose
-    // path may have any words in it.
+    // libpq itself can reject a server that has responded. Only the text after "failed:" is searched, because the
+    // socket path before it can contain any word.
     let reason = text.firstRange(of: " failed: ").map { text[$0.upperBound...] } ?? text[...]
     let isOurs =
       PQconnectionNeedsPassword(connection) == 1
@@ -82,14 +83,14 @@ struct PQOpening {
   }
 }
 
-/// A server's refusal of a connection, as libpq tells it in many words.
+/// A server's refusal of a connection, parsed from libpq's verbose error message.
 ///
-///     connection to server on socket "…" failed: FATAL:  3D000: database "x" does not exist
-///     LOCATION:  InitPostgres, postinit.c:885
+/// An example is `connection to server on socket "…" failed: FATAL:  3D000: database "x" does not exist`, followed by
+/// the line `LOCATION:  InitPostgres, postinit.c:885`.
 struct Refusal: Hashable {
-  /// The server's code.
+  /// The SQLSTATE.
   let state: String
-  /// The words without the code, and without the place in the server's source.
+  /// The message without the SQLSTATE and the source location.
   let message: String
 
   init?(_ text: String) {
@@ -108,19 +109,19 @@ struct Refusal: Hashable {
     }
     return nil
   }
-  /// What it means for who wants in.
+  /// The error code for the client.
   var code: SQLError.Code {
     switch state {
     case "53300": .tooManyConnections
-    // It starts, or ends, or has no room for another process: later it may let in.
+    // The server is starting, shutting down or short of resources, so a later attempt may succeed.
     case "57P01", "57P02", "57P03", "53000", "53100", "53200": .unavailable
-    // Its files cannot be read: it has lost its volume, and another one takes its place.
+    // An I/O error means that the server has lost its volume and will be replaced.
     case _ where state.hasPrefix("58"): .unavailable
-    // The same where its mount has ended: the server has no code for those errors, and calls them internal.
+    // The same applies to an aborted mount, which PostgreSQL reports as an internal error.
     case "XX000" where Refusal.endedMount.contains { message.contains($0) }: .unavailable
     default: .engine
     }
   }
-  /// `ENOTCONN` and `ECONNABORTED` in the words of a server, whose messages are always in the locale C.
+  /// The messages for `ENOTCONN` and `ECONNABORTED` in the C locale, which the servers always use.
   private static let endedMount = ["Transport endpoint is not connected", "Software caused connection abort"]
 }

@@ -4,7 +4,7 @@ import Synchronization
 extension PQSession {
   /// Asks the server to end the statement that runs on a connection, from any thread.
   final class Canceller: Sendable {
-    /// libpq's order as a number, which may be used on every thread; 0: the connection is not open yet.
+    /// The address of libpq's `PGcancel`, which any thread may use, or 0 before the connection is open.
     private let order = Mutex<UInt>(0)
 
     deinit { order.withLock { PQfreeCancel(OpaquePointer(bitPattern: $0)) } }
@@ -17,7 +17,7 @@ extension PQSession {
       }
       PQfreeCancel(OpaquePointer(bitPattern: old))
     }
-    /// Blocks until the server has been told, for as long as a connection to it takes.
+    /// Sends the cancel request, which blocks while it connects to the server.
     func cancel() {
       order.withLock { order in
         guard let order = OpaquePointer(bitPattern: order) else { return }
@@ -26,6 +26,6 @@ extension PQSession {
       }
     }
   }
-  /// Has `canceller` end the statements of this connection from now on.
+  /// Associates `canceller` with this connection.
   func tell(_ canceller: Canceller) { canceller.follow(connection) }
 }

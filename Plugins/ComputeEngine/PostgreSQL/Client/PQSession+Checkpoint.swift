@@ -3,9 +3,9 @@ import BorealisClusterModel
 import BorealisSystem
 
 extension PQSession {
-  /// Has a server write a checkpoint, as fast as it can; whether it was written in time.
+  /// Runs an immediate checkpoint, and returns whether it completed in time.
   ///
-  /// Blocks for `timeoutMilliseconds` at most, and no longer than it is wanted.
+  /// The call blocks for at most `timeoutMilliseconds`, and returns early once `isWanted` returns false.
   @discardableResult
   static func checkpoint(
     _ target: ConnectionTarget, _ instance: InstanceIdentifier, timeoutMilliseconds: UInt64,

@@ -3,13 +3,13 @@ import BorealisCore
 import CBorealisPQ
 import BorealisSystem
 
-/// A connection of libpq, for the one thread that uses it: every call blocks.
+/// A blocking libpq connection, which only one thread may use at a time.
 final class PQSession: ServerSession {
   typealias Cutter = SocketCutter
 
-  /// Removes from this process's environment what libpq would take from there and cannot be told otherwise.
+  /// Removes the environment variables that libpq reads and that the connection parameters cannot override.
   ///
-  /// Hosted databases give people such variables to export; with them no connection through a socket would succeed.
+  /// Users often export them for hosted databases, and they would make connections through a Unix socket fail.
   private static let cleansEnvironment: Void = {
     for name in [
       "PGCHANNELBINDING", "PGDATESTYLE", "PGHOSTADDR", "PGREQUIREAUTH", "PGREQUIREPEER", "PGSERVICE", "PGSSLCERTMODE",
@@ -17,18 +17,18 @@ final class PQSession: ServerSession {
     ] { unsetenv(name) }
   }()
   let cutter: Cutter
-  /// What it can say of the connection's other end.
+  /// The instance's name, for errors.
   let instance: String?
-  /// Called when a statement that may commit has been sent, and before its answer is looked at.
+  /// Called after a statement that may commit has been sent, before its result is read.
   var onCommitSent: (() -> Void)?
-  /// Whether nothing that is sent here can be committed: a standby's connection.
+  /// Whether no statement can commit changes, as on a standby.
   var isReadOnly = false
   let connection: OpaquePointer
   private var isClosed = false
 
-  /// Connects; blocks up to the time limit.
+  /// Connects to a server, and blocks for at most the timeout.
   ///
-  /// - Throws: `.unavailable` where nobody answers, or not yet; what the server said otherwise.
+  /// - Throws: `.unavailable` if the server is unreachable or not ready; otherwise the server's error.
   init(
     _ target: ConnectionTarget, instance: String? = nil, cutter: Cutter = Cutter(), timeoutMilliseconds: UInt64 = 10_000
   ) throws(SQLError) {
@@ -42,15 +42,14 @@ final class PQSession: ServerSession {
   }
   deinit { close() }
 
-  /// Ends the connection; the server rolls back what is open.
+  /// Closes the connection, after which the server rolls back an open transaction.
   func close() {
     guard !isClosed else { return }
     isClosed = true
     cutter.forget()
     PQfinish(connection)
   }
-  /// What a server keeps of a role's password, with a salt that is new each time: the password itself is then in no
-  /// log.
+  /// Computes a SCRAM verifier with a new salt on the client, so that the password appears in no server log.
   func verifier(of password: String, for role: String) throws(SQLError) -> String {
     guard let text = PQencryptPasswordConn(connection, password, role, "scram-sha-256") else {
       throw SQLError(.engine, PQSession.trimmed(PQerrorMessage(connection)), instance: instance)
@@ -58,11 +57,11 @@ final class PQSession: ServerSession {
     defer { PQfreemem(text) }
     return String(cString: text)
   }
-  /// A value that the server reports by itself.
+  /// Returns a parameter that the server has reported in a ParameterStatus message.
   func parameter(_ name: String) -> String? { PQparameterStatus(connection, name).map { String(cString: $0) } }
-  /// Whether it is gone.
+  /// Whether the connection is closed or broken.
   var isLost: Bool { isClosed || PQstatus(connection) == CONNECTION_BAD }
-  /// Whether a transaction is open, a failed one too.
+  /// Whether a transaction is open, including one that has failed.
   var isInTransaction: Bool {
     guard !isLost else { return false }
     let status = PQtransactionStatus(connection)
@@ -71,7 +70,7 @@ final class PQSession: ServerSession {
 
   // MARK: Statements
 
-  /// Runs statements and throws rows away; with parameters, there can be only one.
+  /// Runs statements and returns the number of rows that the last one changed; parameters require a single statement.
   func execute(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> Int {
     var changed = 0
     try run(sql, parameters) { result in
@@ -80,7 +79,7 @@ final class PQSession: ServerSession {
     }
     return changed
   }
-  /// Runs one statement and gives all its rows.
+  /// Runs one statement and returns all its rows.
   func query(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> [SQLRow] {
     var rows: [SQLRow] = []
     try run(sql, parameters) { result in
@@ -89,7 +88,7 @@ final class PQSession: ServerSession {
     }
     return rows
   }
-  /// Runs one statement and hands rows over as they come, until `body` says that it wants no more.
+  /// Runs one statement and passes its rows to `body` as they arrive, until that returns false.
   func forEachRow(_ sql: String, parameters: [SQLValue], _ body: ([SQLRow]) -> Bool) throws(SQLError) {
     try run(sql, parameters, oneByOne: true) { result in
       let rows = PQSession.rows(result)
@@ -97,7 +96,7 @@ final class PQSession: ServerSession {
     }
   }
 
-  /// Sends statements and looks at every result; `body` says whether it wants more.
+  /// Sends statements and passes each result to `body`, until that returns false.
   private func run(
     _ sql: String, _ parameters: [SQLValue], oneByOne: Bool = false, _ body: (OpaquePointer) -> Bool
   ) throws(SQLError) {
@@ -120,7 +119,7 @@ final class PQSession: ServerSession {
         PQsendQueryParams(connection, sql, Int32(parameters.count), types, values, lengths, formats, 0) == 1
       }
     guard isSent else {
-      // Part of it may have gone out: the server may have run it.
+      // The server may have received and run the statement although sending failed.
       throw isLost
         ? lost(sql, isOutcomeUnknown: mayCommit)
         : SQLError(.invalidArgument, PQSession.trimmed(PQerrorMessage(connection)), sql: sql, instance: instance)
@@ -145,7 +144,7 @@ final class PQSession: ServerSession {
         isRolledBack = String(cString: PQcmdStatus(result)) == "ROLLBACK"
         if wantsMore, failure == nil, !body(result) {
           wantsMore = false
-          // The transaction would fail with the statement: the rest is read, and thrown away.
+          // Cancelling would abort an open transaction, so in that case the remaining rows are read and discarded.
           if !isWithinTransaction { cancel() }
         }
       case PGRES_COPY_IN:
@@ -157,7 +156,7 @@ final class PQSession: ServerSession {
             .statement, "COPY TO STDOUT is not supported on this connection; use psql", sql: sql, instance: instance)
         drainCopy()
       case PGRES_COPY_BOTH:
-        // A replication command: nothing but the end of the connection ends it.
+        // A replication command can be stopped only by closing the connection.
         cutter.cut()
         failure =
           failure
@@ -167,8 +166,8 @@ final class PQSession: ServerSession {
       }
     }
     if isLost {
-      // The server's own words on why it ended the connection say that the statement under way was rolled back: that is
-      // all, unless there were others before it, or it commits on its own.
+      // An `admin_shutdown` error means that the current statement was rolled back. The outcome is then known, unless
+      // an earlier statement has completed or this one can commit internally.
       if let failure, failure.engineCode.hasSuffix(SQLState.shutdown),
         !mayCommit || !hasCompleted && StatementKind(sql).isWhole
       {
@@ -176,7 +175,7 @@ final class PQSession: ServerSession {
       }
       throw lost(sql, isOutcomeUnknown: mayCommit)
     }
-    // A result that nobody wanted to the end was cancelled, and that is no failure.
+    // The caller stopped reading rows, so the resulting cancellation is not an error.
     guard wantsMore else { return }
     if let failure { throw failure }
     if isRolledBack, StatementKind(sql) == .commit {

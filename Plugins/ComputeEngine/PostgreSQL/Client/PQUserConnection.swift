@@ -11,7 +11,7 @@ package final class PQUserConnection: UserConnection, @unchecked Sendable {
 
   /// Connects to a server; `application` is the name that `pg_stat_activity` shows.
   ///
-  /// - Throws: `.unavailable` if nobody answers in time, or the server's refusal.
+  /// - Throws: `.unavailable` if the server does not respond in time, or the server's refusal.
   package init(_ login: UserLogin, application: String, seconds: UInt32) throws(SQLError) {
     let target = ConnectionTarget(
       host: login.host, port: login.port, user: login.user, password: login.password,

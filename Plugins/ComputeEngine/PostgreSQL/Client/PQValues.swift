@@ -1,14 +1,12 @@
 import BorealisComputeEngine
 import CBorealisPQ
 
-/// Values as PostgreSQL's text format has them.
+/// Converts between `SQLValue` and PostgreSQL's text format.
 ///
-/// int2, int4, int8 and oid become INTEGER, bool INTEGER 1 or 0, float4 and float8 REAL, bytea BLOB; everything else,
-/// numeric too, which no Swift number holds, TEXT.
+/// The types int2, int4, int8 and oid become INTEGER, and bool becomes INTEGER 1 or 0. The types float4 and float8
+/// become REAL, and bytea becomes BLOB. All others become TEXT, including numeric, which no Swift number can hold.
 enum PQValues {
-  /// Numbers of types.
-  ///
-  /// Source: PostgreSQL's `pg_type.dat`; they never change.
+  /// The type OIDs from PostgreSQL's `pg_type.dat`, which never change.
   enum TypeNumber {
     static let bool: Oid = 16
     static let bytea: Oid = 17
@@ -35,17 +33,16 @@ enum PQValues {
   }
   private static func text(_ bytes: UnsafeRawBufferPointer) -> String { String(decoding: bytes, as: UTF8.self) }
 
-  /// `\x` and two digits for each byte: `bytea_output=hex`.
+  /// Decodes the format of `bytea_output=hex`, which is `\x` followed by two digits for each byte.
   private static func blob(_ bytes: UnsafeRawBufferPointer) -> [UInt8] {
     guard bytes.count >= 2, bytes[0] == UInt8(ascii: "\\"), bytes[1] == UInt8(ascii: "x") else { return Array(bytes) }
     func digit(_ byte: UInt8) -> UInt8 { byte >= 97 ? byte - 87 : byte - 48 }
     return stride(from: 2, to: bytes.count - 1, by: 2).map { digit(bytes[$0]) << 4 | digit(bytes[$0 + 1]) }
   }
 
-  /// Parameters as libpq takes them, for as long as `body` runs.
+  /// Calls `body` with libpq's parameter arrays, which are valid only during the call.
   ///
-  /// Without types, but for BLOB: the server takes each for what its place asks for, and `$1::int8` says it where
-  /// nothing else does.
+  /// Only BLOB values have an explicit type. The server infers the others from their context or a cast like `$1::int8`.
   static func withParameters<T>(
     _ values: [SQLValue],
     _ body: (
@@ -68,7 +65,7 @@ enum PQValues {
       places.append((start, bytes.count - start))
       bytes.append(0)
     }
-    // An array without an element may have no address, and libpq looks at none of it then.
+    // Each array gets an extra element that libpq ignores, because an empty array may have no base address.
     let types = values.map { value -> Oid in if case .blob = value { TypeNumber.bytea } else { 0 } } + [0]
     let formats = values.map { value -> Int32 in if case .blob = value { 1 } else { 0 } } + [0]
     let lengths = places.map { Int32(clamping: $0?.count ?? 0) } + [0]

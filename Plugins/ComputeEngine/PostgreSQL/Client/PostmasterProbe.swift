@@ -3,43 +3,41 @@ import BorealisCore
 import Synchronization
 import BorealisSystem
 
-/// Sees whether a server still takes new clients: one whose first process hangs goes on with the connections that it
-/// has.
+/// Detects a hung postmaster, which accepts no new connections while existing sessions keep working.
 ///
-/// Once a second it connects where clients do, says nothing, and ends its side. A server that works starts a process
-/// for it, which sees that and ends the other side. So no client is in want of a place, nothing is in the log (but for
-/// `log_connections`), and no lock, role, password, database or rule of access has a say in it: who refuses in words
-/// works.
+/// Once per second, the probe connects to the client port and half-closes the socket without sending data. A working
+/// postmaster forks a backend, which then closes the connection. The probe takes no connection slot, and is logged only
+/// with `log_connections`. It does not depend on locks, roles, passwords, databases or access rules. A server that
+/// returns an error is considered alive.
 final class PostmasterProbe: Sendable {
   private struct State {
-    /// When it is to be looked at next; it was found open until then.
+    /// The time of the next probe, until which the last success remains valid.
     var nextAt = Instant.zero
-    /// Since when nobody has answered; nil: somebody has.
+    /// The start of the first unanswered probe, or nil if the server has responded since.
     var silentSince: Instant?
-    /// Whether the server says that it is ending.
+    /// Whether `postmaster.pid` reports that the server is shutting down.
     var isClosing = false
     var isReadingStatus = false
   }
   private static let pauseMilliseconds: UInt64 = 1000
-  /// How long it may stay unanswered before that says anything: a busy machine takes its time to start a process.
+  /// The time without a response before a failure is reported, which allows for a slow fork on a busy machine.
   private static let patienceMilliseconds: UInt64 = 1000
-  /// How long one attempt may take; each health check begins another one as long as none was answered.
+  /// The timeout of one attempt; each health check starts another attempt until one is answered.
   private static let attemptMilliseconds = 10_000
   private let places: [Place]
-  /// Whether the server says that it takes clients; nil: it says nothing.
+  /// Returns whether the server reports that it accepts connections, or nil if its status is unknown.
   private let isReady: @Sendable () -> Bool?
   private let state = Mutex(State())
 
-  /// Blocks where the address is a name that somebody else has to look up.
+  /// Creates a probe, and blocks if the host name needs a DNS lookup.
   init(_ address: EngineAddress, isReady: @escaping @Sendable () -> Bool?) {
     places = Place.all(address)
     self.isReady = isReady
   }
 
-  /// What is wrong with it; nil: it is open, as far as is known.
+  /// Returns why the server is not accepting connections, or nil if no problem is known.
   ///
-  /// Returns when that is known, after `milliseconds` at the latest. An answer that comes later counts for the next
-  /// call.
+  /// The call takes at most `milliseconds`. A later response counts for the next call.
   func trouble(within milliseconds: UInt64) async -> String? {
     let begin = SystemClock.now
     guard !places.isEmpty else { return nil }
@@ -62,8 +60,7 @@ final class PostmasterProbe: Sendable {
     }
     return state.withLock { $0.isClosing } ? "the server is shutting down and is not accepting new connections" : nil
   }
-  /// Blocks until the server has started a process for everybody who has connected before now; false where it does not
-  /// answer.
+  /// Blocks until the postmaster has forked a backend for every earlier connection, and returns false on a timeout.
   func isQueueServed() -> Bool { places.isEmpty || places.contains { $0.answers(within: 2000) } }
   private func knock() {
     guard places.contains(where: { $0.answers(within: Self.attemptMilliseconds) }) else { return }
@@ -73,7 +70,7 @@ final class PostmasterProbe: Sendable {
       defer { state.isReadingStatus = true }
       return !state.isReadingStatus
     }
-    // This file is on the volume: it may take long, and that is no answer of the server's.
+    // `isReady` reads a file on the volume, which can be slow and must not count toward the server's response time.
     guard reads else { return }
     let isClosing = isReady() == false
     state.withLock { state in
@@ -83,12 +80,12 @@ final class PostmasterProbe: Sendable {
   }
 }
 
-/// An address of a socket.
+/// A resolved socket address.
 private struct Place: Sendable {
   private let family: Int32
   private let bytes: [UInt8]
 
-  /// Where a server listens that was given this address.
+  /// Resolves a listening address.
   static func all(_ address: EngineAddress) -> [Place] {
     var hints = addrinfo()
     #if canImport(Darwin)
@@ -97,7 +94,7 @@ private struct Place: Sendable {
       hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
     #endif
     var found: UnsafeMutablePointer<addrinfo>?
-    // What is no name, as a list of them, leads nowhere: then nothing can be said.
+    // An address that cannot be resolved, such as a list of hosts, disables the probe.
     guard getaddrinfo(address.host, "\(address.port)", &hints, &found) == 0 else { return [] }
     defer { freeaddrinfo(found) }
     return sequence(first: found) { $0?.pointee.ai_next }.prefix { $0 != nil }.compactMap { entry in
@@ -107,7 +104,7 @@ private struct Place: Sendable {
     }
   }
 
-  /// Whether somebody there takes a connection and ends it; true as well where this process can open none.
+  /// Returns whether a server accepts a connection and responds, or true if this process cannot open one.
   func answers(within milliseconds: Int) -> Bool {
     #if canImport(Darwin)
       let socket = socket(family, SOCK_STREAM, 0)
@@ -127,12 +124,12 @@ private struct Place: Sendable {
       return connect(socket, start.assumingMemoryBound(to: sockaddr.self), socklen_t(raw.count)) == 0
     }
     guard isConnected else {
-      // Ports and memory may be short on this side: that is nothing against the server.
+      // A local shortage of ports or memory, or a denied permission, is not a failure of the server.
       return [EADDRNOTAVAIL, ENOBUFS, ENOMEM, EACCES, EPERM].contains(errno)
     }
     shutdown(socket, Int32(SHUT_WR))
     var byte: UInt8 = 0
-    // Its end, or words: that there is no memory for another process, for instance.
+    // Both a closed connection and an error message, such as that for a failed fork, count as a response.
     return recv(socket, &byte, 1, 0) >= 0 || errno == ECONNRESET
   }
 }
