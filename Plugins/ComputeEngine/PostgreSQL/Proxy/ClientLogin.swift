@@ -4,7 +4,7 @@
   import BorealisSystem
   import NIOCore
 
-  /// The messages of a client up to its authentication.
+  /// The state machine for a client's startup and authentication.
   final class ClientLogin: @unchecked Sendable {
     // @unchecked: all objects of a pooler are used only on its event loop.
     private enum Phase {

@@ -1,7 +1,7 @@
 #if Router
   import NIOCore
 
-  /// The replies that a server owes, in the order in which it will send them.
+  /// The outstanding replies of a server, in the order in which it will send them.
   struct PendingReplies {
     /// Why the proxy has sent a query of its own.
     enum Purpose { case probing, restoring, discarding, forgetting }
@@ -16,7 +16,7 @@
       case close(name: [UInt8]?, isOwn: Bool)
       /// The description of a statement, which is compared with the client's if the proxy has prepared it again.
       case description(name: [UInt8], isCheck: Bool)
-      /// The error that stands for a statement whose result has other columns than the client knows.
+      /// The error that is provoked when a statement's result columns differ from those that the client knows.
       case changedResult
 
       fileprivate var isReadyForQuery: Bool {

@@ -11,7 +11,7 @@
     private static let statementBytesMax = 64 << 20
 
     let pooler: Pooler
-    /// What the client has to show in a request to cancel its statement.
+    /// The secret key that the client must send in a CancelRequest.
     let cancelKey = UInt64.random(in: 1 << 32..<1 << 63)
     var login: ClientLogin? = ClientLogin()
     var pool: ServerPool?
@@ -22,7 +22,7 @@
     var since = SystemClock.now
     var settings: [SessionProbe.Setting] = []
     var statements: [[UInt8]: PreparedStatement] = [:]
-    /// The parameters that the client has been told, or will be told in its greeting.
+    /// The parameter values that were reported to the client, or will be at the end of its login.
     var parameters: [String: [UInt8]] = [:]
     private(set) var isGreeted = false
     /// The bytes of the current message that have yet to be passed on.

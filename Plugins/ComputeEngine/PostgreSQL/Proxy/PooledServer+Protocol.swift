@@ -48,11 +48,12 @@
     }
     func sentClose(of name: [UInt8]?) { replies.append(.close(name: name, isOwn: false)) }
 
-    /// Gives a name the same meaning on the server as for the client; returns false if the client has to wait for that.
+    /// Synchronizes the server's prepared statement `name` with the client's, and returns false if the client must
+    /// wait.
     func align(_ name: [UInt8]) -> Bool {
       let wanted = owner?.statements[name]
       guard wanted != statements[name], !replies.isSkipping else { return true }
-      // The client's earlier messages may change what it wants, so they are answered first.
+      // The client's earlier messages may redefine the statement, so their replies are awaited first.
       replace(name, with: replies.isCurrent ? wanted : nil)
       if replies.isCurrent, wanted != nil, !name.isEmpty {
         output.writeMessage("D", statement: name)

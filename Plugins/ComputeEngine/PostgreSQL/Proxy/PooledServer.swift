@@ -4,12 +4,13 @@
   import BorealisSystem
   import NIOCore
 
-  /// A server connection of the proxy, and what is known about the state of its session.
+  /// A server connection of the proxy, and the known state of its session.
   ///
-  /// The connection stays with its last client until another one needs it. If that client may have left state, the
-  /// server is asked first. Settings then move with the client, and any other state pins the client.
+  /// The connection stays with its last client, the owner, until another client needs it. If the owner may have left
+  /// session state, a `SessionProbe` runs first. Settings then move with the client, and any other state pins the
+  /// client to this connection.
   final class PooledServer: ProxySocket, @unchecked Sendable {
-    /// The number of prepared statements above which they are deallocated when the connection changes hands.
+    /// The number of prepared statements above which they are deallocated when the connection gets a new owner.
     private static let statementsMax = 500
     /// The time for which a client keeps its connection after an insert, if clients read `currval` in a later
     /// transaction.
@@ -117,7 +118,7 @@
       pool.pooler.noteIdle(self)
     }
 
-    // MARK: Changing hands
+    // MARK: Changing the owner
 
     /// Gives an available connection to a client, with the client's settings and none of the last one's state.
     func lend(to client: PooledClient) {
@@ -141,7 +142,7 @@
       }
       wasLent = true
       flush()
-      // Its next statement may have arrived during a probe.
+      // The former owner's next statement may have arrived during a probe.
       former?.process()
     }
     /// Makes the connection ready for other clients after its owner has disconnected, or closes it.

@@ -10,7 +10,7 @@
   /// Decides which client gets which server connection, and when connections are opened and closed.
   final class Pooler: @unchecked Sendable {
     // @unchecked: all objects of a pooler are used only on its event loop.
-    /// What can change while the pooler runs.
+    /// The settings that can change while the pooler runs.
     struct Policy: Sendable {
       var settings: ProxySettings
       var clientTLS: TLSStream.Context?

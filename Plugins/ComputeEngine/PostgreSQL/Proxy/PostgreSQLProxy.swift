@@ -100,7 +100,7 @@
     }
   }
 
-  /// The certificate that the proxy shows to its clients, and the authority with which it verifies the servers.
+  /// The certificate that the proxy presents to its clients, and the authority with which it verifies the servers.
   private final class ProxyCertificates: Sendable {
     private let engine: PostgreSQLEngine
     private let start: ProxyStart

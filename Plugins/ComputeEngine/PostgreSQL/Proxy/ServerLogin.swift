@@ -2,13 +2,13 @@
   import BorealisCrypto
   import NIOCore
 
-  /// What the last client of a role has logged in with, which the proxy uses for the role's server connections.
+  /// The credentials of a role's most recent client, which the proxy uses for that role's server connections.
   enum RoleSecret {
     case password(clientKey: [UInt8], verifier: String)
     case token(String)
   }
 
-  /// The messages of a server up to its first ReadyForQuery.
+  /// The state machine for the proxy's login to a server, up to the first ReadyForQuery.
   struct ServerLogin {
     private let key: ServerPool.Key
     private let secret: RoleSecret

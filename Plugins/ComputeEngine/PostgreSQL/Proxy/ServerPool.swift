@@ -3,7 +3,7 @@
   import BorealisSystem
   import NIOCore
 
-  /// The server connections that began alike, and the clients that can therefore share them.
+  /// The server connections with identical startup settings, and the clients that can share them.
   final class ServerPool {
     /// Everything that decides how a session begins, except the name of the application.
     struct Key: Hashable {
@@ -18,7 +18,7 @@
     let pooler: Pooler
     var clientCount = 0
     var servers: [PooledServer] = []
-    /// The clients that need a connection, the first one first; some may have disconnected.
+    /// The clients that are waiting for a connection, oldest first; some may have disconnected.
     var waiting = CircularBuffer<PooledClient>()
     /// The parameters that the last new connection has reported.
     var parameters: [String: [UInt8]]?
@@ -26,7 +26,7 @@
     var retryAt = Instant.zero
     /// Whether a client has called `currval` or `lastval` in a transaction that has not advanced a sequence.
     var readsSequences = false
-    /// The connection on which the routines are being surveyed.
+    /// The connection that is scanning the database's functions and procedures for effects on session state.
     var surveyor: PooledServer?
     private(set) var routines = SessionProbe.Routines()
     private var surveyExpiry = Instant.zero

@@ -1,7 +1,8 @@
-/// What the words of a statement suggest that it does to its session.
+/// A keyword-based estimate of a statement's effects on session state.
 ///
-/// The scan does not parse SQL, so it also finds words in strings and comments. A false finding only makes the proxy
-/// ask the server (`SessionProbe`). Statements such as `SET` and `LISTEN` are recognized by their command tags instead.
+/// The scan does not parse SQL, so it also finds words in strings and comments. A false positive only makes the proxy
+/// query the server (`SessionProbe`). Statements such as `SET` and `LISTEN` are recognized by their command tags
+/// instead.
 struct StatementScan: Sendable {
   struct Traits: OptionSet, Sendable {
     let rawValue: UInt8
@@ -46,7 +47,7 @@ struct StatementScan: Sendable {
       previous = note(word, after: previous)
     }
   }
-  /// Adds what the prepared statements do that `EXECUTE` runs, directly or through one another.
+  /// Adds the effects of the prepared statements that `EXECUTE` runs, directly or indirectly.
   func including(_ scanOfStatement: ([UInt8]) -> StatementScan?) -> StatementScan {
     var (all, next) = (self, 0)
     while next < all.namedStatements.count {
