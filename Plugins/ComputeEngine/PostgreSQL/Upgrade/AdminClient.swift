@@ -6,7 +6,7 @@ import CBorealisPQ
 ///
 /// The sessions fire no triggers, and can write while the server's default is read-only.
 package final class AdminClient {
-  /// Gives all sessions the same text for a value, and frees them from timeouts that their version has.
+  /// Makes the text format of values identical in all sessions, and disables the version-dependent session timeouts.
   private static let setup = """
     SET session_replication_role = replica; SET lock_timeout = '1min'; SET synchronous_commit = local;
     SET TimeZone = UTC; SET IntervalStyle = postgres; SET lc_monetary = 'C'; SET quote_all_identifiers = off; SET jit = off;

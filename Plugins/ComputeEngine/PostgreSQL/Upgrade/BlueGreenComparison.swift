@@ -19,7 +19,7 @@ package final class BlueGreenComparison {
 
   private let production: BlueGreenServer
   private let standby: BlueGreenServer
-  /// The sessions that keep the snapshots, and those that keep writers waiting.
+  /// The sessions that hold the snapshots of production and of the standby.
   private let readers: [AdminClient]
   private let gate: AdminClient
   /// The sessions that own the temporary slots of the standby, which any error in them would drop.
@@ -158,7 +158,7 @@ package final class BlueGreenComparison {
   ///
   /// - Returns: The transactions that were already writing, or nil if the attempt took too long.
   private func takeSnapshotsHoldingWriters(of table: Table, in database: String) throws(SQLError) -> [String]? {
-    // A short deadlock timeout makes autovacuum give way.
+    // A short deadlock timeout cancels a conflicting autovacuum promptly.
     let setup =
       "SET statement_timeout = \(Self.holdMilliseconds); SET deadlock_timeout = 10; SELECT pg_backend_pid()::text"
     let pid = try gate.texts(setup, in: database).first ?? "0"

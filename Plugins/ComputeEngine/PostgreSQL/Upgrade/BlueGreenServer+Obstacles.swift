@@ -1,7 +1,7 @@
 import BorealisComputeEngine
 import BorealisSystem
 
-// What logical replication cannot carry, as far as one server can tell.
+// Detecting the objects and settings of a server that logical replication does not support.
 extension BlueGreenServer {
   /// In SQL: the row `i` of `pg_index` is the replica identity of the table `c`, or its primary key.
   private static let isKey = """

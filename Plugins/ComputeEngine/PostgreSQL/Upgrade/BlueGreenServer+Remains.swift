@@ -14,7 +14,7 @@ extension BlueGreenServer {
     return slots.contains { $0.name.bytes.starts(with: name.utf8) }
       || String(decoding: settings, as: UTF8.self).contains("default_transaction_read_only")
   }
-  /// Makes a server an ordinary one that takes writes, and returns false if it had nothing of a deployment.
+  /// Removes a deployment's objects and makes the server writable, or returns false if it has no such objects.
   @discardableResult
   package static func removeRemains(_ client: AdminClient) throws(SQLError) -> Bool {
     let hasSlots = try !client.run("SELECT FROM \(ownSlots)").isEmpty

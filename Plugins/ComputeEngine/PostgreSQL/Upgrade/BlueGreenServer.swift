@@ -83,7 +83,7 @@ package struct BlueGreenServer {
     if try !client.texts("SELECT to_regrole('\(Self.name)')::text").isEmpty {
       try client.run("DROP OWNED BY \(Self.name); DROP ROLE \(Self.name)")
     }
-    // The first database and the slots go last, because they show that something is left.
+    // The first database and the slots are cleaned up last, because they mark an incomplete teardown.
     for database in databases.reversed() {
       try client.run(
         "DROP PUBLICATION IF EXISTS \(Self.name); DROP SCHEMA IF EXISTS \(Self.name) CASCADE", in: database)

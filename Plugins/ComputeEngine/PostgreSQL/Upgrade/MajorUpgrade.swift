@@ -117,7 +117,7 @@ struct MajorUpgrade {
     return work
   }
 
-  /// Runs `pg_upgrade`, and adds the reports to which its output refers to an error, since they are then removed.
+  /// Runs `pg_upgrade`, and includes its report files in any error, because they are deleted afterwards.
   private func runToEnd(_ program: Program, reportsBelow folders: [String]) throws(PostgreSQLError) {
     let output = Guarded<[String]>([])
     let child = try ChildProcess(program) { [onProgress] line in
