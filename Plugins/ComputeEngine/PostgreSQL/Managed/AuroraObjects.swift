@@ -26,7 +26,7 @@ extension AdminClient {
     try run(Self.functions)
   }
 
-  /// Gives the group its privileges, and keeps the roles that reach the machine from the master user.
+  /// Grants the group its privileges, and denies the master user the roles that access server files and programs.
   ///
   /// Before PostgreSQL 16, a role with CREATEROLE can grant itself any role that is not a superuser.
   private static let roles = """
@@ -72,7 +72,7 @@ extension AdminClient {
     ("pending_read_ios", "bigint", "NULL"), ("read_ios", "bigint", "NULL"), ("iops", "integer", "NULL"),
     ("cpu", "real", "field[5]"),
   ]
-  /// The lines of the file that `AccessRules.topologyFile` names, to which a link beside the configuration leads.
+  /// The SQL that reads the lines of `AccessRules.topologyFile` through the link in the configuration directory.
   private static let topology = """
     regexp_split_to_table(
       pg_read_file(regexp_replace(current_setting('config_file'), '[^/]*$', '\(ServerFiles.topologyLink)'), 0, 65536, true),

@@ -1,6 +1,6 @@
 import BorealisSystem
 
-/// The files of the extension `aws_ml`, which lie among those of the instance so that no installation is changed.
+/// Writes the extension `aws_ml` to the instance's directory, so that the installation is not modified.
 enum ModelExtension {
   private static func root(_ directory: String) -> String { directory + "/extensions" }
 

@@ -49,7 +49,7 @@ final class ModelSocket: Sendable {
     while true {
       let client = acceptConnection(listener)
       guard client >= 0 else {
-        // The socket has been shut down, or else the process is short of descriptors for the moment.
+        // `EINVAL` means that the socket was shut down. Other errors, such as a lack of descriptors, are temporary.
         if errno == EINVAL { return }
         usleep(10_000)
         continue
