@@ -38,14 +38,15 @@
     private var isClosed = false
     /// Whether `begin` has started the open transaction.
     private var hasBegun = false
-    /// The error with which the server has rolled that transaction back, after which statements would commit singly.
+    /// The error with which the server rolled that transaction back, after which statements would run in autocommit
+    /// mode.
     private var abort: SQLError?
     /// Whether DDL has committed the first part of that transaction.
     private var hasCommittedPart = false
 
     /// Connects to a server.
     ///
-    /// - Throws: `.unavailable` if nobody answers in time, or the server's refusal.
+    /// - Throws: `.unavailable` if the server does not respond in time, or the server's refusal.
     init(_ target: MySQLTarget, cutter: SocketCutter = SocketCutter(), connectSeconds: UInt32 = 10) throws(SQLError) {
       Self.initializesLibrary
       guard let connection = mysql_init(nil) else { throw SQLError(.engine, "the client library is out of memory") }
@@ -89,7 +90,7 @@
       cutter.forget()
       mysql_close(connection)
     }
-    /// The number by which `KILL` knows this connection.
+    /// The connection ID, as used by `KILL`.
     var identifier: UInt { mysql_thread_id(connection) }
     var isInTransaction: Bool { !isLost && (abort != nil || hasStatus(SERVER_STATUS_IN_TRANS)) }
     /// Whether a backslash in a string is an escape character in the session's SQL mode.
@@ -180,7 +181,7 @@
       return failure.error(
         failure.code, sql: sql, instance: instance, isOutcomeUnknown: mayCommit && failure.leavesOutcomeUnknown)
     }
-    /// Keeps the rest of a transaction from being committed singly, after DDL has committed or an error has ended it.
+    /// Keeps the rest of a transaction from running in autocommit mode, after DDL or an error has ended it.
     private func continueTransaction(after error: SQLError?, mayHaveCommitted: Bool) throws(SQLError) {
       hasCommittedPart = hasCommittedPart || mayHaveCommitted
       abort = error.map(marked)
@@ -233,7 +234,7 @@
       guard let result else { throw SQLError(.unavailable, "the server does not respond", instance: target.instance) }
       return try result.get()
     }
-    /// Ends the connection for good, including a statement that is running.
+    /// Closes the connection permanently, and aborts a running statement.
     func close() { cutter.cut() }
 
     /// Makes a session of the cluster independent of the user's parameters.

@@ -15,7 +15,7 @@
 
     /// Connects to a server.
     ///
-    /// - Throws: `.unavailable` if nobody answers in time, or the server's refusal.
+    /// - Throws: `.unavailable` if the server does not respond in time, or the server's refusal.
     package init(_ login: UserLogin, seconds: UInt32) throws(SQLError) {
       target = MySQLTarget(
         place: .network(EngineAddress(host: login.host, port: login.port), authority: login.authority),

@@ -54,7 +54,7 @@
   extension SQLError {
     /// Returns whether the server has answered with this error number.
     func has(_ number: Int) -> Bool { engineCode.hasSuffix(", error \(number)") }
-    /// Whether this is the answer of a server that works.
+    /// Whether this is an error response from a working server.
     var isAnswer: Bool { code != .connectionLost && code != .unavailable && !engineCode.isEmpty }
   }
 #endif

@@ -19,7 +19,7 @@
     /// Why the guard has stopped replication, if it has.
     var refusal: String? { state.withLock { $0.refusal } }
 
-    /// Makes a reader's mount ask the guard.
+    /// Installs the guard in the options of a reader's mount.
     func install(in options: inout MountOptions, of data: DataDirectory) {
       options.growingFreely = ByteCount(0)
       options.refusesGrowth = { true }

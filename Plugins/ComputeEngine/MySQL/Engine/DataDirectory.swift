@@ -33,7 +33,7 @@
       if try lookup("auto.cnf", in: data) != nil { try files.unlink("auto.cnf", in: data) }
     }
 
-    /// Returns whether a file is a log or a system tablespace, which the server cannot do without extending.
+    /// Returns whether a file is a log or a system tablespace, which must always be allowed to grow.
     func isEssential(_ inode: InodeNumber) -> Bool {
       guard let data = try? files.lookup(folder, in: .root).inode else { return true }
       let folders = [data] + ["#innodb_redo", "mysql"].compactMap { try? files.lookup($0, in: data).inode }

@@ -1,7 +1,7 @@
 #if MySQL
   import BorealisDatabaseServer
 
-  /// What the cluster records about a database, in a text file on the volume beside the data directory.
+  /// The cluster's metadata for a database, stored in a text file on the volume beside the data directory.
   struct DatabaseRecord: Equatable, Sendable {
     private static let header = "borealis-mysql 1"
 

@@ -53,7 +53,7 @@
       database.limit?.lookAgain()
       if let verdict = database.replica?.condition.verdict { beginReplacement(of: attachment, verdict) }
     }
-    /// Returns whether the server answers, and records what it says.
+    /// Runs the health query, records its results, and returns whether the server responded.
     private func look(_ attachment: Attachment) async -> Bool {
       let (server, query) = (attachment.database.server, Self.healthQuery(engine.options.flavor))
       var probe = state.withLock { $0.attachment?.generation == attachment.generation ? $0.own.probe : nil }

@@ -77,7 +77,8 @@
       return new
     }
 
-    /// Ends a replaced server when its clients have left, its time is over, or it has fallen behind.
+    /// Terminates a replaced server once its clients have left, `retirementTimeout` has expired, or it has fallen
+    /// behind.
     private func retire(_ old: ServedDatabase, isUrgent: Bool) async {
       let deadline = ContinuousClock.now + engine.options.retirementTimeout
       // Routers on other hosts learn of the new address with this host's next report.

@@ -12,7 +12,7 @@
       await onThread {
         let (high, low) = ("innodb_max_dirty_pages_pct", "innodb_max_dirty_pages_pct_lwm")
         guard let before = (try? server.admin.query("SELECT @@\(high), @@\(low)"))?.first else { return }
-        // MariaDB takes 0 for no limit.
+        // MariaDB interprets 0 as no limit.
         _ = try? server.admin.query("SET GLOBAL \(low) = 0.001, GLOBAL \(high) = 0.001")
         defer { _ = try? server.admin.query("SET GLOBAL \(high) = $1, GLOBAL \(low) = $2", before[0], before[1]) }
         var least = Int.max
@@ -42,7 +42,7 @@
           func open() -> Set<SQLValue> { Set(((try? admin.query(query)) ?? []).map { $0[0] }) }
           var waiting = open()
           while !waiting.isEmpty, SystemClock.now < deadline {
-            // The server refreshes this table only after 100 ms in which nobody has read it.
+            // The server refreshes this table only if it has not been read for 100 ms.
             usleep(110_000)
             waiting.formIntersection(open())
           }
@@ -74,7 +74,7 @@
     }
     func terminate() {
       let database = end()
-      // The server goes first, because it must not acknowledge anything from now on.
+      // The server is killed first, so that it cannot acknowledge another commit.
       database?.terminate()
       database?.storage.close()
     }

@@ -147,7 +147,7 @@
     }
     /// Makes `database` the one that clients get, unless the instance has ended or has left `generation`.
     func adopt(_ database: ServedDatabase, in generation: AttachmentGeneration?, isReplacement: Bool) async -> Bool {
-      // Before clients can take all connections.
+      // This connection is opened before clients can take all slots.
       let probe = try? await Self.openProbe(database.server)
       let isAdopted = state.withLock { state in
         guard !state.isTerminated, state.attachment?.generation == generation, state.own.isChanging != isReplacement
@@ -169,7 +169,7 @@
         database.terminate()
         return false
       }
-      // Clients should connect again, instead of being told that a disk is broken.
+      // Killing the servers makes clients reconnect instead of getting I/O errors.
       let retiring = state.withLock { $0.own.retiring?.server }
       let end: @Sendable () -> Void = { [weak server = database.server, weak retiring] in
         server?.terminate()

@@ -1,7 +1,7 @@
 #if MySQL
   import BorealisCore
 
-  /// What is known about a reader's server, from which follows whether it has to be replaced.
+  /// The observations that determine whether a reader's server must be replaced.
   struct ReaderCondition: Sendable {
     /// The reason for a replacement.
     struct Verdict: Equatable, Sendable {

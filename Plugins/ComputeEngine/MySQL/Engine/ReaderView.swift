@@ -56,7 +56,7 @@
     var privateBytes: UInt64 { overlay.statistics.bytes }
     /// The reason why the read point can no longer move, if there is one.
     var failure: String? { state.withLock { $0.failure } }
-    /// Whether storage has given up the read point, so that pages which are not private cannot be read.
+    /// Whether the read point has expired, so that only private pages can be read.
     var isExpired: Bool {
       let kept = reader.lowestReadPoint
       return reader.isAttached && readPoint < kept

@@ -8,18 +8,18 @@
   import BorealisVolumeHost
   import Synchronization
 
-  /// A server to start for an instance.
+  /// The inputs for starting the server of an instance.
   struct ServerOrder: Sendable {
     let engine: MySQLEngine
     let start: InstanceContext
     let storage: EngineStorage
     let bounds: ClosedRange<InstanceCapacity>
     let capacity: InstanceCapacity
-    /// Returns false once nobody needs the server.
+    /// Returns false to cancel the start.
     let isWanted: @Sendable () -> Bool
   }
 
-  /// A server on a mount of the volume or of a private view of it, with the threads that look after it.
+  /// Owns a running server, its mount of the volume or of a private view, and its maintenance threads.
   final class ServedDatabase: Sendable {
     let storage: EngineStorage
     let server: MySQLServer
@@ -99,7 +99,7 @@
       replica?.end()
       upkeep?.end()
       _ = WorkerThread { [server, mount, release] in
-        // Threads that wait for the mount end when it does.
+        // Aborting the mount lets threads exit that are blocked on it.
         mount.abort()
         server.waitForEnd(milliseconds: 10_000)
         release()
@@ -129,7 +129,7 @@
   }
 
   extension ServerOrder {
-    /// What one copy of a new database takes, with its logs and what the storage nodes reserve, in MiB.
+    /// The space for one copy of a new database, including its logs and the storage nodes' reserve, in MiB.
     private static let newDatabaseMebibytes: UInt64 = 192
 
     /// Creates the database if there is none, and gives the server an identity that fits its role and its history.

@@ -12,7 +12,7 @@
   extension ServerOrder {
     /// The time for which the writer's commits may wait until this reader's storage has received the earlier ones.
     private static let holdMilliseconds: UInt64 = 1000
-    /// A busy machine can miss that time once.
+    /// The number of attempts, because a busy machine can exceed `holdMilliseconds`.
     private static let attempts = 3
 
     /// Opens the read point of a new view; on MariaDB, one at which no statement is between the two steps.
@@ -29,7 +29,7 @@
         let target = MySQLTarget(
           place: .network(writer, authority: engine.authorityFile(of: start.cluster)), user: Accounts.clusterUser,
           password: try engine.accounts(of: start.cluster).clusterPassword, answerSeconds: 10)
-        // The writer goes on when these sessions end, and `wait_timeout` ends them if this process hangs.
+        // Commits resume when these sessions end, and `wait_timeout` ends them if this process hangs.
         let session = try MySQLSession(target, connectSeconds: 3)
         defer { session.close() }
         let accounts = try MySQLSession(target, connectSeconds: 3)
@@ -57,7 +57,7 @@
   }
 
   extension MySQLServer {
-    /// How much of the binary log is searched; only its last moments can be missing in InnoDB.
+    /// How much of the binary log is searched, which is limited because InnoDB can lack only the latest events.
     private static let searchedBytes: Int64 = 32 << 20
 
     /// Commits or rolls back each prepared XA transaction of MariaDB whose end is in the binary log; blocks.

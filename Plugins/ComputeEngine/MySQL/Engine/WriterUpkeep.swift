@@ -42,7 +42,7 @@
         try connection.query("PURGE BINARY LOGS TO \(BoundStatement.quoted("\(logs[first][0])"))")
       }
     }
-    /// Creates the cluster's accounts again if somebody has dropped or changed one; readers get that by replication.
+    /// Restores the cluster's accounts if a user has dropped or changed one; the change replicates to the readers.
     private func restoreAccounts() throws(SQLError) {
       for asMaster in [false, true] {
         do throws(SQLError) { try MySQLSession(server.target(asMaster: asMaster)).close() } catch {

@@ -48,7 +48,8 @@
         ? "CREATE ROLE, DROP ROLE, ROLE_ADMIN, SHOW_ROUTINE, XA_RECOVER_ADMIN, APPLICATION_PASSWORD_ADMIN"
         : "DELETE HISTORY, SLAVE MONITOR"
       let grant = "GRANT \(changes), \(others), \(own) ON *.* TO \(account) WITH GRANT OPTION"
-      // Whoever can write the grant tables has every privilege. MariaDB cannot exclude a database from a global grant.
+      // Write access to the grant tables implies every privilege. MariaDB cannot exclude a database from a global
+      // grant.
       guard flavor == .mysql else { return [grant] }
       return [grant] + ["mysql", "query_rewrite"].map { "REVOKE \(changes) ON \($0).* FROM \(account)" }
     }

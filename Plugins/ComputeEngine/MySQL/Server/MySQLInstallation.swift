@@ -70,7 +70,7 @@
           + advice)
     }
 
-    /// The answers of the programs, which a failover would otherwise have to wait for.
+    /// The cached results of `--version`, which would otherwise delay a failover.
     private static let known = Guarded<[String: (file: SystemFiles.Version?, found: MySQLInstallation)]>([:])
 
     private static func inspect(_ path: String) throws(ServerError) -> MySQLInstallation {

@@ -29,7 +29,7 @@
         settings.configured(startParameters), settings.configured(loaded), settings.configured(parameters)
       )
       var pending: [String] = []
-      // Those that differ from the start are set again, which shows whether they still wait for a restart.
+      // Values that differ from those at startup are set again, which shows whether they still need a restart.
       for name in Set(first.keys).union(old.keys).union(new.keys).sorted()
       where new[name] != old[name] || new[name] != first[name] {
         do throws(SQLError) {

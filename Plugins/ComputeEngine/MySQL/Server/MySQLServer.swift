@@ -79,10 +79,10 @@
     /// Starts a server, and returns when it accepts connections.
     ///
     /// - Parameters:
-    ///   - configuration: How the server runs.
-    ///   - timeoutMilliseconds: The time after which a server that does no work is terminated.
-    ///   - onDelay: Is called once if the start takes long.
-    ///   - isWanted: Returns false once nobody needs the server.
+    ///   - configuration: The server's configuration.
+    ///   - timeoutMilliseconds: The time without progress after which the server is terminated.
+    ///   - onDelay: Is called once if the start takes more than five seconds.
+    ///   - isWanted: Returns false to cancel the start.
     init(
       _ configuration: ServerConfiguration, timeoutMilliseconds: UInt64, onDelay: () -> Void = {},
       isWanted: () -> Bool = { true }

@@ -5,7 +5,7 @@
     static let version = 1
     /// The version of a database whose time zone tables have been filled, too.
     static let versionWithTimeZones = 2
-    /// Asks for the hours for which the user wants binary logs to be kept; the value is NULL if there is no such wish.
+    /// Selects the user's binary log retention in hours, which is NULL if it is not set.
     static let retentionQuery = "SELECT value FROM mysql.rds_configuration WHERE name = 'binlog retention hours'"
 
     let flavor: MySQLFlavor
@@ -19,7 +19,8 @@
     private func refuse(if condition: String, _ message: String) -> String {
       "IF \(condition) THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = \(BoundStatement.quoted(message)); END IF; "
     }
-    /// The procedures run as the cluster's account, which `read_only` does not hold back.
+    /// Rejects a call on a reader, because the procedures run as the cluster's account, which `read_only` does not
+    /// limit.
     private var onWriter: String { refuse(if: "@@GLOBAL.read_only", "call this procedure on the writer") }
 
     private var configuration: [String] {
