@@ -13,11 +13,11 @@ package struct ScramVerifier: Equatable, Sendable {
     else { return nil }
     (self.iterations, self.salt, self.storedKey, self.serverKey) = (iterations, salt, storedKey, serverKey)
   }
-  /// Creates a verifier that no password fits.
+  /// Creates a verifier that matches no password.
   package init(unmatchedWith salt: [UInt8]) {
     (iterations, self.salt, storedKey, serverKey) = (4096, salt, Crypto.random(32), Crypto.random(32))
   }
-  /// Returns whether a password fits exactly as it is; blocks.
+  /// Returns whether a password matches without SASLprep normalization; blocks.
   package func matches(exactly password: String) -> Bool {
     matches(clientKey: Crypto.hmac(Crypto.pbkdf2(password, salt: salt, iterations: iterations), "Client Key"))
   }

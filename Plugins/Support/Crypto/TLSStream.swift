@@ -4,7 +4,7 @@ import CBorealisCrypto
 ///
 /// One thread at a time may use it.
 package final class TLSStream {
-  /// What one end shows to its peers, or demands of them.
+  /// A server's TLS identity, or the certificate authorities that a client trusts.
   package final class Context: @unchecked Sendable {
     // @unchecked: OpenSSL lets any thread create sessions of a context that no longer changes.
     fileprivate let context: OpaquePointer
@@ -36,7 +36,7 @@ package final class TLSStream {
   private static let recordBytes = 16 << 10
   private let session: OpaquePointer
 
-  /// Creates an end, whose handshake begins with the first call of `decrypt`; nil without memory.
+  /// Creates a stream whose handshake begins with the first call of `decrypt`, or returns nil if memory runs out.
   package init?(_ context: Context) {
     guard let session = SSL_new(context.context) else { return nil }
     self.session = session

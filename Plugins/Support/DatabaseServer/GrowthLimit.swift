@@ -5,11 +5,11 @@ import Synchronization
 
 /// Reserves the last free space of the storage nodes for the log, by stopping the growth of tables first.
 ///
-/// On disks that are full all commits wait, and `DROP TABLE` with them. Refused a little earlier, growth is an error
-/// that a server knows how to handle: the statement fails, the server goes on. Room that tables were granted and have
-/// not taken yet does not count as free, since the server writes its buffers whatever is left by then.
+/// Full disks block all commits, including that of `DROP TABLE`. Refusing growth earlier only fails the statement, and
+/// the server keeps running. Space that was granted to tables but is not yet written does not count as free, because
+/// the server later writes its buffers regardless of the remaining space.
 package final class GrowthLimit: Sendable {
-  /// The log gets at most one part in so many of the capacity, and replication may retain as much in addition.
+  /// The log's reserve is at most the capacity divided by this number, and replication may retain as much again.
   package static let logPart: UInt64 = 16
   /// The interval between checks of the disks, which are also checked after tables have grown by `freshBytes`.
   private static let freshMilliseconds: UInt64 = 100

@@ -25,7 +25,7 @@ public enum MemoryScore {
   package static var environmentOfServers: [String] {
     (own ?? 0) < 0 ? ["PG_OOM_ADJUST_FILE=\(file)", "PG_OOM_ADJUST_VALUE=0"] : []
   }
-  /// Takes the protection back from a server that runs its queries in a single process.
+  /// Removes the inherited protection from a server that runs its queries in a single process.
   package static func expose(_ server: pid_t) {
     guard (own ?? 0) < 0 else { return }
     let descriptor = open("/proc/\(server)/oom_score_adj", O_WRONLY | O_CLOEXEC)

@@ -3,9 +3,9 @@ import BorealisSystem
 
 /// The operating-system identity of one cluster's servers, when this process runs as root.
 ///
-/// A database superuser can do whatever the server's user can. Each cluster directory therefore gets a user ID and a
-/// group ID of its own, which closes the files, sockets, shared memory and processes of all other servers to it. The
-/// ID needs no account, so a temporary cluster leaves nothing in `/etc/passwd`.
+/// A database superuser can do whatever the server's user can. Each cluster directory therefore gets its own user ID
+/// and group ID, which cannot access the files, sockets, shared memory and processes of other servers. The ID needs no
+/// account, so a temporary cluster leaves nothing in `/etc/passwd`.
 package struct ServerAccount: Sendable {
   /// IDs above the ranges of `useradd`, systemd and SSSD, and below 2^31, which some programs mishandle.
   package static let range: Range<UInt32> = 2_001_000_000..<2_147_000_000
@@ -93,7 +93,7 @@ package struct ServerAccount: Sendable {
     OwnerMapping(
       shown: .init(user: owner.user, group: owner.group), stored: .init(user: named.user, group: named.group))
   }
-  /// Closes a directory of this process to all users but those of the servers' group.
+  /// Restricts access to a directory to this process's user and the servers' group.
   package func restrict(_ path: String) throws(ServerError) {
     try SystemFiles.makeOwnDirectory(path)
     guard lchown(path, geteuid(), user.group) == 0, chmod(path, 0o710) == 0 else {

@@ -3,7 +3,7 @@ import BorealisComputeEngine
 import BorealisCore
 import BorealisSystem
 
-/// What an instance of a database server keeps beside its `InstanceState`.
+/// The engine-specific part of a database server's `InstanceState`.
 package protocol ServerInstanceState: Sendable {
   var role: InstanceRole { get }
   /// Whether `attach` is replacing the server.

@@ -34,7 +34,7 @@ package final class ServerDirectories: Sendable {
   private let madePasswords = Atomic(0)
   private let leftovers: Leftovers
 
-  /// How an engine removes what its servers have left behind because this process was killed.
+  /// The engine's hooks for removing what its servers leave behind when this process is killed.
   package struct Leftovers: Sendable {
     /// Kills the processes that still work below an instance's directory.
     package var killProcesses: @Sendable (_ home: String) -> Void = { _ in }
@@ -154,7 +154,7 @@ package final class ServerDirectories: Sendable {
     do { try folder(of: cluster).write(new + "\n", to: path) } catch { throw ServerError(error) }
     return new
   }
-  /// The password of the cluster's own account, made where there is none.
+  /// Returns the password of the cluster's internal account, and generates it if necessary.
   package func clusterPassword(of cluster: String) throws(ServerError) -> String {
     try turn.withLock { _ throws(ServerError) in
       let path = secrets(of: cluster) + "/cluster-password"
@@ -167,7 +167,7 @@ package final class ServerDirectories: Sendable {
   }
   /// The number of times that `clusterPassword` has generated a password.
   package var clusterPasswordCount: Int { madePasswords.load(ordering: .relaxed) }
-  /// The database has the password.
+  /// Records that the superuser's password has been set in the database.
   package func passwordIsSet(of cluster: String) { SystemFiles.removeAll(unset(cluster)) }
   /// The marker that exists while the database may have another password than the file.
   private func unset(_ cluster: String) -> String { secrets(of: cluster) + "/superuser-password-unset" }
@@ -213,7 +213,7 @@ package final class ServerDirectories: Sendable {
       let range = options.ports.map { " from \($0.lowerBound) to \($0.upperBound)" } ?? ""
       throw ServerError(.notStarted, "instance \(instance)", "no free port\(range) is available on \(options.host)")
     }
-    // A process that uses the former address only temporarily must not displace the instance for good.
+    // Only the first address is stored, so that a temporary port conflict does not change it permanently.
     if before == nil {
       try SystemFiles.makeDirectory(home(cluster, instance), mode: 0o711)
       try SystemFiles.write("\(new)\n", to: path, mode: 0o644)

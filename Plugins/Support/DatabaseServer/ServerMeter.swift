@@ -14,7 +14,7 @@ package struct ServerMeter: Sendable {
 
   package init() {}
 
-  /// The processes that the server has started, and that are there now.
+  /// Returns the server's current child processes.
   package mutating func children(of server: pid_t) -> [pid_t] {
     var found: [pid_t: Bool] = [:]
     found.reserveCapacity(isOwn.count)
@@ -26,7 +26,7 @@ package struct ServerMeter: Sendable {
     return found.filter(\.value).map(\.key)
   }
 
-  /// The time of the server's processes, those that have ended too, and of the threads that serve its mount.
+  /// Measures memory use, and the CPU time of the server's running and exited processes and of its mount's threads.
   package mutating func measure(_ server: pid_t, mountThreads: [Int32], sharedBytes: UInt64) -> EngineUsage {
     // Exited processes are read first, so one that exits in between is missed once and never counted twice.
     var time = Self.endedNanoseconds(below: server)
