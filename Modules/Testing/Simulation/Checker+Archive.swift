@@ -1,7 +1,7 @@
 import BorealisArchive
 import BorealisCore
 
-/// The backup holds what was durable and nothing else, gives every state as it was, and keeps its window.
+/// Checks that the backup contains exactly the durable log, restores correct pages and keeps its restorable window.
 struct ArchiveChecker {
   /// A commit that the backup offers to restore.
   struct Offer: Hashable {
@@ -9,7 +9,7 @@ struct ArchiveChecker {
     var time: UInt64
   }
 
-  /// I23: a layer of the log has come to be.
+  /// Checks a new log file against I23.
   func cut(_ name: LogLayer, _ layer: WholeLayer, durable: LSN, ledger: RecordLedger, _ verdicts: inout Verdicts) {
     let (after, through) = (name.after.lsn, name.through.lsn)
     verdicts.require(through <= durable, .i23, "a log file ends at \(through), but VDL is \(durable)")
@@ -26,7 +26,7 @@ struct ArchiveChecker {
     }
   }
 
-  /// The commits that can be restored, the newest stretch first.
+  /// Returns the restorable commits, beginning with the newest contiguous part of the backup.
   func offers(in sink: SimulatedSink, _ map: ArchiveMap, upTo head: ArchivePosition?) -> [Offer] {
     map.stretches(upTo: head).flatMap { stretch -> [Offer] in
       guard let first = stretch.bases.first else { return [] }
@@ -38,11 +38,13 @@ struct ArchiveChecker {
     }
   }
 
-  /// I13: a moment at or just after an offer, or its LSN where `time` is nil, has led to the commits `found`.
+  /// Checks that a restore target resolved to the correct commit (I13).
+  ///
+  /// The target is `time`, which is at or just after `offer`, or the LSN of `offer` if `time` is nil.
   func resolved(
     _ time: UInt64?, near offer: Offer, to found: [ArchivedCommit], among offers: [Offer], _ verdicts: inout Verdicts
   ) {
-    // What is later than the last commit before a gap or the backup's end is refused.
+    // A time after the last commit before a backup gap or the end of the backup is rejected.
     if let time, time > offer.time, found.isEmpty { return }
     let right = time.map { time in offers.filter { $0.time <= time }.map(\.position.lsn).max() } ?? offer.position.lsn
     verdicts.require(
@@ -50,7 +52,9 @@ struct ArchiveChecker {
       "the time of \(right?.description ?? "no commit") resolves to \(found.map(\.lsn))")
   }
 
-  /// I12, I13, I14, I21: a page (nil: an absent one) is the oracle's.
+  /// Compares a page with the oracle (I12, I13, I14, I21).
+  ///
+  /// `bytes` is nil for an absent page.
   func shows(
     _ index: Int, _ bytes: [UInt8]?, as who: @autoclosure () -> String, _ view: Oracle.View, shown oracle: Oracle,
     _ invariant: Invariant, _ verdicts: inout Verdicts
@@ -61,7 +65,7 @@ struct ArchiveChecker {
     verdicts.report(invariant, "page \(oracle.page(index)) of \(who()): \(how)")
   }
 
-  /// I20: a collection has left every commit from `start` on.
+  /// Checks that garbage collection kept every commit at or after the time `start` (I20).
   func collected(before: [Offer], after: [Offer], since start: UInt64, _ verdicts: inout Verdicts) {
     let left = Set(after.map(\.position.lsn))
     guard let lost = before.first(where: { $0.time >= start && !left.contains($0.position.lsn) }) else { return }

@@ -4,20 +4,20 @@ import BorealisWire
 
 /// I1: an acknowledged commit is never lost, and is acknowledged only when a write quorum holds it durably.
 struct DurabilityChecker {
-  /// How far each writer said that everything is durable.
+  /// The highest VDL that each writer has announced.
   private var durable: [(epoch: VolumeEpoch, vdl: LSN)] = []
-  /// The latest completed opening.
+  /// The latest completed recovery.
   private var opening: (epoch: VolumeEpoch, vdl: LSN) = (.zero, .zero)
 
-  /// The VDL that `epoch`'s writer has reached, as far as anybody saw.
+  /// Returns the highest VDL observed for the writer of `epoch`.
   func vdl(of epoch: VolumeEpoch) -> LSN { durable.first { $0.epoch == epoch }?.vdl ?? .zero }
   /// The highest VDL of any writer.
   var highest: LSN { durable.reduce(opening.vdl) { max($0, $1.vdl) } }
 
-  /// A writer's VDL advanced: a promise.
+  /// Checks a VDL that a writer announces.
   ///
-  /// `configurations` are the writer's. A write quorum of the rule in force must hold the record now, because an opener
-  /// reads by that rule. At the handover, `QuorumChecker` requires the same of the coming rule.
+  /// `configurations` are the writer's. A write quorum of the current rule must already hold the records, because a
+  /// recovery reads by that rule. `QuorumChecker` requires the same of the pending rule when it takes effect.
   mutating func advanced(
     epoch: VolumeEpoch, to vdl: LSN, configurations: [GroupConfiguration], ledger: RecordLedger, fleet: FleetTruth,
     _ verdicts: inout Verdicts
@@ -43,7 +43,7 @@ struct DurabilityChecker {
     }
   }
 
-  /// A recovery was completed.
+  /// Checks that a completed recovery kept everything that was announced as durable.
   mutating func opened(_ volume: OpenedVolume, oracle: Oracle, fleet: FleetTruth, _ verdicts: inout Verdicts) {
     for promise in durable where promise.epoch < volume.epoch {
       verdicts.require(
@@ -60,7 +60,7 @@ struct DurabilityChecker {
         "commit \(transaction.lsn) of epoch \(transaction.epoch) was acknowledged and is lost: epoch"
           + " \(volume.epoch) opened at VDL \(volume.vdl)")
     }
-    // What is shown to clients must be on a write quorum first, or the next recovery may un-happen it.
+    // Records must reach a write quorum before clients see them, or the next recovery could void them.
     for group in volume.groups {
       let holders = fleet.holders(group.configuration, of: group.tail)
       verdicts.require(
@@ -71,7 +71,7 @@ struct DurabilityChecker {
     if volume.epoch > opening.epoch { opening = (volume.epoch, volume.vdl) }
   }
 
-  /// A waiter was woken.
+  /// Checks that a commit is durable and not void when it is acknowledged.
   func acknowledged(_ transaction: Oracle.Transaction, vdl: LSN, _ verdicts: inout Verdicts) {
     verdicts.require(
       transaction.lsn <= vdl, .i1, "the waiter for \(transaction.lsn) was woken at VDL \(vdl)")

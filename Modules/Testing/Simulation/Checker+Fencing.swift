@@ -4,13 +4,13 @@ import BorealisWire
 
 /// I6: after Prepare(e') on a read quorum no append of an older epoch reaches a write quorum.
 struct FencingChecker {
-  /// A node that had promised `promised` was given an append of `epoch`, and made work for its log of it or acked it.
+  /// Checks an append that a node has queued for its log or acknowledged, after it promised the epoch `promised`.
   func took(_ epoch: VolumeEpoch, promised: VolumeEpoch, by node: NodeID, _ verdicts: inout Verdicts) {
     verdicts.require(
       epoch >= promised, .i6, "\(node) promised epoch \(promised) but accepted an append of epoch \(epoch)")
   }
 
-  /// A recovery was completed: a read quorum of each group must have promised its epoch.
+  /// Checks that a read quorum of each group has promised the epoch of a completed recovery.
   func opened(_ volume: OpenedVolume, fleet: FleetTruth, _ verdicts: inout Verdicts) {
     guard !volume.isNew else { return }
     for group in volume.groups {

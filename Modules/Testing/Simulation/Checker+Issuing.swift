@@ -7,7 +7,9 @@ import BorealisWire
 struct AllocationLimitChecker {
   let allocationLimit: UInt64
 
-  /// A writer that stood at `vdl` issued LSNs up to `lsn`; it was opened with `firstLSN`.
+  /// Checks the highest LSN that a writer has issued.
+  ///
+  /// `firstLSN` is the first LSN after the writer's recovery.
   func issued(_ lsn: LSN, vdl: LSN, firstLSN: LSN, epoch: VolumeEpoch, _ verdicts: inout Verdicts) {
     let base = max(vdl, LSN(firstLSN.value == 0 ? 0 : firstLSN.value - 1))
     verdicts.require(
@@ -20,7 +22,6 @@ struct AllocationLimitChecker {
 struct FreshLSNChecker {
   private var epochs: [(epoch: VolumeEpoch, low: LSN, high: LSN)] = []
 
-  /// A writer issued the LSNs from `first` to `last`.
   mutating func issued(first: LSN, last: LSN, epoch: VolumeEpoch, _ verdicts: inout Verdicts) {
     for other in epochs where other.epoch != epoch {
       let fine = other.epoch < epoch ? first > other.high : last < other.low
@@ -41,7 +42,6 @@ struct FreshLSNChecker {
 struct SingleWriterChecker {
   private var owners: [(epoch: VolumeEpoch, peer: PeerID)] = []
 
-  /// An instance sends records at `epoch`.
   mutating func sent(by peer: PeerID, epoch: VolumeEpoch, _ verdicts: inout Verdicts) {
     if let owner = owners.last, owner.epoch == epoch, owner.peer == peer { return }
     if let owner = owners.first(where: { $0.epoch == epoch }) {

@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisWire
 
-/// I2: VDL, VCL, PGCL, SCL and epochs never go back; VDL is a consistency point.
+/// I2: VDL, VCL, PGCL, SCL and epochs never decrease, and VDL is a consistency point.
 struct MonotonyChecker {
   private struct Writer {
     var epoch: VolumeEpoch
@@ -10,7 +10,6 @@ struct MonotonyChecker {
   }
   private var writers: [Writer] = []
 
-  /// Looks at a writer after a step.
   mutating func writer(
     epoch: VolumeEpoch, vdl: LSN, vcl: LSN, base: LSN, ledger: RecordLedger, _ verdicts: inout Verdicts
   ) {
@@ -29,8 +28,10 @@ struct MonotonyChecker {
     writers[i] = Writer(epoch: epoch, vdl: vdl, vcl: vcl)
   }
 
-  /// Looks at a segment after a step of its node; `wasReleased` tells whether its group has gone on without the node,
-  /// so that it may have dropped its segment and made a new one.
+  /// Checks a segment after a step of its node.
+  ///
+  /// `wasReleased` returns whether the node was removed from the group. If so, the node may have dropped its segment
+  /// and created a new one.
   func segment(
     _ node: NodeID, _ group: ProtectionGroupID, _ status: SegmentStatus, fleet: FleetTruth,
     wasReleased: () -> Bool, _ verdicts: inout Verdicts
@@ -38,7 +39,7 @@ struct MonotonyChecker {
     let hasRot = fleet[node].hasRot
     fleet.update(node, group) { segment in
       let hasSameList = status.truncationEpoch == segment.truncationEpoch
-      // A new segment holds nothing of what an earlier one held.
+      // A new segment does not contain the records of its predecessor.
       if !segment.exists || (hasSameList && status.scl < segment.scl && wasReleased()) {
         // Bit rot lowers SCL too, and does not undo the acknowledgements that the node has sent.
         let (ever, acknowledged) = (segment.highestEver, segment.exists && hasRot ? segment.highest : .zero)
@@ -63,8 +64,9 @@ struct MonotonyChecker {
     }
   }
 
-  /// A node holds no segment of the group: it may have had one only if the group has gone on without it, or if it had
-  /// not yet promised anything when it crashed.
+  /// Checks a node that has no segment of the group.
+  ///
+  /// A segment may disappear only if the node was removed from the group, or crashed before it reported any SCL.
   func absent(
     _ node: NodeID, _ group: ProtectionGroupID, wasReleased: () -> Bool, fleet: FleetTruth, _ verdicts: inout Verdicts
   ) {
@@ -73,13 +75,11 @@ struct MonotonyChecker {
     verdicts.require(
       segment.told == .zero || wasReleased(), .i2,
       "\(node) has dropped its segment of \(group), of which it is a member")
-    // What it held counts on for those who heard of it, until it holds a new one.
+    // Earlier acknowledgements continue to count until the node creates a new segment.
     fleet.update(node, group) { $0.exists = false }
   }
 
-  /// A node says something.
-  ///
-  /// Answers of some kinds are promises: what they say must be durable.
+  /// Checks the epoch of a node's message, and records the state that the message reports as durable.
   func told(
     _ envelope: Envelope, _ bytes: [UInt8], by node: NodeID, fleet: FleetTruth, _ verdicts: inout Verdicts
   ) {
@@ -102,15 +102,14 @@ struct MonotonyChecker {
     }
   }
 
-  /// A node has recovered from its disk: nothing that it promised may be gone.
+  /// Checks that a restarted node still has all state that it reported as durable.
   func restarted(
     _ node: NodeID, _ group: ProtectionGroupID, _ status: SegmentStatus, fleet: FleetTruth,
     _ verdicts: inout Verdicts
   ) {
     let truth = fleet[node]
     if !truth[group].exists {
-      // It had dropped what it promised with, rightly (`absent` has judged that), and was making a new one when it
-      // crashed.
+      // The node dropped its earlier segment, which `absent` has checked, and crashed while creating a new one.
       fleet.update(node, group) { segment in
         let ever = segment.highestEver
         segment = SegmentTruth()

@@ -1,9 +1,9 @@
 import BorealisCore
 import BorealisWire
 
-/// I15: commits go on without the metadata service.
+/// I15: commits continue while the metadata store is unavailable.
 struct ControlPlaneChecker {
-  /// Commits were tried on a healthy volume while the metadata service was away.
+  /// Checks that all commits attempted on a healthy volume during the outage completed.
   func tried(_ tried: Int, completed: Int, _ verdicts: inout Verdicts) {
     verdicts.require(
       completed >= tried, .i15,
@@ -11,7 +11,7 @@ struct ControlPlaneChecker {
   }
 }
 
-/// I18: no group has two members down by our own maintenance.
+/// I18: no group has two members down for planned maintenance at the same time.
 struct MaintenanceChecker {
   private var down: [NodeID] = []
 
@@ -22,7 +22,7 @@ struct MaintenanceChecker {
     }
     return true
   }
-  /// Our own maintenance takes `node` down.
+  /// Records and checks the start of maintenance on `node`.
   mutating func began(_ node: NodeID, configurations: [GroupConfiguration], _ verdicts: inout Verdicts) {
     for other in down {
       for c in configurations where c.index(of: node) != nil && c.index(of: other) != nil {
@@ -31,6 +31,5 @@ struct MaintenanceChecker {
     }
     down.append(node)
   }
-  /// It is back.
   mutating func ended(_ node: NodeID) { down.removeAll { $0 == node } }
 }

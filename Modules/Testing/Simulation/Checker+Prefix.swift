@@ -1,13 +1,13 @@
 import BorealisCore
 
-/// Who reads a whole database sees the state after one transaction: a prefix of what was committed.
+/// Checks that a snapshot of the whole database shows a prefix of the committed transactions.
 ///
-/// It judges by what the pages say of themselves, and knows nothing of records and LSNs but where they end.
+/// It relies on the transaction numbers stored in the pages. Of the log, it uses only each transaction's last LSN.
 struct PrefixChecker {
-  /// A snapshot of the whole database was read.
+  /// Checks a snapshot, and returns its last transaction, or nil if it is inconsistent.
   ///
-  /// `floor` is the transaction that it must contain: acknowledged, or seen by the same reader, before it began.
-  /// `shown` is what the same snapshot showed before. Returns the transaction.
+  /// The snapshot must contain the transaction `floor`, which was acknowledged or seen by the same reader before the
+  /// snapshot began. `shown` is the result of an earlier read of the same snapshot.
   func completed(
     _ pages: [[UInt8]], at point: LSN, by instance: PeerID, floor: Int, shown: Int?, durable: LSN, model: DatabaseModel,
     oracle: Oracle, _ verdicts: inout Verdicts
@@ -33,7 +33,7 @@ struct PrefixChecker {
     return number
   }
 
-  /// A transaction begins: a page of the head, as the writer of `head` left it.
+  /// Checks that a page read at the start of a transaction shows the state after the transaction `head`.
   func readsHead(
     _ page: Int, _ bytes: [UInt8], by instance: PeerID, head: Int, model: DatabaseModel, _ verdicts: inout Verdicts
   ) {
@@ -41,9 +41,9 @@ struct PrefixChecker {
     verdicts.report(.prefix, "\(instance) reads its head after transaction \(head): \(fault)")
   }
 
-  /// A writer has opened the volume: what somebody saw, or was told, is still there.
+  /// Checks that a recovery kept every transaction that was acknowledged or read.
   ///
-  /// `epoch` is that of the writer: one that opens late, and is fenced already, knows nothing of its successors.
+  /// Only transactions older than `epoch` count, because a writer can finish its recovery after a successor fenced it.
   func opened(
     by instance: PeerID, epoch: VolumeEpoch, head: Int, model: DatabaseModel, oracle: Oracle,
     _ verdicts: inout Verdicts

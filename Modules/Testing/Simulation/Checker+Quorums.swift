@@ -2,20 +2,21 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// I7: write and read quorums of adjacent configurations meet, and a new member counts only once hydrated.
+/// I7: write and read quorums of adjacent configurations intersect, and a new member counts only once hydrated.
 struct QuorumChecker {
   private var known: [GroupConfiguration] = []
-  /// Configurations that anybody proposed, in the order in which they were first seen.
+  /// All proposed configurations, in the order in which they were first seen.
   var configurations: [GroupConfiguration] { known }
   /// One more than the highest group that was seen.
   private(set) var groups = 0
 
-  /// Somebody proposes or holds a configuration; `tail` is the last record of its group that any writer announced as
-  /// durable.
+  /// Checks a configuration that is proposed or in use.
+  ///
+  /// `tail` is the last record of the group that any writer has announced as durable.
   mutating func seen(
     _ configuration: GroupConfiguration, tail: LSN, fleet: FleetTruth, _ verdicts: inout Verdicts
   ) {
-    // Nearly always the same few again and again.
+    // Most calls repeat a recent configuration.
     for other in known.reversed() where other == configuration { return }
     let group = known.filter { $0.group == configuration.group }
     check(configuration, configuration, &verdicts)
@@ -28,7 +29,7 @@ struct QuorumChecker {
           "two configurations of \(other.group) at membership epoch \(other.epoch), both by epoch \(other.proposedBy)")
       }
     }
-    // Of several proposals for one epoch the one with the highest ballot stands.
+    // Among the proposals for one membership epoch, the one that supersedes the others applies.
     let before = group.filter { $0.epoch.next == configuration.epoch && $0.proposedBy <= configuration.proposedBy }
     if let old = before.max(by: { $1.supersedes($0) }) {
       check(old, configuration, &verdicts)
@@ -38,9 +39,9 @@ struct QuorumChecker {
     groups = max(groups, Int(configuration.group.value) + 1)
   }
 
-  /// Whether a group has gone on without a node that was one of its members.
+  /// Returns whether a former member has been removed from a group.
   ///
-  /// Configurations from before the node joined do not name it either: they release it from nothing.
+  /// Configurations from before the node joined do not list it either, but do not count as a removal.
   func hasReleased(_ node: NodeID, from group: ProtectionGroupID) -> Bool {
     known.contains { later in
       later.group == group && later.pending == nil && later.index(of: node) == nil
@@ -48,7 +49,7 @@ struct QuorumChecker {
     }
   }
 
-  /// Every write quorum of `a` must meet every write and read quorum of `a` and of `b`.
+  /// Checks that every write quorum of `a` intersects every write quorum and read quorum of `b`.
   private func check(_ a: GroupConfiguration, _ b: GroupConfiguration, _ verdicts: inout Verdicts) {
     let nodes = (a.members + b.members).map(\.node).sorted()
     var union: [NodeID] = []
@@ -75,15 +76,16 @@ struct QuorumChecker {
     }
   }
 
-  /// When the pending rule comes into force (normally by a handover), a write quorum of it must hold all that was ever
-  /// announced as durable, in segments that are there now.
+  /// Checks that when the pending rule takes effect, a write quorum of it holds every record announced as durable.
+  ///
+  /// This normally happens at a handover. Only the members' current segments count.
   private func checkHydration(
     from old: GroupConfiguration, to new: GroupConfiguration, tail: LSN, fleet: FleetTruth, _ verdicts: inout Verdicts
   ) {
     guard let pending = old.pending, old.hydrationTarget < .max,
       new.pending == nil ? new.rule != old.rule || new.members != old.members : new.hydrationTarget == .max
     else { return }
-    // Backing out keeps exactly the members of the old rule; committing those of the pending one.
+    // A rollback keeps exactly the members of the old rule, and a completed change keeps those of the pending rule.
     func named(_ rule: QuorumRule, _ c: GroupConfiguration) -> [NodeID] {
       let set = rule.write.joined().reduce(into: MemberSet()) { $0.formUnion($1.members) }
       return c.members.indices.filter { set.contains(MemberSet(member: $0)) }.map { c.members[$0].node }.sorted()

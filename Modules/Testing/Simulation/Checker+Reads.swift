@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisWire
 
-/// I9: a segment serves a read only if PGMRPL <= P and SCL >= tail(g, P), and serves what the oracle says.
+/// I9: a segment serves a read at P only if PGMRPL <= P and SCL >= tail(g, P), and the page matches the oracle.
 struct SegmentReadChecker {
   /// A read that an instance asked a node for.
   struct Request {
@@ -15,7 +15,6 @@ struct SegmentReadChecker {
   private var requests: [Request] = []
   private static let requestsMax = 512
 
-  /// An instance asks a node for a page.
   mutating func asked(_ request: Request) {
     if requests.count >= Self.requestsMax { requests.removeFirst(Self.requestsMax / 2) }
     requests.append(request)
@@ -24,7 +23,9 @@ struct SegmentReadChecker {
   func request(of instance: PeerID, at node: NodeID, id: UInt64) -> Request? {
     requests.last { $0.id == id && $0.node == node && $0.instance == instance }
   }
-  /// A node answers with a page; `status` is what it held when answering.
+  /// Checks a page that a node returns.
+  ///
+  /// `status` is the segment's status at the time of the response.
   func served(
     _ request: Request, lsn: LSN, image: [UInt8], status: SegmentStatus?, oracle: Oracle, ledger: RecordLedger,
     _ verdicts: inout Verdicts
@@ -52,8 +53,9 @@ struct SegmentReadChecker {
 }
 
 extension SegmentReadChecker {
-  /// I19: a node has applied so many records for one page at a recent read point, and has had time for what it does
-  /// beside that.
+  /// Checks how many records a node applied to read one page at a recent read point (I19).
+  ///
+  /// The node must have had time for its background work.
   func worked(_ node: NodeID, records: UInt64, changesPerVersion: Int, _ verdicts: inout Verdicts) {
     verdicts.require(
       records <= UInt64(4 * changesPerVersion), .i19,
@@ -62,13 +64,13 @@ extension SegmentReadChecker {
   }
 }
 
-/// I10: a read at a live read point never fails for age and never differs.
+/// I10: the page versions at an open read point remain available and never change.
 struct ReadPointChecker {
-  /// A read at a read point that is held open failed because versions are gone.
+  /// Reports that a page version at an open read point was removed.
   func tooOld(_ page: PageID, at point: LSN, by instance: PeerID, _ verdicts: inout Verdicts) {
     verdicts.report(.i10, "\(instance) holds read point \(point) but the version of page \(page) was removed")
   }
-  /// A read at a read point that is held open succeeded.
+  /// Checks the result of a read at an open read point.
   func completed(
     _ page: Int, at point: LSN, by instance: PeerID, _ bytes: [UInt8], oracle: Oracle, _ verdicts: inout Verdicts
   ) {
@@ -81,9 +83,11 @@ struct ReadPointChecker {
   }
 }
 
-/// I11: a page leaves the writer's cache only when its changes are durable: the head always reads as written.
+/// I11: a page leaves the writer's cache only when its changes are durable.
+///
+/// A read at the head, which is the writer's latest state, therefore includes all of that writer's changes.
 struct HeadReadChecker {
-  /// A writer of `epoch`, opened at `base`, reads a page at its head.
+  /// Checks a read at the head of the writer of `epoch`, whose recovery ended at the VDL `base`.
   func completed(
     _ page: Int, base: LSN, epoch: VolumeEpoch, _ bytes: UnsafeRawBufferPointer, how: String, oracle: Oracle,
     _ verdicts: inout Verdicts
@@ -91,7 +95,7 @@ struct HeadReadChecker {
     completed(
       page, base: base, epoch: epoch, taken: oracle.transactions.count, bytes, how: how, oracle: oracle, &verdicts)
   }
-  /// The same for a read that took time: it began when there were `taken` mini-transactions.
+  /// Checks an asynchronous read at the head that began when the oracle had `taken` mini-transactions.
   func completed(
     _ page: Int, base: LSN, epoch: VolumeEpoch, taken: Int, _ bytes: UnsafeRawBufferPointer, how: String,
     oracle: Oracle, _ verdicts: inout Verdicts
@@ -105,11 +109,11 @@ struct HeadReadChecker {
 
 /// I8: a reader shows whole mini-transactions at or below VDL only.
 struct ReaderViewChecker {
-  /// Looks at how far a reader shows; `durable` is the highest VDL of any writer.
+  /// Checks that a reader's position is at most `durable`, the highest VDL of any writer.
   func applied(_ vdl: LSN, by reader: PeerID, durable: LSN, ledger: RecordLedger, _ verdicts: inout Verdicts) {
     verdicts.require(vdl <= durable, .i8, "reader \(reader) exposes \(vdl), but VDL is \(durable)")
   }
-  /// A page as the reader shows it at `point`.
+  /// Checks a page that a reader returns at `point`.
   func shows(
     _ page: Int, lsn: LSN, at point: LSN, by reader: PeerID, how: String, _ bytes: UnsafeRawBufferPointer,
     oracle: Oracle, _ verdicts: inout Verdicts
@@ -121,7 +125,7 @@ struct ReaderViewChecker {
       "reader \(reader) returns page \(oracle.page(page)) at \(point) (\(how)) incorrectly: "
         + oracle.explain(page, bytes, expected: point))
   }
-  /// A page as the reader showed it some time between two of its positions.
+  /// Checks that a reader's page matches the oracle at some LSN in `low...high`.
   func shows(
     _ page: Int, lsn: LSN, from low: LSN, through high: LSN, by reader: PeerID, _ bytes: UnsafeRawBufferPointer,
     oracle: Oracle, _ verdicts: inout Verdicts

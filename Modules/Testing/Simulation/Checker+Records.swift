@@ -1,15 +1,15 @@
 import BorealisCore
 import BorealisWire
 
-/// I3: two records with the same LSN are byte for byte the same.
+/// I3: two records with the same LSN are identical.
 ///
-/// Also fills the ledger.
+/// This checker also adds new records to the ledger.
 struct RecordIdentityChecker {
   private var lastBatch: UInt64 = 0
 
-  /// Records that a writer sends.
+  /// Checks a batch that a writer sends, and calls `fresh` for each new record.
   ///
-  /// The same bytes to several members are looked at once.
+  /// Consecutive copies of one message, as sent to several members, are checked once.
   mutating func sent(
     _ batch: RecordBatch, messageSum: UInt64, ledger: RecordLedger, _ verdicts: inout Verdicts,
     fresh: (RecordHeader, inout Verdicts) -> Void
@@ -35,7 +35,7 @@ struct RecordIdentityChecker {
     }
   }
 
-  /// Records that a node hands to a peer.
+  /// Checks that the records that a node sends to a peer match the originals.
   func handedOver(
     _ batch: RecordBatch, by node: NodeID, hasRot: Bool, ledger: RecordLedger, _ verdicts: inout Verdicts
   ) {
@@ -56,7 +56,7 @@ struct RecordIdentityChecker {
 
 /// I4: a void record is never served, nor counted into an SCL.
 struct VoidRecordChecker {
-  /// A node states an SCL, holding the truncation list of `epoch`.
+  /// Checks the SCL of a node that has the truncation list of `epoch`.
   func counted(
     _ scl: LSN, by node: NodeID, _ group: ProtectionGroupID, holding epoch: VolumeEpoch, ledger: RecordLedger,
     _ verdicts: inout Verdicts
@@ -64,13 +64,13 @@ struct VoidRecordChecker {
     guard epoch >= ledger.void.epoch, ledger.isVoid(scl) else { return }
     verdicts.report(.i4, "\(node) \(group) counts the void record \(scl) in its SCL (list of epoch \(epoch))")
   }
-  /// A node that holds `list` names records to a recovery.
+  /// Checks the records that a node with the truncation list `list` reports to a recovery.
   func listed(_ links: [RecordLink], under list: TruncationList, by node: NodeID, _ verdicts: inout Verdicts) {
     for link in links where list.isVoid(link.lsn) {
       verdicts.report(.i4, "\(node) reports the void record \(link.lsn) to a recovery (list of epoch \(list.epoch))")
     }
   }
-  /// A node that holds the list of `epoch` hands records to a peer.
+  /// Checks the records that a node with the truncation list of `epoch` sends to a peer.
   func handedOver(
     _ batch: RecordBatch, by node: NodeID, holding epoch: VolumeEpoch, ledger: RecordLedger,
     _ verdicts: inout Verdicts
@@ -81,7 +81,7 @@ struct VoidRecordChecker {
       verdicts.report(.i4, "\(node) sends the void record \(header.lsn) (list of epoch \(epoch))")
     }
   }
-  /// A node serves a page whose newest change is `lsn`.
+  /// Checks that `lsn`, the last change of a served page, is not void.
   func served(_ lsn: LSN, of page: PageID, by node: NodeID, ledger: RecordLedger, _ verdicts: inout Verdicts) {
     guard ledger.isVoid(lsn) else { return }
     verdicts.report(.i4, "\(node) serves page \(page) with the void record \(lsn)")

@@ -9,7 +9,7 @@ struct TailChecker {
   private let tails: [(group: GroupConfiguration, gcPoint: LSN)]
   private let copies: UInt64
 
-  /// Notes the tail segments of a node before a background job of it ends.
+  /// Records the GC points of a node's tail segments before a background job completes.
   init(_ node: borrowing StorageNode) {
     var tails: [(group: GroupConfiguration, gcPoint: LSN)] = []
     for group in node.configurations where group.epoch.value == 1 {

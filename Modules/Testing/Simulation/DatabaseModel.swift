@@ -1,29 +1,28 @@
 import BorealisCore
 
-/// What a database looks like after each transaction, and what its pages say of themselves.
+/// Models the contents of a database after each transaction.
 ///
-/// The database is the oracle's pages 0..<size, as if they were a file of SQLite and those attached to it. Every page
-/// carries the number of the transaction that wrote it last, its own number and a checksum; page 0 also a change
-/// counter and the size. So pages that were read can be judged by what they say, without an LSN: together they must be
-/// the state after one transaction. Transactions form a tree, since a writer that does not know yet that it is fenced
-/// goes on.
+/// The database consists of the oracle's pages `0..<size`, which stand for an SQLite file and its attached files. Every
+/// page stores the number of the transaction that last wrote it, its page number and a checksum. Page 0 also stores a
+/// change counter and the size. A snapshot can therefore be checked without LSNs: its pages must be the state after one
+/// transaction. Transactions form a tree, because a fenced writer continues until it detects the fencing.
 package final class DatabaseModel {
-  /// A transaction that a writer took.
+  /// A transaction that a writer accepted.
   package struct Transaction: Sendable {
-    /// The one whose state it was built on; 0: the empty database.
+    /// The preceding transaction, or 0 for the empty database.
     var parent: Int
-    /// How many came before it.
+    /// The change counter, which is one more than the parent's.
     var counter: UInt32
-    /// The database's pages after it.
+    /// The size of the database after the transaction, in pages.
     var size: Int
-    /// Which transaction wrote each page last; 0: nobody, the page is all zero.
+    /// The transaction that last wrote each page, or 0 for a page of zeros.
     var authors: [Int]
     /// The pages that it wrote, by number.
     var images: [(page: Int, bytes: [UInt8])]
-    /// Its number and LSN among the oracle's.
+    /// The index of the corresponding mini-transaction in the oracle.
     var oracleNumber: Int
     var lsn: LSN
-    /// Whether a reader of the whole database has seen it: it can never un-happen.
+    /// Whether a snapshot has shown this transaction, after which it must never be lost.
     var isSeen = false
   }
   /// Bytes of a page before its cells.
@@ -32,7 +31,7 @@ package final class DatabaseModel {
   private static let changeMax = 11
   private static let sizeMin = 2
 
-  /// The most pages of the database.
+  /// The maximum size of the database, in pages.
   let pageCount: Int
   let pageSize: Int
   private(set) var transactions: [Transaction]
@@ -51,11 +50,11 @@ package final class DatabaseModel {
 
   /// What a transaction is going to do.
   package struct Plan: Sendable {
-    /// Pages that it reads first, page 0 and those that it changes; ascending.
+    /// The pages to read first, in ascending order: page 0 and the existing pages that will change.
     package var reads: [Int]
-    /// Pages that it writes, page 0 first; ascending.
+    /// The pages to write, in ascending order and always including page 0.
     package var writes: [Int]
-    /// The size after it.
+    /// The size of the database after the transaction, in pages.
     package var size: Int
     package init(reads: [Int], writes: [Int], size: Int) {
       self.reads = reads
@@ -64,8 +63,10 @@ package final class DatabaseModel {
     }
   }
 
-  /// Draws a transaction on the state after `head`: most change some pages, some append, some cut the end off, as
-  /// VACUUM does, and some rewrite much.
+  /// Plans a random transaction on the state after `head`.
+  ///
+  /// Most transactions change a few pages. Others append pages, truncate the file as VACUUM does, or rewrite many
+  /// pages.
   func draw(on head: Int, _ chance: inout DeterministicGenerator) -> Plan {
     let size = transactions[head].size
     guard size > 0 else { return plan([1], on: size, size: Self.sizeMin) }
@@ -93,12 +94,12 @@ package final class DatabaseModel {
   private func plan(_ pages: [Int], on size: Int, size after: Int) -> Plan {
     var writes: [Int] = []
     for page in ([0] + pages).sorted() where page != writes.last { writes.append(page) }
-    // An empty database has nothing but what its first transaction makes.
+    // The first transaction must write every page of the database.
     if size == 0 { writes = Array(0..<max(after, (writes.last ?? 0) + 1)) }
     return Plan(reads: writes.filter { $0 == 0 || $0 < size }, writes: writes, size: max(after, (writes.last ?? 0) + 1))
   }
 
-  /// The pages that `plan` leaves when its transaction gets the next number.
+  /// Generates the page images of `plan`, marked with the next transaction number.
   package func images(
     of plan: Plan, on head: Int, _ chance: inout DeterministicGenerator
   ) -> [(page: Int, bytes: [UInt8])] {
@@ -124,7 +125,7 @@ package final class DatabaseModel {
     }
   }
 
-  /// A writer took the transaction; returns its number.
+  /// Records a transaction that a writer accepted, and returns its number.
   package func commit(
     parent: Int, size: Int, images: [(page: Int, bytes: [UInt8])], oracleNumber: Int, lsn: LSN
   ) -> Int {
@@ -138,10 +139,9 @@ package final class DatabaseModel {
         oracleNumber: oracleNumber, lsn: lsn))
     return number
   }
-  /// A reader has seen the state after a transaction.
   func see(_ number: Int) { transactions[number].isSeen = true }
 
-  /// A page after a transaction; nil where nobody has written it.
+  /// Returns a page as of a transaction, or nil if the page is unwritten.
   func image(of page: Int, after number: Int) -> [UInt8]? {
     let author = transactions[number].authors[page]
     return author == 0 ? nil : transactions[author].images.first { $0.page == page }?.bytes
@@ -153,9 +153,9 @@ package final class DatabaseModel {
     return at == earlier
   }
 
-  // MARK: Judging
+  // MARK: Checks
 
-  /// Which transaction's state these pages are, all of the database's in order; or why they are no one's.
+  /// Returns the transaction whose state matches `pages`, which must be the whole database in page order.
   package func judge(_ pages: [[UInt8]]) -> Result<Int, DatabaseFault> {
     let number = Int(clamping: pages[0].load(UInt64.self, at: 0))
     guard number < transactions.count else {
@@ -166,7 +166,7 @@ package final class DatabaseModel {
     }
     return .success(number)
   }
-  /// What is wrong with a page that should be as after transaction `number`; nil: nothing.
+  /// Returns how a page differs from its state after transaction `number`, or nil if it matches.
   func judge(_ page: Int, _ bytes: [UInt8], after number: Int) -> DatabaseFault? {
     let author = transactions[number].authors[page]
     guard author != 0 else {

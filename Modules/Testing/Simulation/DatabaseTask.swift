@@ -1,29 +1,28 @@
 import BorealisCore
 import BorealisVolume
 
-/// What a client of the simulated database is doing on one instance.
+/// The page reads of one transaction or snapshot of the simulated database on one instance.
 struct DatabaseTask {
-  /// What it reads for.
   enum Purpose {
-    /// To change pages of the head; the instance's one write lock is held.
+    /// Changes the writer's latest pages while holding the instance's only write lock.
     case transaction(DatabaseModel.Plan)
-    /// To see the whole database at one moment.
+    /// Reads the whole database at one read point.
     case snapshot
   }
   let id: Int
   let peer: PeerID
   let purpose: Purpose
-  /// The read point; nil: the head.
+  /// The read point, or nil to read the writer's latest state.
   let point: LSN?
   /// The transaction that a snapshot must contain.
   let floor: Int
-  /// Pages wanted, ascending, and what was read of them.
+  /// The pages to read, in ascending order and parallel to `images`.
   let pages: [Int]
   var images: [[UInt8]?]
   var left: Int
-  /// A page read failed: nothing can be said.
+  /// Whether a page read failed, so that the result cannot be checked.
   var isBroken = false
-  /// What the same snapshot has shown before; nil: nothing yet.
+  /// The transaction that an earlier read of this snapshot showed, if any.
   var shown: Int?
 
   init(id: Int, peer: PeerID, purpose: Purpose, point: LSN?, floor: Int, pages: [Int]) {

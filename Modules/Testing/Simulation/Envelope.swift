@@ -1,9 +1,9 @@
 import BorealisCore
 
-/// The fields of a message that the simulator looks at, read without decoding the whole of it.
+/// The header fields that the simulator inspects without decoding the whole message.
 ///
-/// Offsets as in `Documentation/Internals/Formats.md`; only for messages that a machine just made, never for
-/// what arrived.
+/// The offsets follow `Documentation/Internals/Formats.md`. Nothing is validated, so the message must be as its sender
+/// encoded it, without corruption by the network.
 struct Envelope {
   var kind: UInt8
   var checksum: UInt32

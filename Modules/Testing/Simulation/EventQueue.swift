@@ -1,9 +1,8 @@
 import BorealisCore
 
-/// What is to happen, in order of virtual time; of two things at the same instant the one scheduled first happens
-/// first.
+/// A queue of events in order of virtual time, with ties broken by insertion order.
 ///
-/// A binary heap of small keys; the payloads stay where they are.
+/// It is a binary heap of small keys, so that reordering never moves a payload.
 package struct EventQueue<Payload> {
   private struct Key {
     var time: UInt64
@@ -18,15 +17,12 @@ package struct EventQueue<Payload> {
   private var free: [Int] = []
   private var sequence: UInt64 = 0
 
-  /// An empty queue.
   package init() {}
 
-  /// Number of things to come.
   package var count: Int { heap.count }
-  /// When the next thing comes.
+  /// The time of the earliest event.
   var nextTime: Instant? { heap.first.map { Instant(nanoseconds: $0.time) } }
 
-  /// Adds `payload` at `time`.
   package mutating func push(_ payload: Payload, at time: Instant) {
     let slot: Int
     if let reused = free.popLast() {
@@ -41,7 +37,7 @@ package struct EventQueue<Payload> {
     siftUp(heap.count - 1)
   }
 
-  /// Takes what comes next; nil when nothing does.
+  /// Removes and returns the earliest event, if any.
   package mutating func pop() -> (time: Instant, payload: Payload)? {
     guard let first = heap.first else { return nil }
     let last = heap.removeLast()

@@ -1,4 +1,4 @@
-/// The kinds of trouble that a run may meet.
+/// The kinds of fault that a run may inject.
 public struct FaultClass: OptionSet, Sendable, Hashable {
   /// One bit for each kind.
   public let rawValue: UInt32
@@ -7,7 +7,7 @@ public struct FaultClass: OptionSet, Sendable, Hashable {
 
   /// Messages are lost.
   public static let loss = FaultClass(rawValue: 1 << 0)
-  /// Messages are held up and overtake each other by far.
+  /// Messages are delayed and heavily reordered.
   public static let delay = FaultClass(rawValue: 1 << 1)
   /// Messages arrive twice.
   public static let duplication = FaultClass(rawValue: 1 << 2)
@@ -19,7 +19,7 @@ public struct FaultClass: OptionSet, Sendable, Hashable {
   public static let nodeCrash = FaultClass(rawValue: 1 << 5)
   /// A whole zone goes down for a while, sometimes with one node more (AZ+1).
   public static let zoneOutage = FaultClass(rawValue: 1 << 6)
-  /// The writer crashes, also in the middle of an opening.
+  /// The writer crashes, possibly during its recovery.
   public static let writerCrash = FaultClass(rawValue: 1 << 7)
   /// A second writer is started while the first one runs, or hangs.
   public static let twoWriters = FaultClass(rawValue: 1 << 8)
@@ -31,20 +31,20 @@ public struct FaultClass: OptionSet, Sendable, Hashable {
   public static let fullDisk = FaultClass(rawValue: 1 << 11)
   /// Bits on disks flip, within the budget of `Documentation/Internals/FaultModel.md`.
   public static let bitRot = FaultClass(rawValue: 1 << 12)
-  /// A disk is lost for ever; a spare takes its place.
+  /// A disk is lost permanently, and a spare replaces it.
   public static let lostDisk = FaultClass(rawValue: 1 << 13)
-  /// Members are replaced, given up and taken back without need.
+  /// Healthy members are replaced, removed and added again.
   public static let membership = FaultClass(rawValue: 1 << 14)
-  /// The metadata service is away for a while.
+  /// The metadata store is temporarily unavailable.
   public static let metadata = FaultClass(rawValue: 1 << 15)
-  /// Our own maintenance restarts nodes, one of a group at a time.
+  /// Planned maintenance restarts nodes, one per group at a time.
   public static let maintenance = FaultClass(rawValue: 1 << 16)
-  /// The metadata service answers from an older state, as after a restored copy: it gives volume epochs out again.
+  /// The metadata store reverts to an older state, as after a restore, and issues volume epochs again.
   public static let metadataAmnesia = FaultClass(rawValue: 1 << 17)
 
   /// Every kind.
   public static let all = FaultClass(rawValue: (1 << 18) - 1)
-  /// Only the order and time in which messages arrive.
+  /// All faults that affect message delivery.
   public static let network: FaultClass = [.loss, .delay, .duplication, .corruption, .partition]
   /// Names for command lines.
   public static let named: [(name: String, value: FaultClass)] = [
@@ -55,7 +55,9 @@ public struct FaultClass: OptionSet, Sendable, Hashable {
     ("membership", .membership), ("metadata", .metadata), ("maintenance", .maintenance),
     ("metadata-amnesia", .metadataAmnesia),
   ]
-  /// The kinds named in a comma-separated list, `all`, `none` or `network`; nil where a name is unknown.
+  /// Parses a comma-separated list of fault names, `all`, `none` or `network`.
+  ///
+  /// Returns nil if a name is unknown.
   public static func parse(_ text: String) -> FaultClass? {
     var result: FaultClass = []
     for word in text.split(separator: ",") {

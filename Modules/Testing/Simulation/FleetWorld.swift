@@ -5,11 +5,12 @@ import BorealisStorageNode
 import BorealisVolume
 import BorealisWire
 
-/// A writer and any number of storage nodes, whose messages take one millisecond and whose disks take no time.
+/// Simulates a writer and any number of storage nodes, with a message latency of 1 ms and no disk latency.
 ///
-/// Like the real hosts, it omits the ticks of machines that rest. It has no checkers, so that it can be very large.
+/// Like the production drivers, it skips the ticks of idle state machines. It has no checkers, so that it can be very
+/// large.
 final class FleetWorld {
-  /// What the machines have done.
+  /// Counters of messages and ticks.
   struct Counts: Sendable, Equatable {
     var (messages, bytes, gossip) = (0, 0, 0)
     /// The messages that were about another group than `FleetWorld.busyGroup`.
@@ -69,7 +70,7 @@ final class FleetWorld {
   }
   func stopNode(_ i: Int) { nodes[i] = nil }
 
-  /// Gives the first `nodes` nodes, or all of them, their segments, and opens the new volume.
+  /// Creates the segments on the first `nodes` nodes, and opens the new volume.
   func create(groups: Int, nodes: Int = .max) throws {
     let topology = Array(topology.prefix(nodes))
     var opened: [OpenedGroup] = []
@@ -121,7 +122,7 @@ final class FleetWorld {
   }
 
   func run(milliseconds: Int) { for _ in 0..<milliseconds { step() } }
-  /// Lets a millisecond pass.
+  /// Advances virtual time by one millisecond.
   private func step() {
     now = now.advanced(byMilliseconds: 1)
     let (arriving, millisecond) = (wire, now.nanoseconds / 1_000_000)

@@ -22,14 +22,14 @@ public enum Invariant: String, CaseIterable, Sendable, Hashable, CustomStringCon
   case i20 = "I20"
   case i21 = "I21"
   case i23 = "I23"
-  /// Who reads a whole database sees a prefix of its transactions.
+  /// A snapshot of the whole database shows a prefix of its transactions.
   case prefix = "prefix"
-  /// A machine's own `checkInvariants` without a number.
+  /// An unnumbered invariant from a state machine's `checkInvariants`.
   case machine = "machine"
-  /// After the faults are healed everything completes.
+  /// All operations complete after the faults end.
   case liveness = "liveness"
 
-  /// The number.
+  /// The invariant's number or name.
   public var description: String { rawValue }
 
   /// What must hold.
@@ -67,12 +67,12 @@ public enum Invariant: String, CaseIterable, Sendable, Hashable, CustomStringCon
 
 /// A violated invariant: a bug in the volume, or in the simulator.
 public struct Violation: Sendable, Hashable, CustomStringConvertible {
-  /// Which invariant.
+  /// The invariant that was violated.
   public var invariant: Invariant
   /// Virtual time in nanoseconds.
   public var nanoseconds: UInt64
-  /// What was seen.
+  /// A description of the observed state.
   public var text: String
-  /// One line for people.
+  /// A one-line summary.
   public var description: String { "\(invariant): \(text) (at \(nanoseconds / 1000) us)" }
 }

@@ -3,17 +3,16 @@ import BorealisFileSystem
 import BorealisVolume
 import Synchronization
 
-/// Runs the file system's own large commits from a seed, and crashes them after every mini-transaction.
+/// Runs random large commits on the volume's file system, and simulates a crash after every mini-transaction.
 ///
-/// `Simulation` shows that readers and recoveries see a prefix of the mini-transactions. Here each prefix is judged:
-/// - I30: it shows the files as one commit has left them, the last one whose final mini-transaction is in it.
-/// - I31: a writer that goes on from it has, once it has settled and reclaimed, the same files and no other page.
-/// - I32: an object that a commit has replaced stays while somebody reads from before that commit.
+/// `Simulation` checks that readers and recoveries see a prefix of the mini-transactions. This type checks each prefix:
+/// - I30: the files match the last commit whose final mini-transaction is in the prefix.
+/// - I31: after a new writer has merged the shadow pages and reclaimed space, it has the same files and no other page.
+/// - I32: an object that a commit has replaced is kept while a read point from before that commit is open.
 package struct LargeCommitSimulation {
-  /// What came of a run.
   package struct Report: Sendable, Equatable {
     package var (commits, largeCommits, crashes, failovers) = (0, 0, 0, 0)
-    /// The invariant that was broken and how; nil where all hold.
+    /// A description of the violated invariant, or nil if the run passed.
     package var violation: String?
     package init() {}
   }
@@ -22,14 +21,14 @@ package struct LargeCommitSimulation {
 
   private var chance: DeterministicGenerator
   private var options = FileSystemOptions()
-  /// Pages of a file, at most.
+  /// The maximum size of a file, in pages.
   ///
-  /// With the higher bound maps take several pages.
+  /// With the higher of the two possible values, a page map spans several pages.
   private let pagesMax: Int
   private var space: SimulatedPageSpace
   private var files: VolumeFileSystem
   private var open: [OpenFile] = []
-  /// The volume as far as it was judged.
+  /// The prefix of the volume that has been checked.
   private var judged = InMemoryPageSpace(pageSize: pageSize)
   /// What the files hold from each LSN on.
   private var history: [(from: LSN, oracle: FileOracle)] = [(.zero, FileOracle())]
@@ -82,7 +81,7 @@ package struct LargeCommitSimulation {
 
   // MARK: Workload
 
-  /// Draws what a transaction makes of a file: its pages afterwards, and which of them it writes.
+  /// Chooses a random change to a file, and returns the resulting contents and the written pages.
   private mutating func draw(on old: [UInt32], isLarge: Bool) -> (pages: [UInt32], written: PageSet) {
     let count = chance.chance(1, in: 2) && !old.isEmpty ? old.count : 1 + chance.index(pagesMax)
     var pages = Array(old.prefix(count)) + Array(repeating: 0, count: max(0, count - old.count))
@@ -95,7 +94,7 @@ package struct LargeCommitSimulation {
     }
     return (pages, written)
   }
-  /// One transaction on these files; now and then the volume refuses one of its mini-transactions.
+  /// Commits one transaction on the given files, occasionally making one of its mini-transactions fail.
   private mutating func commit(_ numbers: [Int]) throws {
     var (after, writes, prepared) = (oracle, [EngineWrite](), [PreparedPages]())
     let refused = chance.chance(1, in: 6) ? chance.index(6) : nil
@@ -130,7 +129,9 @@ package struct LargeCommitSimulation {
       into.write(PageID(object: object, index: UInt64(page)), at: 0, bytes)
     }
   }
-  /// A write of somebody who knows nothing of shadows, perhaps beyond the file's end.
+  /// Writes through the ordinary byte interface, whose callers are unaware of shadow pages.
+  ///
+  /// The write may extend the file.
   private mutating func writeByBytes(_ file: Int) throws {
     var (after, bytes) = (oracle, [UInt8](repeating: 0, count: Self.pageSize))
     let page = chance.index(after.files[file].count + 4)
@@ -147,9 +148,9 @@ package struct LargeCommitSimulation {
     space.circumstances.withLock { $0.oldestReadPoint = needed.isEmpty ? .max : now }
   }
 
-  // MARK: Judging
+  // MARK: Checks
 
-  /// Looks at each new prefix as a reader and as the next writer; one of those may become the writer for good.
+  /// Checks each new prefix as a reader and as a recovering writer, and occasionally fails over to that prefix.
   private mutating func judge() throws {
     let last = space.pages.lastLSN
     while judged.lastLSN < last {

@@ -3,11 +3,11 @@ import BorealisFileSystem
 import BorealisVolume
 import Synchronization
 
-/// The volume of a `LargeCommitSimulation`: pages in memory, with readers and disks that the run decides about.
+/// The in-memory volume of a `LargeCommitSimulation`, with injectable read points and out-of-space errors.
 final class SimulatedPageSpace: SharedPageSpace {
   struct Circumstances {
     var oldestReadPoint = LSN.max
-    /// Mini-transactions that are taken before one fails; nil: all.
+    /// The number of mini-transactions that succeed before one fails, or nil if none fails.
     var commitsLeft: Int?
   }
   let pages: InMemoryPageSpace
@@ -36,7 +36,7 @@ final class SimulatedPageSpace: SharedPageSpace {
   func waitUntilDurable(_ lsn: LSN) {}
 }
 
-/// What the files must hold: for each file and page the number that fills the page, 0 for zeros.
+/// The expected file contents, as the number that fills each page, or 0 for a page of zeros.
 struct FileOracle: Equatable {
   static let paths = ["/a", "/b"]
   var files: [[UInt32]] = paths.map { _ in [] }
@@ -44,7 +44,7 @@ struct FileOracle: Equatable {
   static func fill(_ buffer: UnsafeMutableRawBufferPointer, with number: UInt32) {
     buffer.initializeMemory(as: UInt32.self, repeating: number)
   }
-  /// What a file system shows that the oracle does not have; nil where they agree.
+  /// Describes the first difference from a file system, or returns nil if there is none.
   func difference(to shown: VolumeFileSystem) throws -> String? {
     let size = shown.pageSize
     for (path, wanted) in zip(FileOracle.paths, files) {

@@ -2,9 +2,9 @@ import BorealisCore
 import BorealisLeadership
 import BorealisReplicationPolicy
 
-/// Runs of a cluster on several machines, whose controls appoint the host of the writer, and what came of them.
+/// Runs simulations of a multi-host cluster with failover controllers, and accumulates their results.
 package struct MachineCampaign {
-  /// Runs made, and those of them that failed.
+  /// The number of runs, including failed ones.
   package private(set) var runs: UInt64 = 0
   package private(set) var failed = 0
   /// Hash over the digests of all runs, in order.
@@ -19,7 +19,7 @@ package struct MachineCampaign {
   /// Makes a campaign without runs; `bug` is planted in each.
   package init(bug: LeadershipBug? = nil) { self.bug = bug }
 
-  /// Makes one run more.
+  /// Runs one seed and adds its results to the totals.
   package mutating func run(seed: UInt64, isVerbose: Bool = false) -> SimulationReport {
     var options = Self.options(seed: seed)
     options.isVerbose = isVerbose
@@ -40,7 +40,7 @@ package struct MachineCampaign {
     return report
   }
 
-  /// What the seed draws for any run, with a policy that outlasts a zone, few commits, and only the network's faults.
+  /// Returns the seed's options, restricted to a policy that survives a zone loss, few commits and network faults.
   private static func options(seed: UInt64) -> SimulationOptions {
     var options = SimulationOptions(seed: seed)
     if options.policy.zones != 3 { options.policy = AuroraPolicy() }
@@ -52,7 +52,7 @@ package struct MachineCampaign {
     return options
   }
 
-  /// One line for people.
+  /// A one-line summary.
   package var description: String {
     let p95 = failovers.isEmpty ? 0 : failovers[(failovers.count * 95 - 1) / 100]
     return

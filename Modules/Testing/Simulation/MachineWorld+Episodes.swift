@@ -1,9 +1,11 @@
 import BorealisCore
 import BorealisLeadership
 
-/// One kind of trouble for a cluster at rest, and what has to hold until the cluster rests again.
+/// One fault scenario applied to a stable cluster, and the conditions that must hold until it is stable again.
 struct Episode {
-  /// What happens; the first two are not drawn like the others.
+  /// The scenarios.
+  ///
+  /// `start` and `storm` must stay first, because the random choice among the others skips two cases.
   enum Kind: CaseIterable {
     case start, storm
     case writerMachineLost, writerKilled, writerPaused, writerCutOff, writerWithoutNodes
@@ -14,21 +16,23 @@ struct Episode {
   var began: Instant
   /// The writer at the beginning.
   var writer: SimulatedWriter?
-  /// The count of appointments that must not be passed, and until when; nil: until the cluster rests.
+  /// The maximum count of writer assignments, and when that limit expires.
+  ///
+  /// If `until` is nil, the limit applies to the whole episode.
   var limit: (moves: Int, until: Instant?)?
   /// Whether the writer has to stay open.
   var keepsWriter = false
-  /// Within how many milliseconds a newer writer has to take connections; nil once one does.
+  /// The time within which a new writer must accept connections, in milliseconds, or nil once one does.
   var replacement: UInt64?
-  /// Since when no fault is open.
+  /// The time at which the last fault ended.
   var healedAt: Instant?
-  /// Since when one writer has written under one appointment that everybody knows.
+  /// The current stable period, in which one writer runs under an assignment that every host knows.
   var rest: (since: Instant, appointment: WriterAssignment, writer: PeerID)?
 }
 
-// The course of a run on machines, and its checkers. Those of the volume watch over what is acknowledged.
+// Schedules the episodes and checks failover behavior. The volume's checkers verify the acknowledged commits.
 extension MachineWorld {
-  /// So many milliseconds after the last fault the cluster has to rest, and for so many before the next episode.
+  /// The milliseconds allowed for stabilizing after the last fault, and the stable time required between episodes.
   private static let (settling, resting): (UInt64, UInt64) = (10_000, 3500)
 
   /// The time within which a host that is cut off has to stop answering reads as the writer, in milliseconds.
@@ -66,19 +70,19 @@ extension MachineWorld {
     case .storeTrouble: troubleStoreAlone()
     case .handover, .deafHeir, .heirWithoutStore: beginHandover(from: writer, to: other)
     case .hostsSplit:
-      // Both sides reach the nodes and the store, and each believes that the other is gone.
+      // Both sides reach the nodes and the store, and each considers the other failed.
       let rest = machines.filter { $0 !== other }.flatMap { [$0.hostPeer, $0.controlPeer] }
       cut([other.hostPeer, other.controlPeer], from: rest, "\(other.name) hears no other host", for: 15_000)
       episode.limit = (moves + 4, nil)
     }
   }
 
-  /// Asks for one new writer in time; returns how long the fault is to last.
+  /// Requires a new writer within `bound` milliseconds, and returns the duration for the fault.
   private func expectReplacement(within bound: UInt64, moves allowed: Int = 1) -> UInt64 {
     (episode.replacement, episode.limit) = (bound, (moves + allowed, nil))
     return bound + chance.within(100...1000)
   }
-  /// Asks that the writer stays; returns how long the fault is to last.
+  /// Requires the writer to stay unchanged, and returns the duration for the fault.
   private func expectNoMove() -> UInt64 {
     (episode.keepsWriter, episode.limit) = (true, (moves, nil))
     return chance.within(2000...6000)
@@ -88,14 +92,14 @@ extension MachineWorld {
     let short = expectNoMove()
     let time = chance.chance(1, in: 2) ? 33_000 : short
     let isFromAll = chance.chance(1, in: 2)
-    // Only a control that hears other hosts may give up on the writer's.
+    // Only a failover controller that can reach other hosts may declare the writer's host failed.
     if !isFromAll { episode.limit = (moves, now.advanced(byMilliseconds: 30_000)) }
     cut(
       [machine.controlPeer], from: isFromAll ? machines.map(\.hostPeer) : [writer.hostPeer],
       "the control of \(machine.name) is cut off from \(isFromAll ? "all hosts" : "the writer")", for: time)
   }
 
-  /// Troubles the store, and sees to it that the commits of that time are acknowledged before it is well again.
+  /// Injects a store fault, and checks that commits made during the fault are acknowledged before it ends.
   private func troubleStoreAlone() {
     let time = expectNoMove() + 2000
     let first = simulation.oracle.transactions.count
@@ -121,7 +125,7 @@ extension MachineWorld {
     }
   }
 
-  /// Runs every 20 ms: checks what the episode asks for, and begins the next one when the cluster has rested.
+  /// Checks the episode's conditions every 20 ms, and begins the next episode once the cluster is stable.
   func watch() {
     after(20) { self.watch() }
     checkEpisode()
@@ -146,7 +150,7 @@ extension MachineWorld {
     }
   }
 
-  /// The machine of the only writer, where all hosts run and know the store's appointment.
+  /// The machine of the only writer, provided that all hosts are running and know the stored writer assignment.
   private var restingWriter: SimulatedMachine? {
     guard simulation.writers.count == 1, let stored else { return nil }
     let agree = machines.allSatisfy { machine in

@@ -15,11 +15,11 @@ extension MachineWorld {
     }
   }
 
-  /// The addresses of everything on a machine.
+  /// Returns the addresses of all processes on a machine.
   func peers(of machine: SimulatedMachine) -> [PeerID] {
     [machine.hostPeer, machine.controlPeer] + machine.nodes.map { simulation.nodes[$0].peer }
   }
-  /// The addresses of everything but `side`, the store among them.
+  /// Returns all addresses, including the store's, except those in `side`.
   func peers(beside side: [PeerID]) -> [PeerID] {
     (machines.flatMap(peers(of:)) + [Self.storePeer]).filter { !side.contains($0) }
   }
@@ -68,7 +68,9 @@ extension MachineWorld {
     (process as? SimulatedHost)?.writer?.stoppedUntil = process.stoppedUntil
   }
 
-  /// Cuts `side` off from `others`, or from everybody; one way, only what `side` sends is lost.
+  /// Partitions `side` from `others`, or from all peers if `others` is nil.
+  ///
+  /// With `oneWay`, only the messages that `side` sends are lost.
   func cut(_ side: [PeerID], from others: [PeerID]? = nil, oneWay: Bool = false, _ text: String, for time: UInt64) {
     let cut = simulation.network.cut(side, from: others, oneWay: oneWay)
     fault(text + (oneWay ? " (one way)" : ""), for: time) { self.simulation.network.mend(cut) }
@@ -83,7 +85,7 @@ extension MachineWorld {
       "the host of \(machine.name) is cut off from the nodes", for: time)
   }
 
-  /// Makes the store slow, takes it away, or has it forget.
+  /// Makes the store slow or unavailable, or reverts it to an earlier state.
   func troubleStore(for time: UInt64) {
     switch chance.below(storeForgets ? 4 : 2) {
     case 0:
@@ -103,7 +105,7 @@ extension MachineWorld {
     simulation.metadata.forget(epoch.value - min(epoch.value, state.epoch.value))
   }
 
-  /// Begins any fault, half of the time on the appointed machine.
+  /// Injects a random fault, at least half of the time on the machine that has the writer assignment.
   func strike() {
     let any = machines[chance.index(machines.count)]
     let machine = chance.chance(1, in: 2) ? machines.first { $0.name == stored?.host } ?? any : any

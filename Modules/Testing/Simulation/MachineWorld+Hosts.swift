@@ -21,7 +21,7 @@ extension MachineWorld {
     writer.speaksFirstVersion = host.speaksFirstVersion
     simulation.network.homes[writer.peer] = host.peer
   }
-  /// Makes a reader part of the process of any host.
+  /// Places a reader in the process of a random host.
   func adopt(_ reader: SimulatedReader) {
     let host = hosts[chance.index(hosts.count)]
     host.readers = host.readers.filter { !$0.isDead } + [reader]
@@ -49,7 +49,7 @@ extension MachineWorld {
     }
   }
 
-  /// Does what the host's roll asks for, and tells everybody its state where that has changed or is due.
+  /// Steps the host's role controller, and broadcasts its state if it has changed or a heartbeat is due.
   func step(_ host: SimulatedHost, isDue: Bool = false) {
     lookAtWriter(of: host)
     var state = host.state
@@ -66,7 +66,7 @@ extension MachineWorld {
     case .demote(let isGraceful):
       host.drainedAt = isGraceful ? now.advanced(byMilliseconds: chance.within(10...600)) : nil
       lookAtWriter(of: host)
-    // An opening cannot be called off, and runs to its end first.
+    // A recovery cannot be cancelled, so it runs to completion first.
     case .open, .cancel, nil: break
     }
     state.duty = host.role.duty
@@ -100,7 +100,7 @@ extension MachineWorld {
     }
   }
 
-  /// Finishes the action of a host when its opening or its drain has ended, and notices a writer that was fenced.
+  /// Completes the host's action when its recovery or drain has ended, and detects a fenced writer.
   private func lookAtWriter(of host: SimulatedHost) {
     if host.role.state == .demoting {
       if let writer = host.writer, let end = host.drainedAt, !writer.isDead {
@@ -112,7 +112,7 @@ extension MachineWorld {
     }
     guard let writer = host.writer else { return }
     if writer.isOpen, !host.hasOpened {
-      // A host that has lost its assignment during the opening closes the volume without a commit.
+      // A host that has lost its assignment during recovery closes the volume without a commit.
       if stored?.host == host.state.name { openings.append((writer.epoch, now)) }
       host.hasOpened = true
       host.role.finish(now: now)
@@ -137,7 +137,7 @@ extension MachineWorld {
     }
   }
 
-  /// Reads the store's epoch for an opener, and then has it swapped; the opening fails where the store does.
+  /// Obtains a volume epoch by a read and a compare-and-swap, and stops the writer if either request fails.
   func askForEpoch(_ writer: SimulatedWriter) {
     guard let host = hosts.first(where: { $0.writer === writer }) else { return }
     askStore(from: host, { self.simulation.metadata.epoch }) { [self] read in
@@ -150,7 +150,7 @@ extension MachineWorld {
     }
   }
 
-  /// Has a host that writes appoint another one in good order.
+  /// Starts a planned failover, in which the writer's host assigns the writer to another host.
   func handOver(from host: SimulatedHost, to heir: SimulatedMachine) {
     after(0, in: host) { [self] in
       guard let current = host.roll.appointment, host.state.duty == .writes else { return }

@@ -1,36 +1,40 @@
 import BorealisCore
 import BorealisLeadership
 
-/// The machines of a run, with their hosts, their controls and the store that these share.
+/// Simulates the machines of a cluster, with their hosts, their failover controllers and the shared cluster store.
 ///
-/// Nodes, writers, readers, clients and the checkers of the volume are the simulation's. Times are in milliseconds.
+/// `Simulation` provides the nodes, writers, readers, clients and volume checkers. Durations are in milliseconds.
 final class MachineWorld {
   /// The store's address; it runs on none of the machines.
   static let storePeer = PeerID.instance(3_000_000)
-  /// After so long a request to the store counts as failed.
+  /// The timeout of a request to the store.
   private static let storeTimeout: UInt64 = 2000
 
   unowned let simulation: Simulation
   let bug: LeadershipBug?
   var chance: DeterministicGenerator
   var machines: [SimulatedMachine] = []
-  /// Whether the store may forget; where it does not, some hosts speak wire version 1, which relies on it.
+  /// Whether the store may lose state.
+  ///
+  /// Only if it cannot do some hosts use wire version 1, which requires a reliable store.
   let storeForgets: Bool
-  /// The store's appointment; its epoch, and whether it is away, are those of `Simulation.metadata`.
+  /// The writer assignment in the store.
+  ///
+  /// `Simulation.metadata` holds the store's volume epoch and availability.
   var stored: WriterAssignment?
-  /// What the store had before each swap.
+  /// The state of the store before each compare-and-swap.
   var backups: [(appointment: WriterAssignment?, epoch: VolumeEpoch)] = []
   var isStoreSlow = false
 
-  /// The trouble that goes on, and how many are to follow it.
+  /// The current fault scenario.
   var episode = Episode(kind: .start, began: .zero)
   var episodesLeft = 5
   /// Faults that have begun and not ended.
   var openFaults = 0
-  /// Whether the cluster has come to rest after the last episode.
+  /// Whether the cluster has stabilized after the last episode.
   var isOver = false
 
-  /// New appointments that the store has taken.
+  /// The number of new writer assignments that the store has accepted.
   var moves = 0
   /// Nanoseconds from each silent loss of the writer's machine until another host wrote.
   var failovers: [UInt64] = []
@@ -49,7 +53,7 @@ final class MachineWorld {
   var now: Instant { simulation.now }
   var hosts: [SimulatedHost] { machines.compactMap(\.host) }
 
-  /// Spreads the nodes of each zone over its machines, and starts hosts and controls.
+  /// Distributes the nodes of each zone over its machines, and starts the hosts and failover controllers.
   func begin() {
     let count = [3, 3, 4, 5][chance.index(4)]
     machines = (1...count).map { SimulatedMachine(number: UInt32($0), tier: chance.index(2)) }
@@ -62,19 +66,19 @@ final class MachineWorld {
     watch()
   }
 
-  /// Starts the host and the control of a machine, each in its own time.
+  /// Starts the host and the failover controller of a machine after independent random delays.
   func startProcesses(on machine: SimulatedMachine) {
     after(chance.within(1...300)) { self.startHost(on: machine) }
     after(chance.within(1...300)) { self.startControl(on: machine) }
   }
 
-  /// Tells the story, and the digest.
+  /// Records an event in the trace and in the digest.
   func note(_ text: String) {
     simulation.story.note(now, text)
     simulation.digest.event(now.nanoseconds, 170, text.utf8.reduce(0) { $0 &* 31 &+ UInt64($1) })
   }
 
-  /// Runs `step` later; in a process only if that still lives, and not while it is paused.
+  /// Schedules `step`, which is dropped if `process` has ended and deferred while it is paused.
   func after(_ milliseconds: UInt64, in process: SimulatedProcess? = nil, _ step: @escaping () -> Void) {
     at(now.advanced(byMilliseconds: milliseconds), in: process, step)
   }
@@ -87,14 +91,14 @@ final class MachineWorld {
     simulation.queue.push(event, at: time)
   }
 
-  /// Sends a word over the simulation's network, which may lose, delay or repeat it; `arrive` takes it in.
+  /// Sends a message that the network may lose, delay or duplicate, and calls `arrive` for each delivery.
   func send(from sender: SimulatedProcess, to receiver: SimulatedProcess, _ arrive: @escaping () -> Void) {
     let fate = simulation.network.fate(from: sender.peer, to: receiver.peer, &chance)
     if let delay = fate.delays.0, !fate.isCorrupt { at(now.advanced(byNanoseconds: delay), in: receiver, arrive) }
     if let delay = fate.delays.1 { at(now.advanced(byNanoseconds: delay), in: receiver, arrive) }
   }
 
-  /// Whether a question gets from one to the other, and its answer back.
+  /// Returns whether two peers can reach each other in both directions.
   func connects(_ a: PeerID, _ b: PeerID) -> Bool {
     !simulation.network.isCut(a, b) && !simulation.network.isCut(b, a)
   }
@@ -105,7 +109,9 @@ final class MachineWorld {
 
   // MARK: the store
 
-  /// Has the store do `request`; `answer` gets nil where that fails, which does not say that it had no effect.
+  /// Runs `request` on the store, and passes its result to `answer`, or nil on failure.
+  ///
+  /// A failed request may still have taken effect.
   func askStore<Answer>(
     from process: SimulatedProcess, _ request: @escaping () -> Answer, answer: @escaping (Answer?) -> Void
   ) {
@@ -123,7 +129,7 @@ final class MachineWorld {
     }
   }
 
-  /// The store's compare-and-swap; false where it has something else than `expected`.
+  /// Replaces the stored assignment if it equals `expected`, and returns whether it did.
   func swap(_ expected: WriterAssignment?, for appointment: WriterAssignment, isNew: Bool, why: String) -> Bool {
     guard stored == expected else { return false }
     backups.append((stored, simulation.metadata.epoch))
@@ -133,7 +139,7 @@ final class MachineWorld {
     return true
   }
 
-  // MARK: controls
+  // MARK: Failover controllers
 
   func startControl(on machine: SimulatedMachine) {
     guard machine.control == nil, !machine.isLost else { return }

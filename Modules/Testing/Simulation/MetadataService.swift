@@ -1,17 +1,19 @@
 import BorealisCore
 
-/// The metadata service: hands out volume epochs by compare-and-swap, may be away, and may answer from an older state.
+/// A simulated metadata store that issues volume epochs by compare-and-swap.
+///
+/// It can be unavailable, and can revert to an older state.
 struct MetadataService {
   private(set) var epoch = VolumeEpoch.zero
   /// The highest epoch that was ever given out.
   private(set) var highest = VolumeEpoch.zero
-  /// Whether it answers.
   var isAvailable = true
-  /// Whether the volume has been created (some opening of it was completed).
+  /// Whether any writer has finished opening the volume.
   var isCreated = false
 
-  /// Step 1 of recovery: `from` becomes the next epoch, not below `atLeast`; nil when somebody else was first, or when
-  /// it is away.
+  /// Advances the epoch past `from` and to at least `atLeast`, as the first step of a recovery.
+  ///
+  /// Returns nil if the store is unavailable or its epoch is no longer `from`.
   mutating func advance(from: VolumeEpoch, atLeast: VolumeEpoch) -> VolumeEpoch? {
     guard isAvailable, epoch == from else { return nil }
     epoch = max(from.next, atLeast)
@@ -19,6 +21,6 @@ struct MetadataService {
     return epoch
   }
 
-  /// Its state becomes that of `count` epochs ago.
+  /// Reverts the epoch by `count`.
   mutating func forget(_ count: UInt32) { epoch = VolumeEpoch(epoch.value - min(epoch.value, count)) }
 }

@@ -3,10 +3,10 @@ import BorealisGlobal
 import BorealisVolume
 import BorealisWire
 
-/// One run of a secondary on real storage nodes, whose process ends again and again while it mirrors a primary's log.
+/// Simulates a secondary Region on real storage nodes that crashes repeatedly while it mirrors a primary's log.
 ///
-/// `RegionWorld` holds the Regions' machines against a model of a volume. This holds the volume against what that
-/// model assumes: that an opening may void nothing where the same records are sent again.
+/// `RegionWorld` tests the Regions' state machines on a model of a volume. This type tests that model's assumption on
+/// the real volume: a recovery need not void any LSNs if the same records are sent again.
 final class MirrorWorld {
   /// A record without its epoch.
   private struct Sent: Equatable {
@@ -17,7 +17,7 @@ final class MirrorWorld {
   private static let pageSize = 512
 
   private(set) var violation: String?
-  /// Ends of the secondary's process, and records that a later opening has sent once more.
+  /// The number of crashes of the secondary, and of records that were sent again after a recovery.
   private(set) var (crashes, repeats) = (0, 0)
   private var chance: DeterministicGenerator
   private var limits = ReplicationLimits()
@@ -27,7 +27,7 @@ final class MirrorWorld {
   private var secondary: RegionMachine<SteppedRegionVolume>?
   private var toPrimary: [RegionMessage] = []
   private var sent: [LSN: (epoch: VolumeEpoch, sent: Sent)] = [:]
-  /// The position that the secondary has told of last.
+  /// The last position that the secondary reported.
   private var reached: UInt64 = 0
 
   init(seed: UInt64, bug: GlobalBug?) {
@@ -50,7 +50,7 @@ final class MirrorWorld {
           primary = nil
           source.recover()
         }
-        // Comparisons are `RegionWorld`'s matter, and most of them are left to end.
+        // `RegionWorld` tests page comparisons, so they are rarely interrupted here.
         if volume.lifetime == nil, chance.chance(1, in: secondary != nil && volume.isMirroring ? 2 : 20) {
           (volume.lifetime, volume.unreached) = (chance.below(4 << chance.below(5)), chance.next() | chance.next())
         }
@@ -62,7 +62,7 @@ final class MirrorWorld {
         return fail("no progress: the logs end at different LSNs")
       }
       try checkPages()
-      // What it has mirrored outlasts an opening that voids all.
+      // The mirrored data must survive an ordinary recovery, which voids everything above the VDL.
       try secondary?.promote()
       try volume.open()
       if try volume.pages(SimulatedRegionVolume.sharedPages) != source.head.pages {
@@ -85,7 +85,7 @@ final class MirrorWorld {
     do throws(VolumeError) { try follow(out.map(\.message)) } catch {
       guard volume.lifetime == 0 else { throw error }
       (secondary, crashes) = (nil, crashes + 1)
-      // Some openings are given up halfway, and leave their lists on a few nodes.
+      // Some recoveries are interrupted, and leave their truncation lists on a few nodes.
       volume.lifetime = chance.chance(1, in: 3) ? chance.below(80) : nil
     }
     for _ in 0..<5 { volume.fleet.step() }
@@ -115,7 +115,7 @@ final class MirrorWorld {
     guard try volume.pages(SimulatedRegionVolume.sharedPages) != source.point(at: LSN(lsn))?.pages else { return }
     fail("not a prefix: the secondary's pages differ from the primary's at LSN \(lsn)")
   }
-  /// I3: one LSN names one record, whichever opening sends it; while the volume mirrors, that is the primary's.
+  /// Checks that an LSN identifies the same record in every epoch (I3), and that mirrored records are the primary's.
   private func check(_ header: RecordHeader, _ payload: UnsafeRawBufferPointer) {
     let change = SimulatedRegionVolume.Change(page: header.page, kind: header.kind, payload: Array(payload))
     let time = header.isConsistencyPoint ? header.timestamp : nil

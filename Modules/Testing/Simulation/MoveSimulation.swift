@@ -23,7 +23,7 @@ package final class MoveSimulation {
   private let world: FleetWorld
   private var chance: DeterministicGenerator
   private var counts = SimulationReport.Counts()
-  /// The commits that wait, and the time since which the application has been without an acknowledgement.
+  /// The commits that have not been acknowledged yet.
   private var waiting: [(lsn: LSN, page: Int, value: UInt8)] = []
   private var lastProgress = Instant.zero
   /// For each page, the values that its first byte may have: the last acknowledged one, and any later ones.
@@ -141,7 +141,7 @@ package final class MoveSimulation {
       let complete = world.writer?.machine.completeLSN(of: group.group) ?? .zero
       durable[number] = max(durable[number], complete <= vdl ? complete : .zero)
       guard group.hydrationTarget == .max else { continue }
-      // A stopped node keeps what it had, which cannot be asked for.
+      // A stopped node cannot be queried, so it is assumed to hold the records.
       let holders = MemberSet.first(group.members.count).filter(group.members) { member in
         world.nodes[Int(member.node.value)].map { $0.machine.status(of: group.group)?.scl ?? .zero >= durable[number] }
           ?? true

@@ -1,51 +1,46 @@
 import BorealisCore
 import BorealisWire
 
-/// What the simulator knows of one node's segment of one group, from outside.
+/// The observed history of one node's segment of one group.
 struct SegmentTruth {
-  /// Whether the node held the segment at the last look.
+  /// Whether the node held the segment at the last check.
   var exists = false
-  /// Highest SCL that was ever durable here: what is counted when a crashed node is asked about.
+  /// The highest SCL that was ever durable in this segment, which still counts while the node is down.
   var highest = LSN.zero
-  /// The same over all segments of the group that the node ever held: survives that it drops one.
+  /// The highest durable SCL of any segment of this group on the node, including dropped ones.
   var highestEver = LSN.zero
-  /// SCL at the last look, and the epoch of the truncation list it was valid for.
+  /// The SCL at the last check, which is valid for the truncation list of `truncationEpoch`.
   var scl = LSN.zero
   var truncationEpoch = VolumeEpoch.zero
-  /// Highest SCL that the node told anybody, within `toldEpoch`.
+  /// The highest SCL that the node has reported under the truncation list of `toldEpoch`.
   var told = LSN.zero
   var toldEpoch = VolumeEpoch.zero
-  /// Highest epoch of a truncation list that the node said it holds durably.
+  /// The highest epoch of a truncation list that the node has reported as durable.
   var truncationTold = VolumeEpoch.zero
 }
 
-/// What the simulator knows of one node from outside: survives the node's crashes.
+/// The observed history of one node, which is kept across its crashes.
 struct NodeTruth {
   var segments: [SegmentTruth] = []
-  /// Highest volume epoch in any answer of the node that must not be sent before the epoch is durable.
+  /// The highest volume epoch in a response that the node may send only after the epoch is durable.
   var epochTold = VolumeEpoch.zero
-  /// Whether bits of its files were flipped: its SCL may go back.
+  /// Whether bits in the node's files were flipped, so that its SCL may decrease.
   var hasRot = false
-  /// Whether its disk is gone for ever.
+  /// Whether the node's disk is permanently lost.
   var isLost = false
 
-  /// The truth about `group`.
   subscript(group: ProtectionGroupID) -> SegmentTruth {
     Int(group.value) < segments.count ? segments[Int(group.value)] : SegmentTruth()
   }
 }
 
-/// The truth about all nodes; a node's number is its place, counted from 1.
+/// The observed history of all nodes, whose IDs are consecutive and start at 1.
 final class FleetTruth {
   private var nodes: [NodeTruth] = []
 
-  /// Adds the next node.
   func add() { nodes.append(NodeTruth()) }
-  /// The truth about a node.
   subscript(id: NodeID) -> NodeTruth { nodes[Int(id.value) - 1] }
-  /// Changes the truth about a node.
   func update(_ id: NodeID, _ body: (inout NodeTruth) -> Void) { body(&nodes[Int(id.value) - 1]) }
-  /// Changes the truth about a segment.
   func update(_ id: NodeID, _ group: ProtectionGroupID, _ body: (inout SegmentTruth) -> Void) {
     let i = Int(id.value) - 1
     while nodes[i].segments.count <= Int(group.value) { nodes[i].segments.append(SegmentTruth()) }

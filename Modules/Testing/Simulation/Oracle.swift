@@ -1,6 +1,6 @@
 import BorealisCore
 
-/// What the volume must contain, by the dumbest means: a list of all mini-transactions, replayed from the beginning.
+/// Computes the expected contents of the volume by replaying all mini-transactions from the beginning.
 package final class Oracle {
   /// One write of a mini-transaction; a discard has no bytes and `isDiscard`.
   package struct Write: Sendable {
@@ -15,13 +15,13 @@ package final class Oracle {
       self.isDiscard = isDiscard
     }
   }
-  /// A mini-transaction that a writer took, at the LSN of its consistency point.
+  /// A mini-transaction that a writer accepted, at the LSN of its consistency point.
   package struct Transaction: Sendable {
     package var lsn: LSN
     var first: LSN
     var epoch: VolumeEpoch
     var writes: [Write]
-    /// Whether a recovery took it away for ever.
+    /// Whether a recovery voided the mini-transaction.
     var isRemoved: Bool
     /// Whether some client was told that it is durable.
     var isAcknowledged: Bool
@@ -30,9 +30,8 @@ package final class Oracle {
     var transaction: Int
     var write: Int
   }
-  /// Pages of one object.
   let pagesPerObject: Int
-  /// Objects, numbered from 1.
+  /// The number of objects, whose IDs start at 1.
   let objects: Int
   let pageSize: Int
   /// Pages that no client uses, in ascending order; their numbers follow those of the others.
@@ -40,7 +39,9 @@ package final class Oracle {
   /// All mini-transactions in the order in which they were committed.
   private(set) var transactions: [Transaction] = []
   private var references: [[Reference]]
-  /// The latest completed opening: mini-transactions of older epochs above its VDL are void, also those yet to come.
+  /// The completed recoveries.
+  ///
+  /// Each one voids the mini-transactions of older epochs above its VDL, including those that are issued later.
   private var openings: [(epoch: VolumeEpoch, vdl: LSN)] = []
   private var scratch: [UInt8]
 
@@ -57,9 +58,7 @@ package final class Oracle {
   var pageCount: Int { objects * pagesPerObject }
   /// The numbers of all pages, reserved ones too.
   var indices: Range<Int> { references.indices }
-  /// The address of page number `index`.
-  ///
-  /// Pages of an object are spread out so that several extents are touched.
+  /// Returns the address of page number `index`.
   func page(_ index: Int) -> PageID {
     guard index < pageCount else { return reserved[index - pageCount] }
     return PageID(object: ObjectID(UInt64(1 + index / pagesPerObject)), index: UInt64(index % pagesPerObject))
@@ -72,7 +71,7 @@ package final class Oracle {
     return Int(page.object.value - 1) * pagesPerObject + Int(page.index)
   }
 
-  /// A writer took a mini-transaction; returns its number.
+  /// Records a mini-transaction that a writer accepted, and returns its number.
   package func commit(first: LSN, lsn: LSN, epoch: VolumeEpoch, writes: [Write]) -> Int {
     var removed = false
     for opening in openings where opening.epoch > epoch && lsn > opening.vdl { removed = true }
@@ -83,25 +82,24 @@ package final class Oracle {
     for i in writes.indices { refer(to: number, write: i) }
     return number
   }
-  /// Adds a write to mini-transaction `number`: one that could not be known when the writer took it.
+  /// Adds a write that was not yet known when the writer accepted mini-transaction `number`.
   package func add(_ write: Write, to number: Int) {
     transactions[number].writes.append(write)
     refer(to: number, write: transactions[number].writes.count - 1)
   }
   private func refer(to number: Int, write: Int) {
     let page = transactions[number].writes[write].page
-    // Nearly always the newest; a writer that does not know yet that it is fenced issues lower LSNs.
+    // The write usually belongs at the end, but a writer that has not detected its fencing issues lower LSNs.
     var at = references[page].count
     while at > 0, transactions[references[page][at - 1].transaction].lsn > transactions[number].lsn { at -= 1 }
     references[page].insert(Reference(transaction: number, write: write), at: at)
   }
 
-  /// A client was told that mini-transaction `number` is durable.
   func acknowledge(_ number: Int) { transactions[number].isAcknowledged = true }
 
-  /// A recovery was completed: what older writers put above `vdl` is void.
+  /// Records a completed recovery, which voids the mini-transactions of older writers above `vdl`.
   ///
-  /// Returns the acknowledged ones among them.
+  /// Returns those among them that had been acknowledged.
   package func open(epoch: VolumeEpoch, vdl: LSN, acknowledged: (Transaction) -> Bool) -> [Transaction] {
     openings.append((epoch, vdl))
     var lost: [Transaction] = []
@@ -123,7 +121,7 @@ package final class Oracle {
     replay(index) { $0.lsn <= point && !$0.isRemoved }
     return scratch
   }
-  /// From where a page is looked at.
+  /// The state of the volume in which a page is read.
   enum View {
     case at(LSN)
     /// The head of the writer of `epoch`, which opened the volume at `base`.
@@ -174,7 +172,7 @@ package final class Oracle {
     }
     return false
   }
-  /// For people: at which points the page has had these bytes.
+  /// Describes a mismatch, including the LSNs at which the page did contain `bytes`.
   func explain(_ index: Int, _ bytes: UnsafeRawBufferPointer, expected point: LSN) -> String {
     var points: [LSN] = [.zero]
     var last = LSN.zero

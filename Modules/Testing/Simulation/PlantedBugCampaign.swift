@@ -3,9 +3,8 @@ import BorealisReplicationPolicy
 
 /// Tests the checkers: enables one planted bug at a time and runs seeds until a checker detects it.
 public enum PlantedBugCampaign {
-  /// What came of one bug.
+  /// The result of the search for one bug.
   package struct Finding: Sendable {
-    /// The bug.
     package var bug: PlantedBug
     /// The seeds that were needed; nil when it was not found.
     package var seeds: Int?
@@ -13,9 +12,8 @@ public enum PlantedBugCampaign {
     package var report: SimulationReport?
     /// The invariants that should find it.
     package var expected: [Invariant]
-    /// The first violation.
     package var violation: Violation? { report?.violations.first }
-    /// Whether it was found by one of those that should.
+    /// Whether one of the expected invariants detected the bug.
     package var isAsExpected: Bool {
       guard let violation else { return false }
       return expected.contains(violation.invariant)
@@ -27,21 +25,21 @@ public enum PlantedBugCampaign {
     switch bug {
     case .ackBeforeFlush: [.i2, .i1]
     case .countReceiptNotSCL: [.i1, .i2]
-    // The forgotten promise is made again by the writer's own next message, and PGMRPL rises as if readers were fenced.
+    // The writer's next message restores the lost epoch, and PGMRPL rises as if the readers were fenced.
     case .forgetEpochOnRestart: [.i2, .i6, .i10]
     case .forgetTruncationOnRestart: [.i2, .i4]
     case .gossipResurrectsVoid: [.i4, .i9, .i2]
-    // A writer that was fenced is let in again with its reads too, at read points that the new one has let go.
+    // The fenced writer's reads are accepted too, at read points that the new writer has released.
     case .acceptStaleEpoch: [.i6, .i10]
-    // Where the catalog's pages are hit (the oracle knows none of them) a reader takes pages for absent.
+    // If catalog pages, which the oracle does not track, are affected, a reader treats existing pages as absent.
     case .collectIgnoringReadPoint: [.i10, .i9, .i8]
     case .serveIncompleteRead: [.i9]
     case .coalesceAboveMinReadPoint: [.i9, .i10, .machine]
-    // Who counts what it has not got cannot serve it.
+    // A node cannot serve records that it counts but does not have.
     case .tornTailAccepted: [.i3, .i2, .i9, .machine, .liveness]
     case .trustUnsyncedOnRestart: [.i1, .i2, .liveness]
     case .keepNoVersionsAhead: [.i19]
-    // Every slot and record says what it is, so stale bytes are never served: good data is taken for damaged.
+    // Slots and records identify themselves, so stale bytes are never served. Intact data is reported as damaged.
     case .useStaleBytes: [.machine]
     case .freeKeptChunk, .forgetKeptChunks, .installUnsyncedPack, .freeOpenPack: [.machine]
     case .tailDropsUnheldRecords: [.i1]
@@ -59,25 +57,25 @@ public enum PlantedBugCampaign {
     case .readerAppliesAboveVDL: [.i8]
     case .partialMiniTransactionVisible: [.i8]
     case .dropPendingMissRecords: [.i8]
-    // What a held read point shows is checked as what it is: a version of the volume at that LSN.
+    // A read at an open read point is checked as a version of the volume at that LSN.
     case .forgetFormerCatalog: [.i9, .i8]
-    // What was sampled may have gone by the time that it is repaired: then the survivors cannot reach it.
+    // The sampled records may be lost before the repair, so that the surviving members cannot reach them.
     case .sampleBeforeFencing: [.i1, .i6, .liveness]
     case .skipRepairBeforeOpening: [.i1]
     case .reuseLSNAfterRecovery: [.i16, .i3]
-    // A tail that was named too low is one that reads ask for, too.
+    // Reads also use the tail that was determined too low.
     case .recoverWithTwoAnswers: [.i6, .i1, .i9]
     // A VDL that rests on a member without the records is announced without a write quorum; the writer's own check of
     // PGCL sees it too.
     case .countUnhydratedMember: [.i7, .i1, .machine]
-    // Segments refuse reads of an epoch whose list they lack, so mostly nothing wrong is shown: nothing goes on.
+    // Segments reject reads of an epoch whose truncation list they lack, so the usual symptom is a stall.
     case .skipTruncation: [.i4, .i9, .i3, .i2, .liveness]
     // Two writers of one epoch give the same LSNs out.
     case .epochWithoutOpening: [.i17, .i16, .i3]
     case .commitsWaitForNewMembers: [.liveness]
     case .handOverUncopiedCommits: [.i7, .i1]
     case .archiveAboveVDL, .archiveLosesRecord, .cutTakenForCommit, .archiveVoidRecord: [.i23]
-    // Whatever reads the wrong pages first shows them.
+    // The first operation that reads the wrong pages detects the bug.
     case .baseGoodFromItsBegin: [.i13, .i12, .i14]
     case .timeRoundsUp: [.i13]
     case .collectLogOfBase, .collectWithoutSecondLook, .holdAfterPlan, .collectLogOfSnapshot: [.i20]
@@ -87,7 +85,7 @@ public enum PlantedBugCampaign {
     }
   }
 
-  /// Options for hunting a bug: what the seed draws, with the trouble that the bug needs, and the default policy.
+  /// Returns the seed's options, adjusted to the faults, workload and policy that expose the bug.
   package static func options(_ bug: PlantedBug, seed: UInt64) -> SimulationOptions {
     var options = SimulationOptions(seed: seed)
     options.plantedBug = bug
@@ -117,7 +115,7 @@ public enum PlantedBugCampaign {
       options.faults.formUnion([.writerCrash, .twoWriters, .nodeCrash, .partition, .loss, .delay])
     case .keepCacheAboveVDL, .keepCacheOfOlderWriter: options.faults.formUnion([.writerCrash, .twoWriters])
     case .recoverWithTwoAnswers:
-      // The two that answer first must both be behind: disks and messages of very different speed.
+      // The first two nodes to respond must both be behind, which requires widely varying latencies.
       options.policy = AuroraPolicy()
       options.nodesPerZone = 2
       options.faults = [.writerCrash, .twoWriters, .slowDisk, .loss, .delay, .partition]
@@ -138,7 +136,7 @@ public enum PlantedBugCampaign {
       .discardFallsThrough, .hydrateOverNewer, .hydratedForOldReadPoint, .rewindKeepsMaps, .ghostShows:
       options.isBackedUp = true
     case .archiveVoidRecord:
-      // A node that was away at a recovery has to be asked for records before it has heard of that.
+      // A node that missed a recovery must be asked for records before it receives the truncation list.
       options.isBackedUp = true
       options.policy = AuroraPolicy()
       options.faults.formUnion([.writerCrash, .twoWriters, .partition, .loss, .delay])
@@ -147,7 +145,7 @@ public enum PlantedBugCampaign {
     return options
   }
 
-  /// Hunts one bug over the seeds from `first` on, at most `seedsMax` of them.
+  /// Runs at most `seedsMax` seeds, starting at `first`, until one detects the bug.
   package static func hunt(_ bug: PlantedBug, from first: UInt64 = 1, seedsMax: Int) -> Finding {
     var finding = Finding(bug: bug, expected: expected(bug))
     for i in 0..<seedsMax {
@@ -162,7 +160,7 @@ public enum PlantedBugCampaign {
     return finding
   }
 
-  /// Hunts every bug and writes the table for `Documentation/Internals/PlantedBugs.md`.
+  /// Searches for every bug and returns the text of `Documentation/Internals/PlantedBugs.md`.
   ///
   /// - Parameter onFinding: receives one line for each bug as soon as its result is known.
   public static func table(seedsMax: Int, onFinding: (String) -> Void = { _ in }) -> (text: String, found: Int) {

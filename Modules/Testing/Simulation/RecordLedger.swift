@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisWire
 
-/// Every record that any writer ever sent, by LSN: the truth that nodes and readers are compared with.
+/// Tracks every record that any writer has sent, as the reference for checking nodes and readers.
 final class RecordLedger {
   /// What is remembered of a record.
   struct Entry {
@@ -22,12 +22,12 @@ final class RecordLedger {
   private var chains: [[LSN]] = []
   /// Void ranges as decided by completed recoveries.
   private(set) var void = TruncationList()
-  /// The group of each page that was ever written, by the newest record: a void one may have named another.
+  /// The group of each written page according to its newest record, since a void record may name another group.
   private var groups: [(page: PageID, group: ProtectionGroupID, lsn: LSN)] = []
   /// Highest LSN that was seen.
   private(set) var highest = LSN.zero
 
-  /// What is known of `lsn`; nil when nobody ever sent it.
+  /// Returns the entry for `lsn`, or nil if no writer has sent it.
   func entry(_ lsn: LSN) -> Entry? {
     guard lsn.value < UInt64(entries.count) else { return nil }
     let entry = entries[Int(lsn.value)]
@@ -38,7 +38,7 @@ final class RecordLedger {
   /// Whether a completed recovery voided `lsn`.
   func isVoid(_ lsn: LSN) -> Bool { void.isVoid(lsn) }
 
-  /// Takes note of a record; returns what was known of its LSN before.
+  /// Adds a record, or returns the existing entry if its LSN is already known.
   func insert(_ header: RecordHeader, checksum: UInt32) -> Entry? {
     let index = Int(header.lsn.value)
     if index >= entries.count {
@@ -65,12 +65,12 @@ final class RecordLedger {
     return nil
   }
 
-  /// A recovery at `epoch` was completed with this complete list of void ranges.
+  /// Adopts the truncation list of a completed recovery if it is newer.
   func decide(_ list: TruncationList) {
     if list.epoch > void.epoch { void = list }
   }
 
-  /// Last kept record of `group` at or below `point`.
+  /// Returns the last record of `group` at or below `point` that is not void.
   func tail(_ group: ProtectionGroupID, at point: LSN) -> LSN {
     let g = Int(group.value)
     guard g < chains.count else { return .zero }

@@ -2,17 +2,17 @@ import BorealisCore
 import BorealisGlobal
 import BorealisLeadership
 
-/// Runs of a global database in two or three Regions, and what came of them.
+/// Runs simulations of a global database with two or three Regions, and accumulates their results.
 package struct RegionCampaign {
-  /// How often things happened.
+  /// Event counters over all runs.
   package struct Counts: Equatable, Sendable {
-    /// Commits that clients were told of, and states of Regions that were compared with their primary's.
+    /// Acknowledged commits, and states of Regions that were compared with their primary's.
     package var (acknowledged, statesCompared) = (0, 0)
-    /// Sessions that went on from the log, that compared pages, and that ended because the log could not be followed.
+    /// Sessions that resumed from the log, that compared pages, and that ended because the log was unavailable.
     package var (resumptions, comparisons, logsLost) = (0, 0, 0)
-    /// Spools that were applied, and extents that secondaries gave back.
+    /// Spools that were applied, and extents that secondaries released.
     package var (spools, releases) = (0, 0)
-    /// Turns in which a primary waited for a full window, and in which a commit waited at the gate.
+    /// Steps in which a primary's send window was full, and in which the RPO delayed a commit.
     package var (fullWindows, gateWaits) = (0, 0)
     /// Calls of a volume that failed.
     package var failedCalls = 0
@@ -23,11 +23,11 @@ package struct RegionCampaign {
     package var boundedLosses = 0
     /// First copies and rejoins whose pages were counted.
     package var (copies, rejoins) = (0, 0)
-    /// Records of secondaries that were compared with the primary's, and episodes of restarts after which all were.
+    /// Records of secondaries that were compared with the primary's, and restart episodes whose whole log was compared.
     package var (recordsCompared, restarts) = (0, 0)
-    /// Mini-transactions that were issued once more, and openings that found a gap open.
+    /// Mini-transactions that were issued again, and recoveries that ended inside an LSN gap.
     package var (repeats, openingsInGaps) = (0, 0)
-    /// Ends of a secondary on real storage nodes, and records that these were sent by two openings.
+    /// Crashes of a secondary on real storage nodes, and records that those nodes received in two epochs.
     package var (crashesOnNodes, repeatsOnNodes) = (0, 0)
 
     mutating func add(_ volume: SimulatedRegionVolume.Counts) {
@@ -36,16 +36,16 @@ package struct RegionCampaign {
       openingsInGaps += volume.openingsInGaps
     }
   }
-  /// What came of one run.
+  /// The result of one run.
   package struct Report: Sendable {
-    /// Equal for equal runs, in any process on any machine.
+    /// A hash of the run's events, which is the same in every process and on every machine.
     package let digest: UInt64
-    /// The promise that was broken and how; nil where all hold.
+    /// A description of the violated invariant, or nil if the run passed.
     package let violation: String?
-    /// Everything a person needs to look into a failure.
+    /// The seed, settings and trace needed to investigate a failure.
     package let explanation: String
   }
-  /// Runs made, and those of them that failed.
+  /// The number of runs, including failed ones.
   package private(set) var runs: UInt64 = 0
   package private(set) var failed = 0
   package private(set) var counts = Counts()
@@ -58,7 +58,7 @@ package struct RegionCampaign {
   /// Makes a campaign without runs; `bug` and `hostBug` are planted in each.
   package init(bug: GlobalBug? = nil, hostBug: LeadershipBug? = nil) { (self.bug, self.hostBug) = (bug, hostBug) }
 
-  /// Makes one run more.
+  /// Runs one seed and adds its results to the totals.
   package mutating func run(seed: UInt64, isVerbose: Bool = false) -> Report {
     let world = RegionWorld(seed: seed, bug: bug, hostBug: hostBug, isVerbose: isVerbose)
     world.counts = counts
@@ -75,7 +75,7 @@ package struct RegionCampaign {
     return Report(digest: world.digest.value, violation: world.violation, explanation: lines.joined(separator: "\n"))
   }
 
-  /// Makes one run more, of a secondary on real storage nodes; gives the promise that it has broken, and how.
+  /// Runs one seed of a secondary on real storage nodes, and returns the violation, if any.
   package mutating func runOnNodes(seed: UInt64) -> String? {
     let world = MirrorWorld(seed: seed, bug: bug)
     world.run()
@@ -85,7 +85,7 @@ package struct RegionCampaign {
     return world.violation
   }
 
-  /// One line for people.
+  /// A one-line summary.
   package var description: String {
     "\(runs) runs, \(failed) failed; \(counts.switchovers) switchovers, \(counts.failovers) failovers,"
       + " \(counts.hostFailovers) host failovers, \(counts.detachments) Regions detached, \(counts.comparisons) comparisons, \(counts.spools) spools,"

@@ -4,23 +4,23 @@ import BorealisLeadership
 import BorealisVolume
 import BorealisWire
 
-// The checkers. They go by what the volumes hold, and by what clients were told.
+// The checkers, which rely on the contents of the volumes and on the acknowledgements sent to clients.
 extension RegionWorld {
-  /// What has really happened in a term.
+  /// The observed history of one primary's term.
   struct TermTruth {
     let term: Term
-    /// Its writer's volume, which has the pages of each of its positions.
+    /// The primary's volume, which retains the pages at each position.
     let volume: SimulatedRegionVolume
     /// Acknowledged commits in order, with whether a recovery point was in force.
     var acknowledged: [(lsn: UInt64, at: Instant, isBounded: Bool)] = []
     /// The highest LSN that a secondary has ever had.
     var replicated: UInt64 = 0
   }
-  /// What a record takes of a node's log besides its bytes.
+  /// The overhead of a record in a node's log, in bytes.
   private static let recordBytes = 160
 
   func truth(of term: Term) -> Int? { terms.lastIndex { $0.term == term } }
-  /// Has each mini-transaction of a Region's machine judged.
+  /// Installs callbacks that check every mini-transaction that a Region's state machine commits.
   func watch(_ region: SimulatedRegion) {
     region.volume.ignoresOtherReaders = hostBug == .keepOpeningForOtherHosts
     region.volume.onCommit = { [unowned self, unowned region] transaction, isWhole in
@@ -77,9 +77,9 @@ extension RegionWorld {
       "\(finding): page \(SimulatedRegionVolume.sharedPages[wrong]) of \(region.name) differs from its state at \(place)"
     )
   }
-  /// A secondary has the primary's records of shared pages up to its position, under their LSNs, and no others.
+  /// Checks that a secondary has exactly the primary's records of shared pages up to its position, with the same LSNs.
   ///
-  /// It may leave out the discard of a page whose extent has no room there.
+  /// It may omit the discard of a page whose extent it has not allocated.
   func checkLog(of region: SimulatedRegion, against primary: SimulatedRegionVolume, after start: LSN) {
     guard let end = region.volume.stored?.position.map({ LSN($0.lsn) }) else { return }
     var own = region.volume.sharedRecords(after: start, through: .max)[...]
@@ -101,7 +101,7 @@ extension RegionWorld {
     if bytes > limits.transactionBytes { fail("too large: \(region.name) makes a mini-transaction of \(bytes) bytes") }
   }
 
-  /// Judges a Region that becomes the primary.
+  /// Checks a Region that becomes the primary.
   private func checkBeginning(_ region: SimulatedRegion, _ state: RegionState, after before: RegionState?) {
     let term = state.record.term
     note("\(region.name) begins \(name(term))")
@@ -125,7 +125,7 @@ extension RegionWorld {
       checkLoss(in: terms[i], above: position.lsn)
     }
   }
-  /// Notes that a client was told of a commit; the primary may be lost the next moment, so that is judged, too.
+  /// Records an acknowledged commit, and checks that losing the primary now would not violate the RPO.
   func noteAcknowledged(_ lsn: LSN, in term: Term, isBounded: Bool) {
     guard let i = truth(of: term) else { return }
     counts.acknowledged += 1

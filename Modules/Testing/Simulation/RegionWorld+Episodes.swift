@@ -1,10 +1,10 @@
 import BorealisCore
 import BorealisGlobal
 
-// The faults, and the operator who ends them.
+// Fault scenarios, and the operator commands that recover from them.
 extension RegionWorld {
   private static let episodes = 6
-  /// Milliseconds within which the Regions have to come to rest once all faults have ended.
+  /// The time within which the Regions must converge after all faults have ended, in milliseconds.
   private static let patience: UInt64 = 15_000
 
   /// Runs the episodes, each of which begins and ends with Regions that are equal.
@@ -55,7 +55,7 @@ extension RegionWorld {
     note("\(region.name) is partitioned from the other Regions")
     for other in regions { cuts += [(region.name, other.name), (other.name, region.name)] }
   }
-  /// Has a Region come back with an empty volume.
+  /// Restarts a Region with an empty volume.
   private func wipe(_ region: SimulatedRegion, milliseconds: UInt64) {
     note("\(region.name) loses its volume")
     crash(region, milliseconds: milliseconds)
@@ -65,11 +65,9 @@ extension RegionWorld {
     watch(region)
   }
 
-  // MARK: Rest
+  // MARK: Convergence
 
-  /// Ends all faults.
-  ///
-  /// Then commits have to reach every Region under load, and without it all have to be equal.
+  /// Ends all faults, then checks that commits reach every Region under load and that the Regions converge without it.
   private func settle() {
     note("all faults end")
     (trouble, cuts, isLoaded) = ((0, 0, 0), [], true)
@@ -90,7 +88,7 @@ extension RegionWorld {
     rest()
     isLoaded = true
   }
-  /// Whether the latest record names a primary that can never begin or go on.
+  /// Whether the latest record names a primary that can neither start nor continue.
   private var needsFailover: Bool {
     guard primary == nil, let record = latestRecord else { return false }
     guard let position = attached.first(where: { $0.name == record.primary })?.stored?.position else { return true }
@@ -124,7 +122,7 @@ extension RegionWorld {
     expectOnlyDifferences(for: region, from: primary)
     counts.copies += 1
   }
-  /// A secondary ends twice in the middle of its work, and has all of the log under the same LSNs nevertheless.
+  /// Interrupts a secondary twice, and checks that it still has the whole log with the primary's LSNs.
   private func restart(_ region: SimulatedRegion, following primary: SimulatedRegion) {
     let (start, comparisons, breaks) = (primary.volume.vdl, counts.comparisons, primary.volume.counts.breaks)
     for _ in 0..<2 {
@@ -140,7 +138,7 @@ extension RegionWorld {
     counts.restarts += 1
     checkLog(of: region, against: primary.volume, after: start)
   }
-  /// The primary goes on alone while another Region takes over, and comes back.
+  /// Partitions the primary, which keeps writing while another Region takes over, and then reconnects it.
   private func rejoin(_ old: SimulatedRegion, with new: SimulatedRegion) {
     isolate(old)
     order(.failover, new)
@@ -160,7 +158,7 @@ extension RegionWorld {
     guard region.pagesSent > differing else { return }
     fail("sent too much: \(region.name) was sent \(region.pagesSent) pages, and \(differing) differed")
   }
-  /// A switchover under load, in which a call of the successor may fail; it has to go through all the same.
+  /// Checks that a switchover under load completes even if a volume operation of the new primary fails.
   private func switchOver(from old: SimulatedRegion, to new: SimulatedRegion) {
     pass(milliseconds: chance.below(300))
     order(.switchover(to: new.name), old)
@@ -172,7 +170,7 @@ extension RegionWorld {
       fail("no progress: the new primary \(new.name) does not start")
     }
   }
-  /// The primary is cut off, acknowledges what it may, and is lost; the most advanced secondary takes over.
+  /// Partitions the primary while it commits, crashes it, and fails over to the most advanced secondary.
   private func lose(_ primary: SimulatedRegion) {
     pass(milliseconds: chance.below(300))
     isolate(primary)
@@ -182,7 +180,7 @@ extension RegionWorld {
     pass(milliseconds: chance.within(10...1000))
   }
 
-  // MARK: Storms
+  // MARK: Random faults
 
   private func storm() {
     func rate() -> UInt64 { [0, 0, 5, 30, 200][chance.index(5)] }

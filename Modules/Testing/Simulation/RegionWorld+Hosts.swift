@@ -4,10 +4,10 @@ import BorealisLeadership
 import BorealisVolume
 import BorealisWire
 
-// What the process of a Region does with its machine, its engine and its gate.
+// Simulates the process of a Region, which drives its state machine, its engine and its `RecoveryGate`.
 extension RegionWorld {
   private typealias Machine = RegionMachine<SimulatedRegionVolume>
-  /// Commits that an engine has under way.
+  /// The maximum number of unacknowledged commits of an engine.
   private static let waitersMax = 24
 
   func turn(_ region: SimulatedRegion) {
@@ -28,7 +28,7 @@ extension RegionWorld {
         }
         if now.nanoseconds % 100_000_000 == 0 { tellOthers(.record(state.record), from: region) }
       }
-      // As in production, each opening gets a new machine.
+      // As in production, a new state machine is created whenever the volume is reopened.
       region.machine = exchange(&region.volume.hasReopened, with: false) ? nil : machine
     } catch {
       if error.code != .unavailable { fail("error: \(region.name): \(error)") }
@@ -41,7 +41,7 @@ extension RegionWorld {
     for other in regions where other !== region { send(packet, from: region.name, to: other.name) }
   }
 
-  // MARK: Openings
+  // MARK: Opening the volume
 
   private func open(_ region: SimulatedRegion) throws(VolumeError) -> Machine {
     region.isOpen = true
@@ -58,11 +58,11 @@ extension RegionWorld {
         machine.isPrimary ? machine.state?.record.term : nil
       )
     }
-    // That is only a hint, which nothing may depend on.
+    // The notification is only a hint, so it is sometimes omitted.
     if machine.isPrimary, chance.chance(1, in: 2) { tellOthers(.reopened, from: region) }
     return machine
   }
-  /// Ends the engine and the opening; the process goes on, and keeps what has arrived.
+  /// Stops the engine and closes the volume, while the process keeps running and retains its received messages.
   func close(_ region: SimulatedRegion) {
     (region.machine, region.waiters, region.switchover, region.isOpen) = (nil, [], nil, false)
     region.volume.recover()
@@ -104,7 +104,7 @@ extension RegionWorld {
   }
   private func lead(_ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
     if machine.state?.record.identity == identity {
-      // Those that have detached are taken out, and all others are added.
+      // Detached Regions are removed, and all others are added.
       try machine.change { record in
         record.members.removeAll { member in regions.contains { $0.name == member.name && isDetached($0) } }
         for other in regions where !isDetached(other) && !record.members.contains(where: { $0.name == other.name }) {

@@ -4,7 +4,7 @@ import BorealisLeadership
 
 // The hosts of a Region, each with the production `RoleController`, and their faults.
 extension RegionWorld {
-  /// Lets the failover controller hear the hosts that it reaches, and the hosts learn its assignment.
+  /// Delivers the heartbeats of reachable hosts to the failover controller, and its writer assignment to those hosts.
   func assignWriter(in region: SimulatedRegion) {
     guard region.hosts.count > 1, now.nanoseconds % 100_000_000 == 0 else { return }
     let reachable = region.hosts.filter { now >= max($0.downUntil, $0.cutOffUntil) }
@@ -45,13 +45,13 @@ extension RegionWorld {
     } else if !holds {
       return host.role.finish(now: now)
     }
-    // A switchover lasts from the demotion to the next opening by the same host.
+    // A switchover continues from the demotion until the same host reopens the volume.
     let switchover = host.assignment?.host == host.name ? region.switchover : nil
     if region.isOpen { close(region) }
     (region.holder, region.switchover) = (action == .open || action == .promote ? host : nil, switchover)
     host.role.finish(now: now)
   }
-  /// Ends the opening of the host that holds the volume, together with everything in that host's memory.
+  /// Closes the volume on the host that holds it, and discards that host's in-memory state.
   func release(_ region: SimulatedRegion) {
     if region.isOpen { close(region) }
     (region.holder, region.gate, region.inbox, region.later, region.switchover) = (nil, nil, [], nil, nil)
@@ -74,7 +74,7 @@ extension RegionWorld {
     host.downUntil = end
     restart(host)
   }
-  /// A Region loses the host that holds its volume, and another host has to take over without an operator.
+  /// Fails the host that holds a Region's volume, and checks that another host takes over automatically.
   func loseHolder(of region: SimulatedRegion) {
     guard let lost = region.holder, region.hosts.count > 1 else { return }
     strike(lost, in: region, milliseconds: 10_000)

@@ -2,11 +2,11 @@ import BorealisCore
 import BorealisGlobal
 import BorealisLeadership
 
-/// One run of two or three Regions of a global database: real machines on volumes in memory, in virtual time.
+/// Simulates two or three Regions of a global database, using the production state machines on in-memory volumes.
 ///
-/// This part has the configuration, the clock and the network.
+/// This file contains the configuration, the virtual clock and the network.
 final class RegionWorld {
-  /// Nanoseconds between two turns of each host.
+  /// The interval between two steps of each host, in nanoseconds.
   static let tick: UInt64 = 5_000_000
 
   private(set) var now = Instant.zero
@@ -14,34 +14,34 @@ final class RegionWorld {
   var digest: TraceDigest
   var story: Story
   var counts = RegionCampaign.Counts()
-  /// The first promise that was broken.
+  /// The first invariant violation.
   private(set) var violation: String?
 
   let limits: ReplicationLimits
   let hostBug: LeadershipBug?
   let pageSize: Int
-  /// Whether gaps are wide enough for two starts of a secondary, and it takes mini-transactions of any size.
+  /// Whether LSN gaps are wide enough for two restarts of a secondary, and mini-transactions have no size limit.
   let isRoomy: Bool
   let recoveryPoint: UInt64?
-  /// Records that a volume keeps of its log in any case, and at most where it is asked to.
+  /// The number of log records that a volume always retains, and the maximum that it retains on request.
   let (logKept, logHeld): (Int, Int)
   private(set) var regions: [SimulatedRegion] = []
-  /// That of the global database; a Region that has detached has another.
+  /// The identity of the global database, which a detached Region no longer shares.
   var identity: UInt64 = 0
   /// What the checkers know of each term that has had a writer.
   var terms: [TermTruth] = []
   /// Whether the engines commit.
   var isLoaded = true
-  /// Whether calls fail while spools are applied, and the operator asks for a new role just as the Region starts again.
+  /// Whether volume operations fail while a spool is applied, and a role change is requested as the Region restarts.
   var breaksSpools = false
-  /// Whether a primary opens its volume anew just after it has answered a hello, which comes once more.
+  /// Whether a primary reopens its volume right after it has answered a `hello`, which is then delivered again.
   var breaksSessions = false
 
   private let latency: UInt64
   private var network = EventQueue<(from: String, to: String, packet: SimulatedRegion.Packet)>()
-  /// Of a thousand packets, how many are lost, how many are delayed, and how many come twice.
+  /// The rates of packet loss, delay and duplication, per thousand packets.
   var trouble: (loss: UInt64, delay: UInt64, duplication: UInt64) = (0, 0, 0)
-  /// Directions in which nothing arrives.
+  /// The one-way network partitions.
   var cuts: [(from: String, to: String)] = []
 
   init(seed: UInt64, bug: GlobalBug?, hostBug: LeadershipBug?, isVerbose: Bool) {
@@ -70,7 +70,7 @@ final class RegionWorld {
   func makeVolume() -> SimulatedRegionVolume {
     SimulatedRegionVolume(pageSize: pageSize, limits, transactionBytesMax: isRoomy ? .max : 1024, seed: chance.next())
   }
-  /// One line on what the seed has drawn.
+  /// A one-line summary of the settings derived from the seed.
   var summary: String {
     "Regions of \(regions.map(\.hosts.count)) hosts, pages of \(pageSize) bytes, replication batches of \(limits.parcelBytes), mini-transactions of"
       + " \(limits.transactionBytes), latency \(latency / 1_000_000) ms, recovery point "
@@ -85,7 +85,7 @@ final class RegionWorld {
 
   // MARK: Time
 
-  /// Lets time pass, until a condition holds at most; whether it does.
+  /// Advances time until `isDone` holds or the duration has elapsed, and returns whether it holds.
   @discardableResult
   func pass(milliseconds: UInt64, until isDone: () -> Bool = { false }) -> Bool {
     let end = now.advanced(byMilliseconds: milliseconds)

@@ -70,7 +70,7 @@ package final class ScaleSimulation {
     try settle()
     return (messages, milliseconds)
   }
-  /// Stops a node for good, and returns the simulated milliseconds until its repair has begun.
+  /// Stops a node permanently, and returns the simulated milliseconds until its repair has begun.
   package func loseNode() throws -> Int {
     let (lost, known) = (world.topology[0].node, world.events.count)
     world.stopNode(0)
@@ -83,9 +83,9 @@ package final class ScaleSimulation {
     try settle()
     return milliseconds
   }
-  /// Commits to random groups while nodes are cut off or restart and messages are lost, and then heals everything.
+  /// Commits to random groups during a node outage and message loss, and then ends the faults.
   ///
-  /// No commit follows the healing, so the nodes must find out by themselves what they have missed.
+  /// No commit follows, so the nodes must detect the missing records without further writes.
   package func disturb() throws {
     let victim = chance.index(world.nodes.count)
     let isStopped = chance.chance(1, in: 2)

@@ -1,9 +1,9 @@
 import BorealisArchive
 import BorealisCore
 
-/// A backup's sink: the objects of one history, and those that are on their way to it.
+/// A simulated backup sink with the objects of one backup history and the writes that are in flight.
 final class SimulatedSink {
-  /// A write that lands later, also where its writer has ended meanwhile.
+  /// A delayed write, which completes even if its writer has stopped in the meantime.
   struct Put {
     var due: Instant
     var name: String
@@ -13,7 +13,7 @@ final class SimulatedSink {
   let pageSize: Int
   let plantedBug: PlantedBug?
   var underWay: [Put] = []
-  /// The newest writer that has begun to archive: it has ended the collectors of those before it.
+  /// The epoch of the newest writer that has begun to archive, which is the only one that may collect garbage.
   var collectingEpoch = VolumeEpoch.zero
   /// The list of each base backup, by its name.
   var lists: [String: BaseList] = [:]
@@ -33,7 +33,7 @@ final class SimulatedSink {
 
   /// Every object.
   var all: ArchiveMap { currentMaps().all }
-  /// What there is to restore from: all objects but incomplete base backups and those announced for deletion.
+  /// The objects available for restores, which excludes incomplete base backups and objects announced for deletion.
   var map: ArchiveMap { currentMaps().open }
   private func currentMaps() -> (all: ArchiveMap, open: ArchiveMap) {
     if let maps { return maps }
@@ -65,7 +65,7 @@ final class SimulatedSink {
   func has(_ name: String) -> Bool { sizes[name] != nil }
   func layer(_ name: String) -> WholeLayer? { layers[name] }
 
-  /// Stores a layer, or the list of a base, which has no bytes here.
+  /// Stores an encoded layer, or the list of a base backup, which is represented by an empty object.
   func store(_ name: String, _ bytes: [UInt8]) throws(DecodeError) {
     sizes[name] = bytes.count
     if !bytes.isEmpty { layers[name] = try WholeLayer(bytes) }
@@ -84,7 +84,7 @@ final class SimulatedSinks {
     sinks.append(SimulatedSink(history: UInt64(sinks.count), pageSize: pageSize, plantedBug: plantedBug))
     return sinks[sinks.count - 1]
   }
-  /// Ends a snapshot or a hold, and what it holds in other histories.
+  /// Removes a snapshot or a hold, including its holds in other histories.
   func release(_ name: String) {
     for sink in sinks {
       for (object, pin) in sink.pins where pin.owner == name { sink.delete(object) }
@@ -92,9 +92,9 @@ final class SimulatedSinks {
   }
 }
 
-/// The archiver in a writer's process, with what its host remembers of one run.
+/// A writer's archiver, with the state that `LogArchiverHost` keeps for one archiver run.
 final class SimulatedArchiver {
-  /// A base whose pages are read one after the other, while the volume changes.
+  /// A base backup in progress, whose pages are read sequentially while the volume changes.
   struct BaseUnderWay {
     var base: ArchiveBase
     var images: LayerWriter
@@ -106,22 +106,24 @@ final class SimulatedArchiver {
   /// The last position that is in the sink.
   var archived: ArchivePosition
   var isRestorable: Bool
-  /// The layer that is on its way to the sink; the next one waits for it.
+  /// The log file that is being uploaded, which must be stored before the next one begins.
   var storing: LogLayer?
   var nextLayer = Instant.zero
   var base: BaseUnderWay?
-  /// One in so many batches of the writer does not reach it; some runs have to pull all of their first layer.
+  /// One in this many of the writer's batches is dropped.
+  ///
+  /// A value of 1 forces the archiver to pull its whole first log file from the nodes.
   var batchesPerLoss: UInt64 = 30
-  /// Whether the commit is made with which a run begins, so that it gets a layer.
+  /// Whether the run's initial commit has been made, which ensures that the run gets a log file.
   var isNoted = false
-  /// The collection under way, where its window begins, and the objects that it has seen.
+  /// The garbage collection in progress, the start of its retention period, and the objects that it listed.
   var collection: (machine: ArchiveCollection, start: UInt64, listed: ArchiveMap)?
   /// `SimulatedSink.changes` when that collection began.
   var changesAtCollection = 0
   /// The LSN at which its last base backup began.
   var lastBaseBegin: LSN?
   var verifier = ArchiveVerifier()
-  /// The listing that is under way, with the end of the log when it began.
+  /// The listing in progress, with the end of the log when it began.
   var listing: (head: ArchivePosition?, begin: Instant)?
   /// The result of the last verification, which the status would show.
   var verified: (report: ArchiveVerifier.Report, head: ArchivePosition?, begin: Instant)?

@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisStorageBackend
 
-/// A node's disk: keeps its bytes through crashes of the node, loses unsynced sectors with the power, fills up, rots.
+/// A node's disk, which survives process crashes and can lose unsynced sectors, fill up or suffer bit rot.
 final class SimulatedDisk {
   let backend: FaultyStorageBackend<InMemoryStorageBackend>
   private var chance: DeterministicGenerator
@@ -11,14 +11,12 @@ final class SimulatedDisk {
     backend = FaultyStorageBackend(InMemoryStorageBackend(), seed: seed)
     backend.close()
   }
-  /// A process opens it.
   func open() throws(StorageBackendError) { try backend.reopen() }
-  /// The process is gone.
   func close() { backend.close() }
 
-  /// The process is gone, perhaps with the power; returns the unsynced sectors that were lost.
+  /// Simulates a process crash or a power loss, and returns the number of unsynced sectors that were lost.
   ///
-  /// Without loss of power the system keeps what was not synced: the next process reads it, and it can still be lost.
+  /// After a process crash, unsynced data stays in the page cache. The next process reads it, but it can still be lost.
   func crash(powerLoss: Bool) -> Int {
     backend.close()
     guard powerLoss else { return 0 }
@@ -26,20 +24,21 @@ final class SimulatedDisk {
     return backend.crash(using: &chance, kind).lostSectors
   }
 
-  /// A sync begins, which takes time; true where it has taken effect at once, and nothing is left to do at its end.
+  /// Begins a sync, and returns whether it has taken effect immediately instead of at its completion.
   ///
-  /// It need not cover what is written while it runs, and both lanes write the log. So some syncs of the log cover only
-  /// what came before them; the others take effect at their end, and a crash in between finds everything unsynced.
+  /// A sync need not cover writes made while it runs, and both lanes write the log. Some syncs of the log therefore
+  /// cover only earlier writes. The others take effect at completion, so a crash before then leaves everything
+  /// unsynced.
   func beginSync(_ file: StorageFile) -> Bool {
     guard file == .log, chance.chance(1, in: 4) else { return false }
     do throws(StorageBackendError) { try backend.sync(file) } catch { return false }
     return true
   }
 
-  /// Whether writes that need space fail.
+  /// Sets whether writes that need new space fail.
   func setFull(_ isFull: Bool) { backend.setFull(isFull) }
 
-  /// Flips bits that were synced; returns where.
+  /// Flips bits in synced data, and returns their positions.
   func rot(_ file: StorageFile, bits: Int) -> [UInt64] {
     let size = (try? backend.base.size(of: file).value) ?? 0
     return size == 0 ? [] : backend.flipBits(file, in: 0..<size, count: bits, using: &chance)

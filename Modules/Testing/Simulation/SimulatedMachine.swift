@@ -1,13 +1,13 @@
 import BorealisCore
 import BorealisLeadership
 
-/// A failure domain: storage nodes, a host and a control that lose their power together.
+/// A failure domain of storage nodes, a host and a failover controller, which lose power together.
 final class SimulatedMachine {
   let name: String
-  /// The addresses of its host and its control.
+  /// The addresses of the host and the failover controller.
   let hostPeer: PeerID
   let controlPeer: PeerID
-  /// Its storage nodes, by place.
+  /// Indexes into `Simulation.nodes`.
   var nodes: [Int] = []
   /// The promotion tier of its host.
   let tier: Int
@@ -25,13 +25,13 @@ final class SimulatedMachine {
   }
 }
 
-/// A host or a control from its start to its end.
+/// One lifetime of a host or failover controller process.
 class SimulatedProcess {
   let peer: PeerID
   var isAlive = true
-  /// Until when it is paused: its timers and its messages wait for it.
+  /// The end of the current pause, until which the process handles no timers, messages or new clients.
   var stoppedUntil = Instant.zero
-  /// Whether it waits for the store's answer to its periodic read, or to a swap.
+  /// Whether a periodic read or a compare-and-swap is waiting for the store's response.
   var isAsking = false
   /// When it reads the store next.
   var readsAt = Instant.zero
@@ -39,24 +39,24 @@ class SimulatedProcess {
   init(peer: PeerID) { self.peer = peer }
 }
 
-/// A process that runs instances, and the writer while it is appointed.
+/// A host process, which runs readers, and the writer while it has the writer assignment.
 final class SimulatedHost: SimulatedProcess {
   var roll: FailureDetector
   var lease: WriterLease
   var role: RoleController
-  /// What it has told the others last.
+  /// The state that the host last broadcast.
   var state: HostState
-  /// Whether it is of a release whose envelopes name no opening.
+  /// Whether the process uses wire version 1, whose message headers have no `OpeningID`.
   let speaksFirstVersion: Bool
-  /// When each storage node has answered it last.
+  /// The time of each storage node's last response.
   var answers: [Instant?]
-  /// Its writer, from the beginning of the opening.
+  /// The host's writer, from the start of its recovery.
   var writer: SimulatedWriter?
   var readers: [SimulatedReader] = []
-  /// When it began its last opening, and whether that has succeeded.
+  /// The start of the last attempt to open the volume.
   var attemptedAt = Instant.zero
   var hasOpened = false
-  /// When the last transactions of a handover are over.
+  /// The time at which the remaining transactions finish during a planned failover.
   var drainedAt: Instant?
 
   init(on machine: SimulatedMachine, nodes: Int, speaksFirstVersion: Bool, now: Instant) {
@@ -71,7 +71,7 @@ final class SimulatedHost: SimulatedProcess {
   }
 }
 
-/// A process that appoints hosts.
+/// A failover controller process.
 final class SimulatedControl: SimulatedProcess {
   var arbiter: FailoverPolicy
 

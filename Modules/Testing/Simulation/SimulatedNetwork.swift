@@ -1,25 +1,25 @@
 import BorealisCore
 
-/// How well messages travel.
+/// The latency and fault rates of the simulated network.
 ///
-/// Times in nanoseconds, chances in thousandths.
+/// Times are in nanoseconds.
 public struct NetworkQuality: Sendable, Hashable {
   /// Shortest delay.
   public var delayMin: UInt64
   /// Longest delay of ordinary messages; the difference makes messages overtake each other.
   public var delayMax: UInt64
-  /// Longest delay of a message that is held up.
+  /// The longest delay of a slow message.
   public var delayTail: UInt64
-  /// How many messages are held up.
+  /// The number of slow messages per thousand.
   public var slowPerMille: UInt64
-  /// How many messages are lost.
+  /// The number of lost messages per thousand.
   public var lossPerMille: UInt64
-  /// How many messages arrive twice.
+  /// The number of duplicated messages per thousand.
   public var duplicatePerMille: UInt64
-  /// How many messages arrive with a flipped bit, in 1/100,000.
+  /// The number of messages with a flipped bit per 100,000.
   public var corruptPer100000: UInt64
 
-  /// Makes a quality.
+  /// Creates network settings that have no faults by default.
   public init(
     delayMin: UInt64 = 50_000, delayMax: UInt64 = 400_000, delayTail: UInt64 = 5_000_000, slowPerMille: UInt64 = 0,
     lossPerMille: UInt64 = 0, duplicatePerMille: UInt64 = 0, corruptPer100000: UInt64 = 0
@@ -32,10 +32,10 @@ public struct NetworkQuality: Sendable, Hashable {
     self.duplicatePerMille = duplicatePerMille
     self.corruptPer100000 = corruptPer100000
   }
-  /// Nothing is lost or held up.
+  /// A network without faults.
   public static var good: NetworkQuality { NetworkQuality() }
 
-  /// The same without the kinds of trouble that are not in `faults`.
+  /// Returns these settings with all faults disabled that are not in `faults`.
   func limited(to faults: FaultClass) -> NetworkQuality {
     var quality = self
     if !faults.contains(.delay) { quality.slowPerMille = 0 }
@@ -46,9 +46,11 @@ public struct NetworkQuality: Sendable, Hashable {
   }
 }
 
-/// The network between nodes and instances: loses, delays, reorders, repeats and damages messages; can be cut.
+/// The network between nodes and instances, which can lose, delay, reorder, duplicate and corrupt messages.
 struct SimulatedNetwork {
-  /// A cut between the peers of `side` and all others; one way: only messages out of `side` are lost.
+  /// A partition between `side` and other peers.
+  ///
+  /// A one-way partition drops only the messages that `side` sends.
   struct Cut {
     var id: Int
     var side: [PeerID]
@@ -56,14 +58,14 @@ struct SimulatedNetwork {
     /// The peers from which `side` is cut off; nil: all others.
     var others: [PeerID]?
   }
-  /// What becomes of a message: up to two arrivals.
+  /// The outcome of sending a message, which is delivered zero, one or two times.
   struct Fate {
     var delays: (UInt64?, UInt64?) = (nil, nil)
     var isCorrupt = false
   }
   var quality: NetworkQuality
   private(set) var cuts: [Cut] = []
-  /// The host in whose process an instance runs, and whose cuts it shares.
+  /// The host that runs each instance, whose partitions also apply to the instance.
   var homes: [PeerID: PeerID] = [:]
   private var nextCut = 0
   private(set) var sent: UInt64 = 0
@@ -71,15 +73,15 @@ struct SimulatedNetwork {
 
   init(quality: NetworkQuality) { self.quality = quality }
 
-  /// Cuts `side` off; returns the cut's number.
+  /// Partitions `side` from other peers, and returns the partition's ID.
   mutating func cut(_ side: [PeerID], from others: [PeerID]? = nil, oneWay: Bool) -> Int {
     nextCut += 1
     cuts.append(Cut(id: nextCut, side: side, isOneWay: oneWay, others: others))
     return nextCut
   }
-  /// Mends one cut.
+  /// Ends one partition.
   mutating func mend(_ id: Int) { cuts.removeAll { $0.id == id } }
-  /// Mends all.
+  /// Ends all partitions.
   mutating func mendAll() { cuts.removeAll() }
 
   /// Whether a message from `a` to `b` cannot pass.
@@ -94,7 +96,7 @@ struct SimulatedNetwork {
     return false
   }
 
-  /// Draws the fate of a message.
+  /// Decides at random whether, when and how often a message is delivered.
   mutating func fate(from: PeerID, to: PeerID, _ generator: inout DeterministicGenerator) -> Fate {
     sent += 1
     var fate = Fate()

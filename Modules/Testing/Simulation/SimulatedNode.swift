@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisStorageNode
 
-/// The running process of a storage node: gone in a crash.
+/// The in-memory state of a storage node, which a crash discards.
 final class NodeProcess {
   var machine: StorageNode
   init(_ machine: consuming StorageNode) { self.machine = machine }
@@ -10,11 +10,11 @@ final class NodeProcess {
 
 /// A storage node: a disk that outlives crashes, and a process.
 final class SimulatedNode {
-  /// A job of a lane that is under way.
+  /// The progress of the current job in one I/O lane.
   struct Lane {
     var job: StorageJob?
     var next = 0
-    /// Whether the time that the next operation takes has been spent.
+    /// Whether the latency of the next operation has elapsed.
     var isDue = false
     /// Whether the next operation, a sync, took effect when it began.
     var isSynced = false
@@ -24,18 +24,18 @@ final class SimulatedNode {
   let disk: SimulatedDisk
   /// Nil while it is down.
   var process: NodeProcess?
-  /// Counts process starts: events of an earlier one are void.
+  /// A counter that increases with every start and crash, so that events of an earlier process are ignored.
   var incarnation: UInt32 = 0
   var lanes: [Lane] = [Lane(), Lane()]
-  /// What a sync's time is multiplied by.
+  /// The factor by which sync and read latencies are multiplied.
   var slowness: UInt64 = 1
-  /// The disk is gone, and the node with it.
+  /// Whether the disk, and therefore the node, is permanently lost.
   var isLost = false
-  /// Down until somebody starts it (a zone without power).
+  /// Whether the node must stay down until its maintenance or its machine's outage ends.
   var isHeldDown = false
-  /// Down because the liveness phase begins without it.
+  /// Whether the node stays down during the first part of the liveness phase.
   var isKeptDown = false
-  /// Why the last start failed, for the story.
+  /// The number of failed starts.
   var startFailures = 0
 
   init(id: NodeID, zone: ZoneID, disk: SimulatedDisk) {
@@ -43,8 +43,6 @@ final class SimulatedNode {
     self.zone = zone
     self.disk = disk
   }
-  /// Whether its process runs.
   var isUp: Bool { process != nil }
-  /// Its address.
   var peer: PeerID { .node(id) }
 }

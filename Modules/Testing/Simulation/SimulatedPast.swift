@@ -10,7 +10,7 @@ final class SimulatedPast {
   private let position: ArchivePosition
   /// The files of the current restore plan; formatting their names for each read would dominate a run.
   private var files: [(name: String, upTo: LSN)]?
-  /// What the volume inherited there.
+  /// The inheritance that was active at this position, if any.
   private(set) var heritage: (inheritance: Inheritance, origin: VolumeOrigin)?
   private var inherited: SimulatedPast?
   private let sinks: SimulatedSinks
@@ -20,7 +20,7 @@ final class SimulatedPast {
     heritage = try own(Inheritance.headerPage).flatMap(Self.heritage)
     heritage?.inheritance.plantedBug = sink.plantedBug
   }
-  /// What a header says.
+  /// Decodes an inheritance header page, and returns nil if the volume inherits nothing.
   static func heritage(_ header: [UInt8]) throws(VolumeError) -> (inheritance: Inheritance, origin: VolumeOrigin)? {
     guard let inheritance = try Inheritance(header: header) else { return nil }
     guard let origin = try? VolumeOrigin(decoding: inheritance.origin) else {
@@ -29,20 +29,22 @@ final class SimulatedPast {
     return (inheritance, origin)
   }
 
-  /// The layers of the log, the newest first, and last the base; there is a new plan where one of them has gone.
+  /// Returns the log files, newest first, followed by the base backup.
+  ///
+  /// The restore is planned again if one of them has been deleted.
   private func layers() throws(VolumeError) -> [(layer: WholeLayer, upTo: LSN)] {
     func layers(of names: [(name: String, upTo: LSN)]) -> [(layer: WholeLayer, upTo: LSN)]? {
       let found = names.compactMap { name, upTo in sink.layer(name).map { ($0, upTo) } }
       return found.count == names.count ? found : nil
     }
     if let found = files.flatMap(layers) { return found }
-    // A reader waits for a collection that has announced what it then spares.
+    // A real reader waits for a garbage collection that has announced objects for deletion and then keeps them.
     let plan = sink.map.plan(to: position) ?? sink.all.plan(to: position)
     files = plan.map { plan in plan.steps.map { ($0.layer.name, $0.upTo) } + [(plan.base.partName(0), .max)] }
     if let found = files.flatMap(layers) { return found }
     throw VolumeError(.notFound, operation: "read", detail: "backup \(sink.history) no longer has \(position.lsn)")
   }
-  /// A page as the nodes had it; nil where it is absent.
+  /// Returns a page as the volume's own nodes stored it, or nil if it is absent.
   func own(_ page: PageID) throws(VolumeError) -> [UInt8]? {
     let changes = try layers().flatMap { layer, upTo in layer.changes(of: page).reversed().filter { $0.lsn <= upTo } }
     do { return try PageChange.page(from: changes, size: sink.pageSize) } catch {
@@ -59,7 +61,7 @@ final class SimulatedPast {
     inherited = found
     return found
   }
-  /// A page as clients saw it; nil where it is absent.
+  /// Returns a page as clients saw it, which may be inherited, or nil if it is absent.
   func page(_ page: PageID) throws(VolumeError) -> [UInt8]? {
     guard let (inheritance, origin) = heritage else { return try own(page) }
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: sink.pageSize, alignment: 16)
@@ -70,7 +72,7 @@ final class SimulatedPast {
     }
     return try isOwn ? own(page) : source(origin).page(page)
   }
-  /// Whether a page may hold something.
+  /// Returns whether this backup or an inherited one has an entry for the page.
   func mayHave(_ page: PageID) throws(VolumeError) -> Bool {
     if try layers().contains(where: { $0.layer.index.entry(of: page) != nil }) { return true }
     guard let origin = heritage?.origin else { return false }

@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisVolume
 
-/// The running machine of a reader.
+/// A reference to a reader's state machine.
 final class ReaderProcess {
   var machine: VolumeReader
   init(_ machine: consuming VolumeReader) { self.machine = machine }
@@ -9,16 +9,16 @@ final class ReaderProcess {
 
 /// A reader instance that follows one writer until it crashes or another writer takes over.
 final class SimulatedReader {
-  /// A page read under way.
+  /// A page read in progress.
   struct PendingRead {
     var id: ReadID
     var page: Int
-    /// Nil: as far as applied.
+    /// The read point, or nil to read at the applied VDL.
     var point: LSN?
     /// Applied VDL when the read began.
     var from: LSN
     var begun: Instant
-    /// The database task that wants it.
+    /// The database task that requested the page.
     var task: Int?
   }
   let peer: PeerID
@@ -27,7 +27,9 @@ final class SimulatedReader {
   let process: ReaderProcess
   var effects = VolumeEffects()
   var reads: [PendingRead] = []
-  /// Read points that clients hold; live as long as the writer holds them, too.
+  /// The read points that clients hold.
+  ///
+  /// One is live as long as the writer also holds it.
   var points: [(lsn: LSN, isLive: Bool)] = []
   var applied = LSN.zero
   /// The last transaction of the database that was seen here.

@@ -8,23 +8,23 @@ final class SimulatedRegionHost {
   var role: RoleController
   /// The last writer assignment that it has learned.
   var assignment: WriterAssignment?
-  /// Until when it does not run, and until when it reaches neither the store nor the storage nodes.
+  /// The end of the host's outage, and the end of its partition from the store and the storage nodes.
   var (downUntil, cutOffUntil) = (Instant.zero, Instant.zero)
 
   init(_ name: String) { (self.name, role) = (name, RoleController(host: name)) }
 }
 
-/// A Region: its volume, its hosts, and the machine and the engine of the host that holds the volume.
+/// A Region with its volume and hosts, and the state machine and engine of the host that holds the volume.
 final class SimulatedRegion {
   /// What one Region sends another.
   enum Packet {
     case record(GlobalRecord)
     /// An encoded message, with the global database that its sender belongs to.
     case message(identity: UInt64, bytes: [UInt8])
-    /// The primary has opened its volume anew.
+    /// The primary has reopened its volume.
     case reopened
   }
-  /// What an operator asks of it.
+  /// An operator command.
   enum Order {
     case switchover(to: String)
     case failover, detach, reopen
@@ -37,7 +37,7 @@ final class SimulatedRegion {
   /// The assignment in the Region's store, and its failover controller.
   var assignment: WriterAssignment
   var policy = FailoverPolicy(now: .zero)
-  /// Whether the current opening has been used.
+  /// Whether the volume has been used since its last recovery.
   var isOpen = false
   /// A record of a later term, which waits until the writer has stopped.
   var later: GlobalRecord?
@@ -48,14 +48,14 @@ final class SimulatedRegion {
   var order: Order?
   /// The switchover in progress, with the last LSN once the engine has stopped.
   var switchover: (target: String, lsn: LSN?, deadline: Instant)?
-  /// The gate of the process, and the term for which it was made; nil until the process has opened the volume.
+  /// The gate that enforces the RPO and the term it belongs to, or nil until the process has opened the volume.
   var gate: (gate: RecoveryGate, term: Term?)?
   /// Commits of the engine that are not acknowledged yet, in order.
   var waiters: [LSN] = []
-  /// Its state and its pages after the last mini-transaction of its machine.
+  /// The Region's durable state after the last mini-transaction of its state machine.
   var stored: RegionState?
   var pages: [[UInt8]]
-  /// Changes of pages that it was sent in sessions with a comparison.
+  /// The number of page changes sent to this Region in sessions that compared pages.
   var pagesSent = 0
 
   init(_ name: String, on volume: SimulatedRegionVolume, hosts count: Int) {

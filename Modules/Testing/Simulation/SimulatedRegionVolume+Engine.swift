@@ -3,7 +3,7 @@ import BorealisWire
 
 // What an engine writes to a primary's volume.
 extension SimulatedRegionVolume {
-  /// Issues one mini-transaction; its LSN where a client waits for it.
+  /// Issues a random mini-transaction, and returns its LSN if a client waits for it.
   func issueAtRandom() -> LSN? {
     switch chance.below(400) {
     case 0: issueBacktrack()
@@ -16,7 +16,7 @@ extension SimulatedRegionVolume {
   private func drawChange() -> Change {
     let pages = Self.sharedPages
     var change = Change(page: pages[chance.index(pages.count)], kind: .discard)
-    // Few different bytes make pages come back to what they were.
+    // With few distinct byte values, pages often return to earlier contents.
     func bytes(_ count: Int) -> [UInt8] { Array(repeating: UInt8(chance.below(4)), count: count) }
     switch chance.below(10) {
     case 0: break

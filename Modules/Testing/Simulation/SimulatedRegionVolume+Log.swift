@@ -3,16 +3,16 @@ import BorealisGlobal
 import BorealisVolume
 import BorealisWire
 
-// The LSNs of a simulated volume: what openings void, what nodes may still have, and mirroring.
+// Models the log: the LSNs that recoveries void, the records that may remain on nodes, and mirroring.
 extension SimulatedRegionVolume {
-  /// Appends records as a mini-transaction, and holds them against those that some nodes have (I3, I5, I24).
+  /// Appends a mini-transaction, and checks it against records that may remain on some nodes (I3, I5, I24).
   func append(_ changes: [(lsn: LSN, change: Change)], at time: UInt64, showing shown: Point) -> LSN {
     var (point, previous) = (shown, head.lsn)
     let new = changes.enumerated().map { i, one in
       defer { previous = one.lsn }
       return Record(lsn: one.lsn, previous: previous, change: one.change, time: i == changes.count - 1 ? time : nil)
     }
-    // The real writer waits for room.
+    // The real writer waits for the VDL to advance when it reaches the LAL.
     if previous > allocationBound, isMirroring { makeDurable() }
     if previous > allocationBound { durablePlace = points.count - 1 }
     if previous > allocationBound {
@@ -31,7 +31,7 @@ extension SimulatedRegionVolume {
     return previous
   }
   private var allocationBound: LSN { max(vdl, voidThrough).advanced(by: allocationLimit) }
-  /// Makes mini-transactions durable one by one, each of which is judged.
+  /// Makes mini-transactions durable one at a time, so that each is checked.
   private func makeDurable(_ count: Int = .max) {
     for _ in 0..<min(count, points.count - 1 - durablePlace) {
       durablePlace += 1
@@ -39,9 +39,9 @@ extension SimulatedRegionVolume {
     }
   }
 
-  // MARK: Openings
+  // MARK: Opening the volume
 
-  /// Ends an opening, and makes the next one as `Volume.open` does.
+  /// Closes the volume and reopens it as `Volume.open` does.
   func recover() {
     callsLeft = nil
     var voided: UInt64? = 0
@@ -57,7 +57,9 @@ extension SimulatedRegionVolume {
     open(voiding: nil)
     endMirroring()
   }
-  /// One recovery: of what is not durable it keeps a prefix, and it voids so many LSNs after that, or LAL.
+  /// Performs one recovery, which keeps a random prefix of the records that are not durable.
+  ///
+  /// It voids the next `count` LSNs, or LAL of them if `count` is nil.
   private func open(voiding count: UInt64?) {
     holdLog(after: [])
     leaveGapsAnew()
@@ -88,7 +90,9 @@ extension SimulatedRegionVolume {
     }
     beginBackup()
   }
-  /// Writes a page of the volume's own, as the backup does after each opening, or has it wait for a gap.
+  /// Sometimes writes a Region-local page, as the backup does after each recovery.
+  ///
+  /// While the volume is mirroring, the write waits for an LSN gap.
   private func beginBackup() {
     guard stored != nil, chance.chance(1, in: 2) else { return }
     let bytes = [UInt8(chance.below(256))]

@@ -4,23 +4,23 @@ import BorealisGlobal
 import BorealisVolume
 import BorealisWire
 
-/// A Region's volume in memory, which remembers its shared pages at every consistency point.
+/// An in-memory model of a Region's volume that retains its shared pages at every consistency point.
 ///
-/// It takes each liberty that `RegionVolume` leaves: reads are of any allowed LSN, spans go by what is not durable yet,
-/// the log comes late or is gone, and a call may fail before or after its effect.
+/// It exercises all behavior that `RegionVolume` permits. Reads return any allowed version, spans reflect changes that
+/// are not durable yet, the log can be delayed or lost, and a call can fail before or after it takes effect.
 final class SimulatedRegionVolume: RegionVolume {
   /// The volume at a consistency point.
   struct Point {
     var lsn: LSN
     /// The number of records up to it.
     var records: Int
-    /// By place in `sharedPages`.
+    /// The page contents, in the order of `sharedPages`.
     var pages: [[UInt8]]
-    /// Whether each extent has room.
+    /// Whether each extent is allocated.
     var isMapped: [Bool]
     /// The pages of the Region's own objects.
     var ownPages: [PageID: [UInt8]] = [:]
-    /// Whether it was issued while the volume mirrored a log, whichever opening makes it durable.
+    /// Whether this point was issued while mirroring, even if a later recovery makes it durable.
     var isMirrored = false
   }
   /// A record before it has an LSN.
@@ -33,16 +33,16 @@ final class SimulatedRegionVolume: RegionVolume {
     let lsn: LSN
     let previous: LSN
     let change: Change
-    /// Nil where it is no consistency point.
+    /// The commit time, or nil if the record is not a consistency point.
     let time: UInt64?
   }
-  /// How often things happened to it.
+  /// Event counters.
   struct Counts {
-    /// Extents that the Region's machine has given back, and mini-transactions that it has issued once more.
+    /// Extents that the Region's state machine released, and mini-transactions that it issued again.
     var (releases, repeats) = (0, 0)
-    /// Openings that found a gap open.
+    /// Recoveries that ended inside an LSN gap.
     var openingsInGaps = 0
-    /// Backtracks, and times at which more log was to be kept than it may; after either, pages have to be compared.
+    /// Backtracks and overruns of the log retention limit, both of which force a page comparison.
     var breaks = 0
   }
   static let (extentPages, objectPages) = (4, 24)
@@ -63,20 +63,21 @@ final class SimulatedRegionVolume: RegionVolume {
   let limits: ReplicationLimits
   let allocationLimit: UInt64 = 8000
   let transactionBytesMax: Int
-  /// The time that commits are given.
+  /// The timestamp for new commits.
   var now = Instant.zero
-  /// Calls that succeed before one fails; nil: all of them.
+  /// The number of calls that succeed before one fails, or nil if none fails.
   var callsLeft: Int?
-  /// Called as each mini-transaction of the Region's machine becomes durable, with whether the pages are said to be
-  /// whole.
+  /// Called when a mini-transaction of the Region's state machine becomes durable.
+  ///
+  /// `isWhole` is true if the state machine declares the pages consistent.
   var onCommit: (_ transaction: MiniTransaction?, _ isWhole: Bool) -> Void = { _, _ in }
-  /// Called where a rule of the log is broken.
+  /// Called when an invariant of the log is violated.
   var onViolation: (String) -> Void = { _ in }
   /// Whether instances read it.
   var hasReaders = false
-  /// Whether instances on other hosts follow this opening; only a new opening stops them.
+  /// Whether readers on other hosts are attached, which can only be stopped by reopening the volume.
   var hasOtherReaders = false
-  /// Whether the next commit needs a new opening, and whether one was made for that reason.
+  /// Whether the next commit must reopen the volume, and whether it has been reopened for that reason.
   var (needsOpening, hasReopened) = (false, false)
   /// The planted bug `keepOpeningForOtherHosts`.
   var ignoresOtherReaders = false
@@ -88,11 +89,11 @@ final class SimulatedRegionVolume: RegionVolume {
   var nextLSN = LSN(1)
   /// The end of the last void range.
   var voidThrough = LSN.zero
-  /// Mini-transactions of former openings that are neither durable nor void: some nodes have them.
+  /// Mini-transactions from before a recovery that are neither durable nor void, and remain on some nodes.
   var leftovers: [(point: Point, records: [Record])] = []
   var isMirroring = false
   var waitingWrite: PageWrite?
-  /// Whether each extent was written to, since gaps were left anew.
+  /// Whether each extent has been written since the last call of `leaveGapsAnew`.
   private var hasRecords: [Bool]
   /// The first record that the log still has, and the first one that it was asked to keep.
   private var (floor, hold): (Int, Int?) = (0, nil)
@@ -115,7 +116,7 @@ final class SimulatedRegionVolume: RegionVolume {
   static func place(of page: PageID) -> Int? {
     objects.firstIndex(of: page.object).flatMap { page.index < objectPages ? $0 * objectPages + Int(page.index) : nil }
   }
-  /// What the next opening would read of the Region.
+  /// The Region's durable state, as it would be read after a recovery.
   var stored: RegionState? { try? RegionState.load(at: vdl, durablePage) }
   func durablePage(_ page: PageID) -> [UInt8] { durable.ownPages[page] ?? zeros }
   /// The durable records of shared pages above one LSN and up to another.
@@ -126,11 +127,11 @@ final class SimulatedRegionVolume: RegionVolume {
 
   // MARK: The writer
 
-  /// Appends a mini-transaction, which is not durable yet; as the real writer does, it gives room to extents first.
+  /// Appends a mini-transaction, which is not durable yet, and allocates extents first as the real writer does.
   ///
   /// - Parameters:
-  ///   - gap: the LSNs that are left out at least; nil in a gap of the primary's log, where none are.
-  ///   - mapsOnly: the changes make no records, as those that write zeros to new pages.
+  ///   - gap: the minimum number of LSNs to skip, or nil to skip none inside an LSN gap of the primary.
+  ///   - mapsOnly: whether the changes only allocate extents, as writes of zeros to new pages do.
   @discardableResult
   func issue(_ changes: [Change], afterGap gap: UInt64? = 0, mapsOnly: Bool = false) -> LSN {
     var (point, catalog, extents) = (head, [Change](), UInt64(0))
@@ -161,7 +162,7 @@ final class SimulatedRegionVolume: RegionVolume {
     let numbered = changes.enumerated().map { (nextLSN.advanced(by: UInt64($0)), $1) }
     return append(numbered, at: now.nanoseconds, showing: point)
   }
-  /// Gives an extent back, in a mini-transaction that ends with its entry of the catalog; whether it had room.
+  /// Releases an extent in a mini-transaction that ends with its catalog entry, and returns whether it was allocated.
   @discardableResult
   func issueRelease(ofExtent extent: Int) -> Bool {
     guard head.isMapped[extent] else { return false }
@@ -174,7 +175,7 @@ final class SimulatedRegionVolume: RegionVolume {
     _ = append(discards + [Change(page: Self.catalogEntry, kind: .image)], showing: point)
     return true
   }
-  /// Shows the pages of an earlier point again, with a single record.
+  /// Backtracks to a random earlier point with a single record.
   func issueBacktrack() {
     var point = points[chance.index(points.count)]
     (point.ownPages, counts.breaks) = (head.ownPages, counts.breaks + 1)
@@ -183,7 +184,7 @@ final class SimulatedRegionVolume: RegionVolume {
   }
   /// Makes some more mini-transactions durable, or none.
   func flushSome() { durablePlace += chance.index(points.count - durablePlace) }
-  /// Lets go of the log but for `kept` records, or for `held` of them at most where it was asked to.
+  /// Trims the log to `kept` records, or to at most `held` records if `holdLog` requires more.
   func trimLog(kept: Int, held: Int) {
     let end = durable.records
     if let hold, hold < end - held { counts.breaks += 1 }
@@ -268,7 +269,7 @@ final class SimulatedRegionVolume: RegionVolume {
   private final class Log: RegionLog {
     private let volume: SimulatedRegionVolume
     private var next: Int
-    /// Until then no record is at hand.
+    /// The time until which reads return no records.
     private var stalledUntil = Instant.zero
 
     init(_ volume: SimulatedRegionVolume, next: Int) { (self.volume, self.next) = (volume, next) }

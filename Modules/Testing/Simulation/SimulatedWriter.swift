@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisVolume
 
-/// The machine that an instance runs at the moment.
+/// A reference to a writer's state machine.
 final class WriterProcess {
   var machine: VolumeWriter
   init(_ machine: consuming VolumeWriter) { self.machine = machine }
@@ -15,8 +15,7 @@ final class CreationProcess {
   init(_ machine: consuming VolumeCreation) { self.machine = machine }
 }
 
-/// A database instance that opens the volume for writing: asks for an epoch, recovers, writes, until it crashes or is
-/// fenced.
+/// A writer instance, which obtains an epoch, recovers the volume, and writes until it crashes or is fenced.
 final class SimulatedWriter {
   /// A client that waits for its commit.
   struct Waiter {
@@ -24,20 +23,20 @@ final class SimulatedWriter {
     var transaction: Int
     var lsn: LSN
   }
-  /// A page read under way.
+  /// A page read in progress.
   struct PendingRead {
     var id: ReadID
     var page: Int
-    /// Nil: the head.
+    /// The read point, or nil to read the writer's latest state.
     var point: LSN?
-    /// Number of mini-transactions that the writer had taken when the read began.
+    /// The number of mini-transactions in the oracle when the read began.
     var taken: Int
-    /// The database task that wants it.
+    /// The database task that requested the page.
     var task: Int?
   }
-  /// An extent of an object that was given back in the records from `first` to `last`.
+  /// An extent of an object that the records from `first` to `last` discard.
   struct Discard {
-    /// Its number among the oracle's.
+    /// The mini-transaction's index in the oracle.
     var transaction: Int
     var object: ObjectID
     var first: LSN
@@ -47,7 +46,7 @@ final class SimulatedWriter {
   let zone: ZoneID
   var epoch = VolumeEpoch.zero
   var opening = OpeningID.none
-  /// The lowest epoch that is any use: storage nodes have refused those below.
+  /// The lowest epoch to request, because storage nodes have rejected lower ones.
   var lowestEpoch = VolumeEpoch.zero
   var creation: CreationProcess?
   var recovery: RecoveryProcess?
@@ -55,25 +54,25 @@ final class SimulatedWriter {
   var recoveryStart = (time: Instant.zero, nodeCount: 0)
   var writer: WriterProcess?
   var archiver: SimulatedArchiver?
-  /// The name that its first archiver is to have, where a cut has been made around that.
+  /// The address reserved for the first archiver, if `strandArchiver` has partitioned it in advance.
   var archiverPeer: PeerID?
   /// What the volume inherits, or has inherited during this writer's time.
   var heir: SimulatedHeir?
-  /// The state that it has to make the volume show before clients may commit.
+  /// The clone or backtrack target that the writer must establish before clients may commit.
   var destination: Destination?
-  /// Read points from here on are those that an engine could have.
+  /// The lowest read point that an engine could hold.
   var servesFrom = LSN.zero
   var effects = VolumeEffects()
-  /// VDL and first LSN at the opening.
+  /// The VDL at the end of recovery.
   var base = LSN.zero
   var firstLSN = LSN.zero
   var waiters: [Waiter] = []
   var reads: [PendingRead] = []
-  /// Those whose records may not all have been sent.
+  /// The discards whose records may not all have been sent.
   var discards: [Discard] = []
-  /// Read points that clients hold, ascending by age.
+  /// The read points that clients hold, oldest first.
   var points: [LSN] = []
-  /// Mini-transactions taken.
+  /// The number of mini-transactions that the writer has accepted.
   var taken = 0
   /// The database's last transaction here, and the last one that is known to be durable.
   var head = 0
@@ -82,18 +81,18 @@ final class SimulatedWriter {
   var vdl = LSN.zero
   var isFenced = false
   var isDead = false
-  /// Whether its envelopes are of version 1, which name no opening.
+  /// Whether the process uses wire version 1, whose message headers have no `OpeningID`.
   var speaksFirstVersion = false
-  /// Whether its host hands the role over, and lets no new client in.
+  /// Whether the writer rejects new clients because of a planned failover.
   var isDraining = false
-  /// Until when its process is stopped: it has no ticks and no new clients, and its messages wait for it.
+  /// The end of the current pause, until which the process handles no timers, messages or new clients.
   var stoppedUntil = Instant.zero
 
   init(peer: PeerID, zone: ZoneID) {
     self.peer = peer
     self.zone = zone
   }
-  /// Its head.
+  /// The oracle's view of this writer's latest state.
   var view: Oracle.View { .head(base: base, epoch: epoch) }
   /// Whether clients can use it.
   var isOpen: Bool {

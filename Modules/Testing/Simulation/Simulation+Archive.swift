@@ -3,14 +3,14 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-// Each writer archives into one sink, which is late and sometimes away. The archiver, the layers, the map and the
-// collector are those of production; this file does for them what `LogArchiverHost` does.
+// All writers archive into one sink, which has latency and occasional outages. The archiver, log files, archive map and
+// garbage collector are production code. This file drives them in place of `LogArchiverHost`.
 extension Simulation {
   private static let archiveTickInterval: UInt64 = 10_000_000
-  /// The window of the backup, in nanoseconds.
+  /// The backup's retention period, in nanoseconds.
   static let window: UInt64 = 300_000_000
 
-  /// Goes on from where the sink ends, or begins at VDL where it is empty or after a gap.
+  /// Starts an archiver run at the end of the backup, or at the VDL if the sink is empty or after a backup gap.
   func beginRun(on writer: SimulatedWriter, isAfterGap: Bool = false) {
     guard let process = writer.writer else { return }
     sink.collectingEpoch = max(sink.collectingEpoch, writer.epoch)
@@ -20,7 +20,7 @@ extension Simulation {
     var (start, time) = (ArchivePosition(writer.vdl, run: 0), UInt64(0))
     if let head = map.head {
       verdicts.require(!ledger.isVoid(head.lsn), .i23, "the backup ends at \(head.lsn), which is void")
-      // A writer that opens after its successor is fenced before it can note a run.
+      // A writer that finishes recovery after its successor is fenced before it can record a run.
       guard head.lsn <= writer.vdl else { return writer.archiver = nil }
       if !isAfterGap { (start, time) = (head, map.steps(backFrom: head).first { _ in true }?.layer.lastTime ?? 0) }
     }
@@ -37,7 +37,7 @@ extension Simulation {
     story.note(now, "\(peer) archives for \(writer.peer) after \(start.lsn)")
   }
 
-  /// Now and then a node misses a writer's recovery, and is the only one that the writer's archiver can ask.
+  /// Occasionally makes a node miss a writer's recovery and be the only node that the writer's archiver can reach.
   func strandArchiver(of writer: SimulatedWriter) {
     let groups = latestConfigurations
     guard phase == .safety, options.faults.contains(.partition), !groups.isEmpty, archiveChance.chance(1, in: 4) else {
@@ -46,14 +46,14 @@ extension Simulation {
     let (node, peer) = (groups[archiveChance.index(groups.count)].members[0].node, PeerID.instance(nextInstance))
     nextInstance += 1
     writer.archiverPeer = peer
-    // Writers that still run are on its side, so that it gets records which the recovery makes void.
+    // Older writers stay connected to the node, so that it receives records that the recovery voids.
     let side = [.node(node), peer] + writers.filter { $0 !== writer }.map(\.peer)
     let cut = network.cut(side, oneWay: false)
     queue.push(.heal(.mend(cut: cut)), at: now.advanced(byMilliseconds: archiveChance.within(100...300)))
     story.note(now, "partition \(cut) isolates \(side.map(\.description).joined(separator: " "))")
   }
 
-  /// Lands what is due in the sink, steps each archiver, and now and then restores a commit.
+  /// Completes the uploads that are due, steps each archiver, and occasionally restores a commit.
   func tickArchive() {
     for put in sink.underWay where put.due <= now { store(put.name, put.bytes) }
     sink.underWay.removeAll { $0.due <= now }
@@ -82,7 +82,7 @@ extension Simulation {
     queue.push(.archive, at: now.advanced(byNanoseconds: Self.archiveTickInterval))
   }
 
-  /// Whether the backup can restore all that is durable; it then restores that.
+  /// Returns whether the backup covers everything durable, and if so verifies it with a restore.
   func isArchived() -> Bool {
     guard let writer = newestWriter, let archiver = writer.archiver else { return false }
     liveness.waitingFor =
@@ -95,7 +95,7 @@ extension Simulation {
     for snapshot in travel.snapshots { restore(snapshot.position, isHeld: true) }
     return true
   }
-  /// Whether a commit of that time is in the window for every collector, though the clocks of clones lag a little.
+  /// Returns whether `time` is within every collector's retention period, allowing for the lag of clones' clocks.
   func isInWindow(_ time: UInt64) -> Bool { time >= wallClock - Self.window + 5 * Self.archiveTickInterval }
 
   /// Makes the commit with which a run begins.
@@ -107,7 +107,7 @@ extension Simulation {
   }
 
   private func follow(_ archiver: SimulatedArchiver, of writer: SimulatedWriter, _ process: WriterProcess) {
-    // The writer keeps only so many batches.
+    // The real writer retains a limited number of batches, so some are dropped here.
     for batch in process.machine.takeDurableBatches() where !archiveChance.chance(1, in: archiver.batchesPerLoss) {
       archiver.machine.add(batch)
     }
@@ -134,9 +134,11 @@ extension Simulation {
     digest.event(now.nanoseconds, 120, archiver.peer.value, cut.layer.through.lsn.value)
   }
 
-  /// Reads a few pages of a base as they are now; that reads are right is the matter of other checkers.
+  /// Copies a few current pages into a base backup.
+  ///
+  /// The pages come from the oracle, because other checkers verify page reads.
   private func continueBase(_ archiver: SimulatedArchiver, of writer: SimulatedWriter) {
-    // A base counts for a run that has a layer.
+    // A base backup is usable only if its run has a log file.
     guard archiver.archived.run == archiver.run else { return }
     if archiver.base == nil, !archiver.isRestorable || phase == .safety && archiveChance.chance(1, in: 20) {
       let base = ArchiveBase(begin: writer.vdl, end: .zero, run: archiver.run, time: 0)
@@ -163,7 +165,7 @@ extension Simulation {
     (archiver.base, archiver.isRestorable) = (nil, true)
   }
 
-  /// Begins a collection now and then, and takes its steps: holds come in between.
+  /// Occasionally starts or advances a garbage collection, so that holds can be created between its steps.
   private func collect(_ archiver: SimulatedArchiver) {
     guard archiver.archived.run != 0, archiveChance.chance(1, in: archiver.collection == nil ? 8 : 3) else { return }
     guard let (begun, start, listed) = archiver.collection else {
@@ -176,7 +178,8 @@ extension Simulation {
       return archiver.collection = (machine, start, sink.all)
     }
     var machine = begun
-    // A base that a replaced archiver has ended since offers states of which the collector knows only by their holds.
+    // A replaced archiver may have finished a base backup since the listing. The collector knows about the commits that
+    // this makes restorable only through their holds.
     let before = archives.offers(in: sink, sink.map, upTo: archiver.archived).filter {
       $0.position.run == archiver.run || listed.plan(to: $0.position) != nil
     }
@@ -189,7 +192,7 @@ extension Simulation {
     archiver.collection = goesOn ? (machine, start, listed) : nil
     if !goesOn { join(in: archiver.run) }
   }
-  /// Takes one step, or some that delete; whether there are more.
+  /// Performs one step or several deletions, and returns false once the collection has finished.
   private func step(_ collection: inout ArchiveCollection, of archiver: SimulatedArchiver) -> Bool {
     while let step = collection.next() {
       switch step {
@@ -224,9 +227,9 @@ extension Simulation {
     let offer = offers[archiveChance.index(offers.count)]
     restore(offer.position, isHeld: isInWindow(offer.time))
   }
-  /// Compares every page of a state with the oracles.
+  /// Restores a position and compares every page with the oracles.
   ///
-  /// - Parameter isHeld: the window or a snapshot keeps what the volume inherited there, too.
+  /// - Parameter isHeld: whether the retention period or a snapshot also protects the inherited pages.
   func restore(_ position: ArchivePosition, isHeld: Bool) {
     counts.restores += 1
     let view = Oracle.View.at(position.lsn)

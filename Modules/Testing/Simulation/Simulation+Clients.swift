@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisVolume
 
-// What clients do: commit, wait, read at the head and at read points; on readers: Simulation+Readers.
+// Client commits and reads on writers. Simulation+Readers.swift has the reads on readers.
 extension Simulation {
   func clientStep(_ client: Int) {
     guard phase == .safety else { return }
@@ -24,7 +24,7 @@ extension Simulation {
 
   // MARK: commits
 
-  /// Commits a random mini-transaction; waits for it, or in part not (`commitsLater`).
+  /// Commits a random mini-transaction, and waits for it unless `commitsLater` skips the wait.
   private func commit(on writer: SimulatedWriter) {
     var writes = drawWrites()
     if options.hotChanges > 0 {
@@ -66,9 +66,9 @@ extension Simulation {
     return Oracle.Write(page: page, offset: offset, bytes: contents, isDiscard: false)
   }
 
-  /// Commits `writes`; false when the writer refused.
+  /// Commits `writes`, and returns whether the writer accepted them.
   ///
-  /// `taken` is told the number and LSN, before anybody else.
+  /// `taken` receives the oracle's transaction number and the LSN before the writer's effects are processed.
   func commit(
     _ writes: [Oracle.Write], on writer: SimulatedWriter, isAwaited: Bool = true,
     taken: (Int, LSN) -> Void = { _, _ in }
@@ -84,7 +84,9 @@ extension Simulation {
       if write.isDiscard { mtr.discard(page) } else { mtr.write(page, at: write.offset, write.bytes) }
     }
   }
-  /// Commits `writes` as the nodes are to get them; `showing` is what clients are to see of that.
+  /// Commits `writes` exactly as the nodes will store them.
+  ///
+  /// `showing` is their effect as seen by clients.
   func commitRaw(
     _ writes: [Oracle.Write], showing: [Oracle.Write] = [], on writer: SimulatedWriter, isAwaited: Bool = true,
     taken: (Int, LSN) -> Void = { _, _ in }
@@ -109,7 +111,7 @@ extension Simulation {
           + writes.map { "\(oracle.page($0.page))\($0.isDiscard ? " discarded" : "")" }
           .joined(separator: ", "))
       settleWriter(writer, process)
-      // Else a write to a file, perhaps, which nobody has synced yet.
+      // A commit without a waiter models a file write that has not been synced.
       if isAwaited { awaitDurable(number, lsn, on: writer) }
     } else {
       settleWriter(writer, process)
@@ -117,10 +119,10 @@ extension Simulation {
     return committed != nil
   }
 
-  /// What consistency points say of the time.
+  /// The timestamp for consistency points, in nanoseconds since the Unix epoch.
   var wallClock: UInt64 { 1_700_000_000_000_000_000 + now.nanoseconds }
 
-  /// A writer took a mini-transaction; returns the oracle's number of it.
+  /// Records an accepted mini-transaction, and returns its number in the oracle.
   func noteCommit(_ writes: [Oracle.Write], showing: [Oracle.Write], first: LSN, last: LSN, by writer: SimulatedWriter)
     -> Int
   {
@@ -131,7 +133,7 @@ extension Simulation {
     return oracle.commit(first: first, lsn: last, epoch: writer.epoch, writes: writes)
   }
 
-  /// A writer took no mini-transaction: only for a reason that passes, or that ends the writer.
+  /// Checks that a commit was rejected only for a transient reason or because the writer is stopping.
   func noteRefusal(_ error: VolumeError, by writer: SimulatedWriter) {
     switch error.code {
     case .wouldBlock, .fenced, .closed, .unavailable, .conflict: break
@@ -241,7 +243,7 @@ extension Simulation {
       switch error.code {
       case .readPointTooOld:
         if let point = pending.point {
-          // One that the client has let go meanwhile may be too old.
+          // The error is legitimate if the client has closed the read point in the meantime.
           if writer.points.contains(point) { readPoints.tooOld(page, at: point, by: writer.peer, &verdicts) }
         } else {
           verdicts.report(.i10, "\(writer.peer) cannot read the latest version of \(page): \(error)")
@@ -254,7 +256,7 @@ extension Simulation {
     }
   }
 
-  /// A read has failed, which none of the last ones may: everything is well then.
+  /// Counts a failed read, which is a violation during the final reads, when no fault is active.
   func noteFailure(of read: ReadID, _ page: PageID, by peer: PeerID, _ error: VolumeError) {
     counts.readsFailed += 1
     guard let first = liveness.firstRead, read >= first else { return }

@@ -24,7 +24,7 @@ extension Simulation {
     if travel.depth > 0 { counts.clonesOfClones += 1 }
   }
 
-  /// Lets the clones catch up, and takes over what one that has ended leaves: its verdicts, and its own clones.
+  /// Runs the clones up to `time`, and adopts the violations and the child clones of each one that has ended.
   func runClones(until time: Instant) {
     for clone in travel.clones {
       clone.loop(until: time)
@@ -41,7 +41,7 @@ extension Simulation {
       return
     }
   }
-  /// Runs the clones to their ends, after this volume has come to its own.
+  /// Runs the clones to completion after this simulation has ended.
   func finishClones() {
     while verdicts.isEmpty, !travel.clones.isEmpty {
       now = now.advanced(byMilliseconds: 10)

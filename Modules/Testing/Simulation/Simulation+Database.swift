@@ -1,12 +1,11 @@
 import BorealisCore
 import BorealisVolume
 
-// Clients that use the volume as SQLite does: Documentation/Guides/SQLite.md, "How it works".
+// Clients that use the volume as SQLite does (see Documentation/Guides/SQLite.md).
 //
-// A transaction takes the one write lock of its instance, reads the pages that it needs at the head, changes some of
-// them and page 0, and is submitted as one mini-transaction; then the next one may begin, before it is durable. A
-// snapshot opens a read point, reads every page of the database, the head first where it is in a cache, and closes the
-// point.
+// A transaction takes its instance's write lock, reads the latest version of some pages, and submits its changes to
+// them and to page 0 as one mini-transaction. The next transaction may begin before that one is durable. A snapshot
+// opens a read point, reads every page, trying the cached latest version first, and closes the read point.
 extension Simulation {
   /// One step of a client.
   func databaseStep(_ open: [SimulatedWriter]) {
@@ -56,14 +55,14 @@ extension Simulation {
     guard let model = database?.model else { return false }
     return commit(model.plan(writing: pages, on: writer.head), on: writer)
   }
-  /// A client was told that an oracle's transaction is durable.
+  /// Records an acknowledged transaction, which later snapshots on this writer must contain.
   func acknowledgeDatabase(_ oracleNumber: Int, by writer: SimulatedWriter) {
     guard let model = database?.model else { return }
     var at = writer.head
     while at > writer.floor, model.transactions[at].oracleNumber != oracleNumber { at = model.transactions[at].parent }
     if at > writer.floor { writer.floor = at }
   }
-  /// A writer has opened the volume: where its head is, and whether everything that was promised is in it.
+  /// Finds the last transaction after a recovery, and checks that no acknowledged or observed transaction is lost.
   func openDatabase(on writer: SimulatedWriter) {
     guard let model = database?.model else { return }
     var head = 0
@@ -76,7 +75,9 @@ extension Simulation {
     prefix.opened(by: writer.peer, epoch: writer.epoch, head: head, model: model, oracle: oracle, &verdicts)
   }
 
-  /// Pages that the last commits write: a database is not made longer by them, since a volume need not grow.
+  /// Returns the number of pages for the final commits.
+  ///
+  /// They do not extend a database, because the volume is not guaranteed to be able to grow.
   func pagesInUse() -> Int {
     guard let model = database?.model else { return oracle.pageCount }
     return max(1, newestWriter.map { model.transactions[$0.head].size } ?? 0)
@@ -84,13 +85,13 @@ extension Simulation {
 
   // MARK: Snapshots
 
-  /// Everybody reads the whole database once more.
+  /// Starts a final snapshot on the writer and on every reader.
   func beginLastSnapshots(on writer: SimulatedWriter) {
     guard database != nil else { return }
     beginSnapshot(on: writer)
     for reader in readers { beginSnapshot(on: reader) }
   }
-  /// Clients of the database that still work on some instance.
+  /// Returns the number of unfinished tasks on running instances.
   func databaseTasksLeft() -> Int {
     forgetTasks()
     return database?.tasks.count ?? 0
@@ -114,7 +115,7 @@ extension Simulation {
   }
   private func readSnapshot(_ id: Int, on writer: SimulatedWriter, _ point: LSN) {
     for page in 0..<oracle.pageCount {
-      // The head is a shorter way where the page has not changed since.
+      // The latest version is usable if the page has not changed since the read point.
       if clientChance.chance(1, in: 2) {
         readHead(page, of: writer, for: id)
       } else {
@@ -150,7 +151,7 @@ extension Simulation {
     digest.event(now.nanoseconds, 150, peer.value, UInt64(id))
     begin(id)
   }
-  /// Instances that ended have taken their clients' work with them.
+  /// Removes the tasks of instances that have stopped.
   private func forgetTasks() {
     let (writers, readers) = (writers, readers)
     database?.tasks.removeAll { task in
@@ -158,9 +159,9 @@ extension Simulation {
     }
   }
 
-  /// A page read for a task has ended; `image` is nil where it failed.
+  /// Passes the result of a page read to its task, with a nil `image` if the read failed.
   ///
-  /// `isHead`: as the head showed it; a snapshot takes it only if it has not changed since.
+  /// `isHead` marks a read of the latest version, which a snapshot uses only if it is not newer than the read point.
   func pageRead(_ page: Int, _ image: PageImage?, for id: Int, isHead: Bool) {
     guard let i = database?.index(of: id) else { return }
     if let image {
@@ -172,7 +173,9 @@ extension Simulation {
       arrived(i)
     }
   }
-  /// Takes a page for a task; `lsn` is that of its last change where the head was read.
+  /// Stores a page for a task.
+  ///
+  /// `lsn` is the page's LSN if the latest version was read, and nil otherwise.
   private func take(_ page: Int, _ bytes: [UInt8], lsn: LSN?, for id: Int) {
     guard let i = database?.index(of: id), let task = database?.tasks[i] else { return }
     if let point = task.point, let lsn, lsn > point || lsn == .zero {
@@ -181,7 +184,7 @@ extension Simulation {
     if let k = task.pages.firstIndex(of: page) { database?.tasks[i].images[k] = bytes }
     arrived(i)
   }
-  /// The head was of no use to a snapshot: the page is asked for as it was at the read point.
+  /// Reads a page at the snapshot's read point after its latest version proved unusable.
   func readAgain(_ page: Int, for id: Int) {
     guard let i = database?.index(of: id), let task = database?.tasks[i], let point = task.point else { return }
     if let writer = writers.first(where: { $0.peer == task.peer }) {
@@ -193,11 +196,11 @@ extension Simulation {
   private func arrived(_ i: Int) {
     database?.tasks[i].left -= 1
     guard let task = database?.tasks[i], task.left == 0 else { return }
-    // Not at once: this may be in the middle of a step of the instance.
+    // Completion is deferred, because the instance may be in the middle of a step.
     queue.push(.databaseTask(task.id), at: now.advanced(byNanoseconds: clientChance.within(1000...200_000)))
   }
 
-  /// A task has all its pages.
+  /// Commits the transaction or checks the snapshot once all of a task's reads have completed.
   func finish(_ id: Int) {
     guard let i = database?.index(of: id), let task = database?.tasks.remove(at: i), let model = database?.model
     else { return }
@@ -228,7 +231,7 @@ extension Simulation {
       queue.push(.databaseSnapshot(task.id), at: now.advanced(byNanoseconds: pause))
     }
   }
-  /// A snapshot that was held is read again.
+  /// Rereads a snapshot whose read point was kept open.
   func lookAgain(_ id: Int) {
     guard let i = database?.index(of: id), let task = database?.tasks[i], let point = task.point else { return }
     if let writer = writers.first(where: { $0.peer == task.peer }) {

@@ -2,19 +2,19 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-// Objects that are deleted: their writer gives them back extent by extent, each in a mini-transaction of its own.
+// The writer deletes an object by discarding its extents, each in a separate mini-transaction.
 //
-// Which extent is next is the writer's own affair: the records tell the oracle when they are sent. That is soon enough
-// for everybody but the writer itself, since others see a change only when it is durable.
+// The writer chooses the order, so the oracle learns the affected pages only when the records are sent. This delay
+// matters only for the writer's own reads, because other instances see a change only once it is durable.
 extension Simulation {
-  /// Gives back extents of an object, all or only some: whoever deletes it may be stopped on the way.
+  /// Deletes a random object, possibly stopping partway as an interrupted deletion would.
   func deleteObject(on writer: SimulatedWriter) {
     let object = ObjectID(1 + clientChance.below(UInt64(options.objects)))
     delete(object, steps: Int(clientChance.within(1...8)), on: writer)
   }
-  /// Takes some steps of `VolumeWriterHost.discard`: the extents, then what is inherited, then the extents again.
+  /// Performs some steps of `VolumeWriterHost.discard`: the extents, the inherited pages, and the extents again.
   ///
-  /// Until the last one, nothing is promised of the object's pages.
+  /// The object's contents are undefined until the last step.
   func delete(_ object: ObjectID, steps: Int, on writer: SimulatedWriter) {
     guard writer.destination == nil else { return }
     let mark = Oracle.Write(page: shown.pageCount + Int(object.value) - 1, offset: 0, bytes: [1])
@@ -25,7 +25,7 @@ extension Simulation {
       case .noneLeft: guard options.isBackedUp else { return }
       }
       guard let heir = writer.activeHeir, !heir.owned.contains(object) else {
-        // As a file system notes that the object is gone.
+        // This write models a file system recording that the object is deleted.
         let pages = shown.indices.filter { shown.page($0).object == object }
         let note = drawWrite(pages[0], bytes: 16)
         guard let raw = owning([note], on: writer) else { return }
@@ -42,7 +42,7 @@ extension Simulation {
   }
 
   enum DiscardOutcome { case discarded, refused, noneLeft }
-  /// Gives back one extent of an object.
+  /// Discards one extent of an object.
   func discardExtent(of object: ObjectID, showing: [Oracle.Write], on writer: SimulatedWriter) -> DiscardOutcome {
     guard let process = writer.writer else { return .refused }
     let first = process.machine.nextLSN
@@ -68,7 +68,7 @@ extension Simulation {
     return .discarded
   }
 
-  /// A writer sends the record of a discarded page; those that went with their extent are news to the oracle.
+  /// Adds a sent discard record to the oracle if it belongs to a discarded extent.
   func discarded(_ header: RecordHeader, by peer: PeerID) {
     guard let page = oracle.index(of: header.page), let writer = writers.first(where: { $0.peer == peer }),
       let discard = writer.discards.first(where: {
@@ -78,7 +78,7 @@ extension Simulation {
     oracle.add(Oracle.Write(page: page, offset: 0, bytes: [], isDiscard: true), to: discard.transaction)
   }
 
-  /// Whether a writer may have given a page back in records that it has not sent: then nobody can say what its head is.
+  /// Returns whether unsent records may discard the page, in which case the oracle cannot predict its latest version.
   func isUndecided(_ page: Int, on writer: SimulatedWriter) -> Bool {
     writer.discards.removeAll { discard in
       (discard.first.value...discard.last.value).allSatisfy { ledger.entry(LSN($0)) != nil }

@@ -4,9 +4,9 @@ import BorealisStorageBackend
 import BorealisVolume
 import BorealisWire
 
-// Trouble: what may strike, when, and within which budget. `Documentation/Internals/FaultModel.md` says why.
+// Injects faults within the limits that `Documentation/Internals/FaultModel.md` explains.
 extension Simulation {
-  /// One fault begins, and the next one is scheduled.
+  /// Injects one fault and schedules the next.
   func beginFault() {
     guard phase == .safety else { return }
     let pause = faultChance.within(options.faultInterval / 4...options.faultInterval * 7 / 4)
@@ -44,7 +44,7 @@ extension Simulation {
     }
   }
 
-  /// How long a fault lasts: mostly short, sometimes long.
+  /// Returns a random fault duration in nanoseconds, which is usually short.
   private func duration() -> UInt64 {
     faultChance.chance(1, in: 4)
       ? faultChance.within(150_000_000...900_000_000) : faultChance.within(5_000_000...150_000_000)
@@ -63,7 +63,7 @@ extension Simulation {
       if faultChance.chance(1, in: 2) { side += instances.filter { $0.zone == zone }.map(\.peer) }
     case 1 where !instances.isEmpty: side = [instances[faultChance.index(instances.count)].peer]
     case 2:
-      // Any split at all.
+      // Split the peers arbitrarily.
       side = nodes.map(\.peer).filter { _ in faultChance.chance(1, in: 2) }
       side += instances.map(\.peer).filter { _ in faultChance.chance(1, in: 2) }
     default: side = [nodes[faultChance.index(nodes.count)].peer]
@@ -125,9 +125,9 @@ extension Simulation {
     return true
   }
 
-  /// Budget: one node of a run rots.
+  /// Flips bits on a disk.
   ///
-  /// Its log only while every other member of its groups holds all that it holds.
+  /// At most one node per run is affected, and only while the other members of its groups hold all of its records.
   private func rot() -> Bool {
     let candidates = nodes.indices.filter { fleet[nodes[$0].id].hasRot }
     let i = candidates.first ?? faultChance.index(nodes.count)
@@ -148,12 +148,14 @@ extension Simulation {
     return true
   }
 
-  /// Budget: the members that are left must be a write quorum of every rule that may be in force, and those of them
-  /// that hold the segment at all (a partition may have kept its creation from them) one of the rule in force.
+  /// Loses a disk permanently, if the fault model allows it.
+  ///
+  /// The remaining members must form a write quorum of every rule that may be in force. Those that actually have the
+  /// segment must form one of the current rule, since a partition may have prevented its creation on some.
   private func loseDisk() -> Bool {
     let i = faultChance.index(nodes.count)
     let node = nodes[i]
-    // A creation that loses its only copy is begun again by its caller (FaultModel.md): not simulated.
+    // Losing the only copy during creation is not simulated, because the caller would start over (FaultModel.md).
     guard metadata.isCreated, !node.isLost, !fleet[node.id].hasRot else { return false }
     for group in recentConfigurations where group.index(of: node.id) != nil {
       let rotten = nodes.filter { fleet[$0.id].hasRot }.map(\.id)
@@ -168,7 +170,7 @@ extension Simulation {
       guard group.rule.isWriteQuorum(left) else { return false }
     }
     if options.disksVanish, node.isUp {
-      // From now on its files are gone with its process, whoever ends that.
+      // The node keeps using its deleted files, which disappear when its process ends for any reason.
       queue.push(.heal(.vanished(i)), at: now.advanced(byNanoseconds: duration()))
     } else {
       crashNode(i, powerLoss: true, restartAfter: nil)
@@ -200,7 +202,7 @@ extension Simulation {
   // MARK: instances
 
   private func crashWriter() -> Bool {
-    // The creator of the volume is spared: an unfinished creation is begun again from nothing.
+    // The writer that creates the volume is exempt, because an unfinished creation would start over.
     guard metadata.isCreated, !writers.isEmpty else { return false }
     let writer = writers[faultChance.index(writers.count)]
     story.note(now, "\(writer.peer) crashes")
@@ -211,7 +213,7 @@ extension Simulation {
 
   private func startSecondWriter() -> Bool {
     guard metadata.isCreated, writers.count < 3 else { return false }
-    // In a quarter of the runs the first one hangs meanwhile, often for longer than its time limits.
+    // In a quarter of the runs, the first writer is paused meanwhile, often for longer than its timeouts.
     if options.cachePages.isMultiple(of: 4), let writer = newestWriter {
       writer.stoppedUntil = now.advanced(byNanoseconds: 2 * duration())
       story.note(now, "\(writer.peer) is stopped until \(writer.stoppedUntil)")

@@ -2,14 +2,15 @@ import BorealisArchive
 import BorealisCore
 import BorealisVolume
 
-// Snapshots and holds are made step by step, between the steps of collectors. Once one is made it is kept as a
-// snapshot, or becomes a clone or a backtrack.
+// Snapshots and holds are created in steps that interleave with garbage collection. A completed hold is kept as a
+// snapshot, or is used for a clone or a backtrack.
 extension Simulation {
   private static let backtracksMax = 4
 
-  /// Names a moment as people do, and begins to hold its commit.
+  /// Resolves a random time or LSN to a commit, and begins a hold on it.
   ///
-  /// - Parameter left: what a collector is about to leave; the commit is then one that it does not leave.
+  /// - Parameter left: the objects that a running collection will keep. If given, a commit that they do not cover is
+  ///   chosen.
   func beginHold(missingIn left: ArchiveMap? = nil) {
     guard phase == .safety, !losesObjects else { return }
     let offers = archives.offers(in: sink, sink.map, upTo: sink.map.head)
@@ -41,7 +42,9 @@ extension Simulation {
     archives.resolved(isByTime ? time : nil, near: offer, to: search.found.map(\.commit), among: offers, &verdicts)
     return search.found.first
   }
-  /// The volume no longer inherits `origin`, but the states of its window do.
+  /// Replaces the hold on `origin` with one that expires after the retention period.
+  ///
+  /// The volume no longer inherits from `origin`, but its earlier restorable states still do.
   func retire(_ origin: VolumeOrigin) {
     beginHold(on: origin, for: .succeeding(origin.hold), expires: wallClock + Self.window)
   }
@@ -56,7 +59,7 @@ extension Simulation {
     options.plantedBug == .holdAfterPlan ? [.readAnnouncements, .plan, .write] : [.write, .readAnnouncements, .plan]
   }
 
-  /// Takes a step of the holds that are under way, unless their sink is slow, and now and then deletes a snapshot.
+  /// Advances each unfinished hold that is due, and occasionally verifies and deletes a snapshot.
   func continueHolds() {
     let holds = travel.holdsUnderWay
     travel.holdsUnderWay = []
@@ -72,7 +75,7 @@ extension Simulation {
     restore(snapshot.position, isHeld: true)
     travel.sinks.release(snapshot.name)
   }
-  /// Whether the hold is still under way afterwards.
+  /// Performs one step of a hold, and returns whether it is still in progress.
   private func step(_ hold: inout HoldUnderWay) -> Bool {
     let (sink, position) = (travel.sinks[hold.current.history], hold.current.position)
     switch hold.steps.popFirst() {

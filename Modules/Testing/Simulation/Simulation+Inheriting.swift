@@ -2,11 +2,11 @@ import BorealisArchive
 import BorealisCore
 import BorealisVolume
 
-// The writer of a clone, or of a volume that was backtracked. `Inheritance` makes its mini-transactions, which the real
-// writer commits and the real archiver archives. Pages of the nodes are read from the oracle: that reads give the
-// oracle's pages is the matter of other checkers.
+// Simulates the writer of a clone or a backtracked volume. `Inheritance` builds the mini-transactions, which the real
+// writer commits and the real archiver archives. The volume's own pages are read from the oracle, because other
+// checkers verify page reads.
 extension Simulation {
-  /// A writer has opened the volume: it looks what that inherits, and whether it has to make it inherit something.
+  /// Loads the volume's inheritance after a recovery, and assigns any pending clone or backtrack target to the writer.
   func beginTime(on writer: SimulatedWriter) {
     _ = shown.open(epoch: writer.epoch, vdl: writer.base) { _ in false }
     findHeir(of: writer)
@@ -29,7 +29,7 @@ extension Simulation {
       } ?? nil
   }
 
-  /// Does what a writer's host does beside its clients, and now and then compares what they would see.
+  /// Performs the writer's background work for inherited pages, and occasionally checks the pages that clients see.
   func tickHeir(of writer: SimulatedWriter) {
     guard writer.isOpen, !isQuiet else { return }
     if let destination = writer.destination { return goOn(to: destination, on: writer) }
@@ -38,7 +38,7 @@ extension Simulation {
       delete(object, steps: 8, on: writer)
     }
     guard let heir = writer.heir, archiveChance.chance(1, in: 3) else { return }
-    // Here a read point may outlast the window, and so the hold of what it inherits.
+    // A simulated read point can outlive the retention period, and with it the hold on its inherited pages.
     let first = heir.retiredAt.map(isInWindow) == false ? heir.end ?? .max : writer.servesFrom
     let points = writer.points.filter { $0 >= first }
     let isOld = !points.isEmpty && archiveChance.chance(1, in: 2)
@@ -46,7 +46,7 @@ extension Simulation {
   }
   /// Whether the liveness phase is in a stage that needs VDL to stand still.
   var isQuiet: Bool { phase == .liveness && [.agreeing, .probing, .reading].contains(liveness.stage) }
-  /// Whether no hold and no copy is under way any more; all pages are compared then.
+  /// Returns whether all holds and page copying have finished, and if so checks every page.
   func hasArrived() -> Bool {
     guard let writer = newestWriter else { return false }
     liveness.waitingFor = "\(travel.holdsUnderWay.count) holds, and pages to copy: \(writer.heir?.toCopy ?? [])"
@@ -56,7 +56,7 @@ extension Simulation {
     return true
   }
 
-  // MARK: Coming to inherit
+  // MARK: Starting an inheritance
 
   private func goOn(to destination: Destination, on writer: SimulatedWriter) {
     guard let (lsn, former) = destination.committed else { return inherit(destination, on: writer) }
@@ -74,9 +74,9 @@ extension Simulation {
   private func inherit(_ destination: Destination, on writer: SimulatedWriter) {
     var origin = destination.origin
     if destination.isBacktrack {
-      // With the fewest nodes the log may not be had, and whoever waits for it gives up.
+      // With a minimal set of nodes the log may be unavailable to the archiver, so the backtrack is abandoned.
       guard phase == .safety else { return writer.destination = nil }
-      // The state that is left is in the backup first.
+      // The current state must be archived before the backtrack.
       guard let archiver = writer.archiver, archiver.isRestorable, archiver.archived.run == archiver.run,
         archiver.archived.lsn >= writer.vdl
       else { return }
@@ -95,7 +95,7 @@ extension Simulation {
 
   // MARK: Changing
 
-  /// What the nodes get of a client's writes; nil where the writer does not serve clients yet.
+  /// Translates a client's writes into those that the nodes store, or returns nil if clients are not served yet.
   func owning(_ client: [Oracle.Write], on writer: SimulatedWriter) -> [Oracle.Write]? {
     guard writer.destination == nil else { return nil }
     guard let heir = writer.activeHeir else { return client }
@@ -105,7 +105,7 @@ extension Simulation {
         ?? client
     }
   }
-  /// Leaves no inherited page of an object to be seen; false where the writer refuses.
+  /// Hides all inherited pages of an object, and returns whether the writer accepted the commit.
   func ownAll(of object: ObjectID, showing: [Oracle.Write], as heir: SimulatedHeir, on writer: SimulatedWriter) -> Bool
   {
     var transaction = MiniTransaction(pageSize: options.pageSize)
@@ -117,7 +117,9 @@ extension Simulation {
     return true
   }
 
-  /// Copies a few pages; after the last one it ends the inheritance, gives the maps back and retires the hold.
+  /// Copies a few inherited pages.
+  ///
+  /// After the last page, it ends the inheritance, discards the ownership maps and retires the hold.
   private func copy(as heir: SimulatedHeir, on writer: SimulatedWriter) {
     if let end = heir.end {
       guard writer.vdl >= end, heir.retiredAt == nil else { return }
@@ -162,7 +164,7 @@ extension Simulation {
 
   // MARK: Reading
 
-  /// Compares every page with what clients have to see, at a read point or at the head where that is nil.
+  /// Checks every client-visible page at `point`, or in the writer's latest state if `point` is nil.
   private func compare(on writer: SimulatedWriter, at point: LSN?, _ invariant: Invariant) {
     let view = point.map { .at($0) } ?? writer.view
     for index in 0..<shown.pageCount where !isBeingDeleted(shown.page(index).object, view) {
@@ -200,7 +202,7 @@ extension Simulation {
     }
     return writes
   }
-  /// What `body` gives, which reads a state that is held; nil, and a violation, where that fails.
+  /// Runs `body`, which reads a held state, and reports a violation and returns nil if it throws.
   @discardableResult
   func reading<T>(_ who: String, _ body: () throws(VolumeError) -> T) -> T? {
     do { return try body() } catch {

@@ -3,14 +3,14 @@ import BorealisStorageNode
 import BorealisVolume
 import BorealisWire
 
-/// How far the liveness phase has come.
+/// The progress of the liveness phase.
 struct LivenessProgress {
-  /// What is waited for, in this order.
+  /// The stages, in order.
   enum Stage: Int {
     case opening, repairing, committing, waiting, agreeing, probing, reading, archiving, done
   }
   var stage = Stage.opening
-  /// Whether only the fewest nodes that suffice are up, as yet.
+  /// Whether only a minimal set of nodes is running so far.
   var isMinimal = false
   var deadline = Instant.max
   var stageSince = Instant.zero
@@ -24,11 +24,11 @@ struct LivenessProgress {
   var probeSentAt = Instant.zero
   var probePoint = LSN.zero
   var isProbeAnswered = false
-  /// The first of the last reads, of every page through every instance: from here on none may fail.
+  /// The first of the final reads of every page through every instance, none of which may fail.
   var firstRead: ReadID?
   /// Since when all copies agree.
   var agreedSince: Instant?
-  /// Why the stage is not over, for the story.
+  /// The reason why the stage has not finished, for the failure report.
   var waitingFor = ""
 }
 
@@ -36,9 +36,9 @@ extension Instant {
   fileprivate static var max: Instant { Instant(nanoseconds: .max) }
 }
 
-// The liveness phase: everything is healed, and then everything must come to an end.
+// In the liveness phase, all faults end and every operation must complete.
 extension Simulation {
-  /// Who asks nodes for pages directly.
+  /// The address from which the simulator reads pages directly from nodes.
   static let probe = PeerID.instance(0x7FFF_FFFF)
 
   /// Runs every 20 ms: ends the safety phase when enough was done, then drives the stages of the liveness phase.
@@ -62,7 +62,9 @@ extension Simulation {
     if phase != .ended { queue.push(.liveness, at: now.advanced(byMilliseconds: phase == .safety ? 20 * pace : 10)) }
   }
 
-  /// Heals everything; half of the time the fewest nodes that suffice have to open the volume and commit first.
+  /// Ends all faults.
+  ///
+  /// In half of the runs, recovery and commits must first succeed on a minimal set of nodes.
   private func beginLiveness() {
     phase = .liveness
     story.note(now, "all faults end")
@@ -79,7 +81,7 @@ extension Simulation {
       maintenance.ended(nodes[i].id)
       if !nodes[i].isUp { queue.push(.nodeStart(i), at: now.advanced(byMilliseconds: 1)) }
     }
-    // (The creator of the volume is spared.)
+    // The writer that creates the volume is exempt, because an unfinished creation would start over.
     if metadata.isCreated, machines == nil, faultChance.chance(1, in: 2), canCommitUnrepaired { keepOnlySurvivors() }
     superviseSoon()
   }
@@ -140,7 +142,7 @@ extension Simulation {
     liveness.pagesLeft = Array(0..<pagesInUse())
     liveness.tried = 0
     liveness.acknowledgedBefore = counts.acknowledged
-    // I15: from here on nobody needs the metadata service.
+    // From here on, commits must succeed without the metadata store (I15).
     metadata.isAvailable = false
     enter(.committing)
   }
@@ -199,7 +201,7 @@ extension Simulation {
     var budget = 4
     while budget > 0, !liveness.pagesLeft.isEmpty {
       budget -= 1
-      // (A database grows from its beginning.)
+      // A database is written in ascending order, because it grows from its first page.
       let pages = database == nil ? liveness.pagesLeft.suffix(4) : liveness.pagesLeft.prefix(4)
       let isTaken =
         database == nil
@@ -244,7 +246,7 @@ extension Simulation {
     return now.nanoseconds(since: since) >= (isPending ? 2_000_000_000 : 100_000_000)
   }
 
-  /// All members of each group at the same SCL, the tail of the group.
+  /// Returns whether every member's SCL equals its group's tail, and every reader has reached the VDL.
   private func copiesAgree() -> Bool {
     guard let writer = newestWriter else { return false }
     for group in configurations(of: writer) {
@@ -289,7 +291,7 @@ extension Simulation {
     guard liveness.probeIndex < liveness.probes.count else { return true }
     let probe = liveness.probes[liveness.probeIndex]
     liveness.waitingFor = "\(probe.node) does not serve page \(oracle.page(probe.page)) at \(liveness.probePoint)"
-    // Answers drive the probes; here only what was refused is asked again.
+    // Responses trigger further probes, so this only retries those that were not answered.
     if now.nanoseconds(since: liveness.probeSentAt) >= 20_000_000 { sendProbes() }
     return false
   }
@@ -311,7 +313,7 @@ extension Simulation {
     }
   }
 
-  /// A node answers a probe; the checkers have looked at the page when it was sent.
+  /// Records the response to a probe, whose page was already checked when the node sent it.
   func probeAnswered(_ bytes: [UInt8], from: PeerID) {
     guard let node = from.node, Envelope(bytes).kind == MessageKind.pageImage else { return }
     let id = Int(Envelope.lsn(bytes, at: 0).value)
@@ -335,7 +337,7 @@ extension Simulation {
     liveness.waitingFor = "\(left) page reads of writer and readers do not finish"
     guard left == 0 else { return false }
     if liveness.firstRead != nil { return true }
-    // What began in bad times has ended, well or not.
+    // All reads that began while faults were active have now completed or failed.
     for reader in readers where !reader.process.machine.isAttached {
       liveness.waitingFor = "reader \(reader.peer) does not attach"
       return false

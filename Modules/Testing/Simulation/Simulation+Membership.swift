@@ -3,13 +3,13 @@ import BorealisReplicationPolicy
 import BorealisVolume
 import BorealisWire
 
-// Changes of membership: without need (a fault class), and repair of what is lost.
+// Membership changes, both as injected faults and as repairs of lost members.
 extension Simulation {
-  /// What a writer holds to be the configurations.
+  /// Returns the group configurations that a writer is using.
   func configurations(of writer: SimulatedWriter) -> [GroupConfiguration] {
     writer.writer?.machine.configurations ?? []
   }
-  /// The newest configuration of each group that anybody proposed.
+  /// The newest proposed configuration of each group.
   var latestConfigurations: [GroupConfiguration] {
     var result: [GroupConfiguration] = []
     for c in quorums.configurations {
@@ -29,7 +29,7 @@ extension Simulation {
     }
   }
 
-  /// Asks a writer for a change; false when it refuses.
+  /// Requests a membership change, and returns whether the writer accepted it.
   func change(_ group: ProtectionGroupID, _ plan: MembershipPlan, by writer: SimulatedWriter) -> Bool {
     guard let process = writer.writer else { return false }
     writer.effects.removeAll()
@@ -58,7 +58,7 @@ extension Simulation {
     }
   }
 
-  /// A change that nobody needs.
+  /// Starts a random membership change as an injected fault.
   func changeMembership() -> Bool {
     // A single copy cannot be moved safely while it may be cut off: see the fault model.
     guard let writer = newestWriter, options.policy.copies >= 3 else { return false }
@@ -89,7 +89,7 @@ extension Simulation {
       var free = nodes.filter { !$0.isLost && $0.zone == zone }
       for slot in slots {
         guard !free.isEmpty else { return false }
-        // Any of them: also one that was a member of the other kind before.
+        // The node may previously have held a segment of the other kind.
         let i = faultChance.index(free.count)
         added.append(SegmentMember(node: free.remove(at: i).id, zone: zone, kind: slot.kind))
       }
@@ -97,11 +97,11 @@ extension Simulation {
     return !added.isEmpty && change(group.group, .returnZone(added), by: writer)
   }
 
-  /// Replaces members that are lost for ever, and takes zones back that are there again.
+  /// Replaces permanently lost members, and restores the members of zones that have returned.
   func repair() {
     guard let writer = newestWriter else { return }
     for group in configurations(of: writer) {
-      // In a transition, only what is to come can still be changed: that must not name a lost member.
+      // During a transition only the pending rule can be changed, and it must not include a lost member.
       let target = group.pending ?? group.rule
       let named = target.write.joined().reduce(into: MemberSet()) { $0.formUnion($1.members) }
       let lost = group.members.indices.first {

@@ -4,7 +4,7 @@ import BorealisStorageNode
 import BorealisVolume
 import BorealisWire
 
-// Every message passes here twice: when it is sent (checkers look at it) and when it arrives.
+// Routes all messages, and passes each one to the checkers when it is sent.
 extension Simulation {
   /// Sends everything in `out`, and empties it.
   func route(_ out: inout [Outgoing], from: PeerID) {
@@ -36,11 +36,10 @@ extension Simulation {
     }
   }
 
-  /// A message arrives.
   func deliver(_ bytes: [UInt8], from: PeerID, to: PeerID) {
     let envelope = Envelope(bytes)
     digest.event(now.nanoseconds, UInt64(envelope.kind), from.value ^ to.value &* 31, UInt64(envelope.checksum))
-    // A cut that began while the message was on its way stops it too.
+    // A partition also drops messages that were in flight when it began.
     if network.isCut(from, to) { return }
     story.detail(
       now,
@@ -113,7 +112,7 @@ extension Simulation {
   private func inspect(_ bytes: [UInt8], _ envelope: Envelope, fromNode node: NodeID, to: PeerID) {
     switch envelope.kind {
     case MessageKind.appendAck:
-      // An ack does not say which list it is valid for; the node's own state does.
+      // An acknowledgement does not identify its truncation list, so the epoch comes from the node's state.
       void.counted(
         Envelope.lsn(bytes, at: 0), by: node, envelope.group,
         holding: fleet[node][envelope.group].truncationEpoch, ledger: ledger, &verdicts)

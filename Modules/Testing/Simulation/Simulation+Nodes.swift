@@ -39,7 +39,7 @@ extension Simulation {
       configuration.logLimit *= 8
       configuration.changesPerVersion = 16
     }
-    // Of the indexes of three chunks or so: then nodes fold beside the load, too.
+    // This fits the indexes of about three chunks, so that nodes also coalesce under load.
     configuration.indexMemory = options.chunkBytes * 2
     configuration.stagedLimit = 256 << 10
     configuration.gossipInterval = 25_000_000 * pace
@@ -101,7 +101,7 @@ extension Simulation {
 
   /// Ends a node's process.
   ///
-  /// With loss of power, unsynced sectors are lost or torn at random: those of a process that was killed before, too.
+  /// A power loss drops or tears unsynced sectors at random, including those written by an earlier process.
   func crashNode(_ i: Int, powerLoss: Bool, restartAfter delay: UInt64?) {
     let node = nodes[i]
     guard node.isUp else {
@@ -123,7 +123,7 @@ extension Simulation {
     let node = nodes[i]
     guard let process = node.process, node.incarnation == incarnation else { return }
     process.machine.wallClockSeconds = UInt32(1 + now.nanoseconds / 1_000_000_000)
-    // A host omits the ticks of a machine that rests.
+    // Like the production driver, skip the ticks of an idle state machine.
     if now >= process.machine.restsUntil ?? now { process.machine.tick(now: now, into: &outgoing) }
     if let lost = process.machine.unsavedLostCommits {
       verdicts.report(.machine, "\(node.id) reports lost commits after LSN \(lost.after), but no disk was rolled back")
@@ -164,7 +164,7 @@ extension Simulation {
       changesPerVersion: nodeConfiguration().changesPerVersion, &verdicts)
   }
 
-  /// Starts the next jobs of lanes that have nothing under way, and all read jobs.
+  /// Starts the next job of each idle lane, and all read jobs.
   func pump(_ i: Int) {
     let node = nodes[i]
     for lane in StorageLane.allCases {
@@ -177,11 +177,9 @@ extension Simulation {
     while let job = node.process?.machine.nextRead() { begin(job, i) }
   }
 
-  /// Starts a read job.
+  /// Starts a read job, which sees the disk as of either its start or its end.
   ///
-  /// It sees the disk as it is now, or as it is when the job ends.
-  ///
-  /// With `slowDisk` some jobs take so long that the node gives their places up and uses them again, and some fail.
+  /// With `slowDisk`, some jobs fail, and some take so long that the node frees and reuses the space that they read.
   private func begin(_ started: ReadJob, _ i: Int) {
     let node = nodes[i]
     var job = started
@@ -206,11 +204,11 @@ extension Simulation {
     } else {
       complete()
     }
-    // Bytes that were read from a place before it was used again must not be held against what stands there now.
+    // Bytes read before their location was reused must not be reported as damage to the new contents.
     verdicts.require(
       process.machine.damageCounts.found == 0 || fleet[node.id].hasRot, .machine,
       "\(node.id) finds damage on a disk that has none")
-    // A chain that waited for an index goes on now, and is acked.
+    // Records that were waiting for an index may now advance the SCL and be acknowledged.
     lookAtSegments(node)
     route(&outgoing, from: node.peer)
     checkNode(node)
@@ -225,10 +223,10 @@ extension Simulation {
     proceed(i, lane)
   }
 
-  /// Performs operations of the lane's job until one takes time.
+  /// Performs the operations of the lane's job until it reaches a sync.
   ///
-  /// Writes reach the disk's cache at once; a sync takes its time first, so that a crash in between finds the writes
-  /// unsynced, but for some (`SimulatedDisk.beginSync`).
+  /// Writes reach the disk's cache immediately. A sync normally takes effect after its latency, so that a crash in
+  /// between leaves the writes unsynced. `SimulatedDisk.beginSync` describes the exception.
   private func proceed(_ i: Int, _ lane: StorageLane) {
     let node = nodes[i]
     let l = Int(lane.rawValue)
@@ -259,7 +257,7 @@ extension Simulation {
     pump(i)
   }
 
-  /// Compares where the node's segments stand with what was known before.
+  /// Checks the status of the node's segments against their history.
   private func lookAtSegments(_ node: SimulatedNode) {
     guard let process = node.process else { return }
     for group in 0..<UInt32(max(1, quorums.groups)) {
@@ -273,7 +271,7 @@ extension Simulation {
     }
   }
 
-  /// The machine's own invariants: not after every step, for they cost more than the step.
+  /// Checks the node's internal invariants after a sample of steps, because the check costs more than a step.
   private func checkNode(_ node: SimulatedNode) {
     guard let process = node.process, diskChance.chance(1, in: 24) else { return }
     verdicts.report(machine: node.id.description, process.machine.checkInvariants())

@@ -4,7 +4,7 @@ import BorealisWire
 
 // Reader instances, and what clients do with them.
 extension Simulation {
-  /// Keeps as many readers as there should be, each following the newest open writer.
+  /// Maintains the configured number of readers, each following the newest open writer.
   func superviseReaders() {
     isSupervisingReaders = false
     guard let writer = newestWriter else { return }
@@ -46,14 +46,14 @@ extension Simulation {
     queue.push(.instanceTick(peer), at: now.advanced(byNanoseconds: instanceTickInterval))
   }
 
-  /// The reader's process ends.
+  /// Stops a reader and schedules its replacement.
   func end(_ reader: SimulatedReader) {
     reader.isDead = true
     readers.removeAll { $0 === reader }
     superviseReadersSoon()
   }
 
-  /// Runs one step of a reader and does what it wants done.
+  /// Runs one step of a reader and performs its effects.
   func stepReader(
     _ reader: SimulatedReader, _ body: (inout VolumeReader, inout VolumeEffects, Instant) -> Void
   ) {
@@ -74,7 +74,7 @@ extension Simulation {
     }
   }
 
-  /// Looks at pages in the reader's cache: nobody may ever see half a mini-transaction.
+  /// Checks that random pages in the reader's cache never show a partial mini-transaction.
   private func glance(_ reader: SimulatedReader) {
     for _ in 0..<2 {
       let page = clientChance.index(oracle.pageCount)
@@ -111,11 +111,11 @@ extension Simulation {
   func openReadPoint(on reader: SimulatedReader) -> LSN {
     let point = reader.process.machine.openReadPoint()
     let positions = writers.first { $0.peer == reader.writer }?.writer?.machine.readerPositions ?? []
-    // It may have expired, or been made anew above the point, and the reader has not heard of that yet.
+    // The registration may have expired or been recreated above the point before the reader was notified.
     reader.points.append((point, positions.contains { $0.reader == reader.peer && $0.lowest <= point }))
     return point
   }
-  /// A writer has ended the registration of a reader, and holds none of its read points any more.
+  /// Marks a reader's read points as unprotected after the writer has ended its registration.
   func releaseReadPoints(of peer: PeerID) {
     guard let reader = readers.first(where: { $0.peer == peer }) else { return }
     for i in reader.points.indices { reader.points[i].isLive = false }
@@ -161,13 +161,13 @@ extension Simulation {
     switch error.code {
     case .closed, .damaged, .fenced: break
     case .unavailable:
-      // (A read of the head may join one that has waited for longer.)
+      // A read of the latest version may join an older request, and so time out early.
       guard let point = read.point, reader.process.machine.isAttached else { break }
       verdicts.require(
         now.nanoseconds(since: read.begun) >= Self.readTimeout, .machine,
         "\(reader.peer) is attached but abandons a read of \(page) at \(point) before the timeout")
     case .readPointTooOld:
-      // Also a reader that has attached anew keeps its read points; an opener may have begun to let go of them.
+      // Read points stay valid when a reader reattaches, but a newer writer's recovery may release them.
       guard let point = read.point, reader.points.contains(where: { $0.lsn == point && $0.isLive }),
         let writer = newestWriter, writer.peer == reader.writer, writer.epoch == metadata.highest
       else { break }

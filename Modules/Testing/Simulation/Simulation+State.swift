@@ -4,7 +4,7 @@ import BorealisStorageNode
 import BorealisVolume
 import BorealisWire
 
-// Where everything stands: the end of a failed run's story.
+// Appends the final state to the trace of a failed run.
 extension Simulation {
   /// Notes the state of every node and instance.
   func tellState() {

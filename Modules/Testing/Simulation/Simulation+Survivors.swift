@@ -3,18 +3,18 @@ import BorealisReplicationPolicy
 import BorealisVolume
 import BorealisWire
 
-// The liveness phase may begin with the fewest nodes that suffice: healing all at once hides openings that wait for a
-// node they could do without.
+// The liveness phase may begin with a minimal set of nodes, because restoring all nodes at once would hide a recovery
+// that waits for a node that it does not need.
 //
-// What is claimed: with a write quorum of the members of each group up (and not lost), an opening ends and commits go
-// on. Not claimed: that membership changes go on, that the volume grows (new groups need members of their own), or that
-// a page store can be made where every full copy that has its pages is down.
+// With a write quorum of each group running, recovery must finish and commits must continue. The following are not
+// required: membership changes, growth of the volume (new groups need their own members), and building a page store
+// while all full segments that have the pages are down.
 extension Simulation {
-  /// Nodes, by place, that are enough: none of them can be spared.
+  /// Returns the indexes of a random minimal set of nodes on which the volume must be available.
   ///
-  /// A random one of the smallest sets. Of every group, and of the two that may be made next, they hold a write quorum
-  /// of each configuration that an opener could find in force, and, where there are tail members, all but one of the
-  /// full members, lost ones counted: a tail member keeps records until *two* full ones have them in pages.
+  /// For every group, and for the next two groups, the set contains a write quorum of each configuration that a
+  /// recovery could find in force. With tail segments, at most one full member is missing, counting lost ones, because
+  /// a tail segment keeps records until two full segments have coalesced them.
   func drawSurvivors() -> [Int] {
     var kept = nodes.indices.filter { !nodes[$0].isLost }
     var needed = recentConfigurations
@@ -24,7 +24,7 @@ extension Simulation {
         group: ProtectionGroupID(next), over: topology, proposedBy: VolumeEpoch(1))
       if let placed { needed.append(placed) }
     }
-    // What not even all together can give is not asked for.
+    // Ignore configurations that even all remaining nodes cannot satisfy.
     needed = needed.filter { suffices(kept, for: $0) }
     var order = kept
     for k in order.indices.reversed() { order.swapAt(k, faultChance.index(k + 1)) }
@@ -35,10 +35,10 @@ extension Simulation {
     return kept
   }
 
-  /// Whether commits can go on before anybody repairs anything.
+  /// Whether commits can continue without a repair.
   ///
-  /// Not so where a group was told to go on with members of which too many are lost for ever (2690): that has to be
-  /// taken back first, which is a change of membership.
+  /// They cannot if a group was reconfigured to members of which too many are permanently lost. Another membership
+  /// change must revert that first.
   var canCommitUnrepaired: Bool {
     let all = nodes.indices.filter { !nodes[$0].isLost }
     return latestConfigurations.allSatisfy { suffices(all, for: $0) }
@@ -59,8 +59,7 @@ extension Simulation {
     return configuration.isWriteQuorum(set) && (!hasTails || fullAway <= max(1, fullLost))
   }
 
-  /// Takes all other nodes down, and mostly the instances too, so that the volume must be opened by the survivors
-  /// alone.
+  /// Stops all but a minimal set of nodes, and usually the writers too, which forces a recovery on that set.
   func keepOnlySurvivors() {
     let kept = drawSurvivors()
     liveness.isMinimal = true
@@ -74,9 +73,9 @@ extension Simulation {
     for writer in writers { end(writer) }
   }
 
-  /// Starts the members that a new group cannot do without, where commits have waited for that group for a second.
+  /// Starts the members that a new group requires, once commits have waited a second for that group.
   ///
-  /// Where a writer places it depends on the nodes that were lost, and it may make more groups than were foreseen.
+  /// `drawSurvivors` cannot predict them, because placement depends on the lost nodes and more groups may be created.
   func bringBackForGrowth() {
     guard now.nanoseconds(since: liveness.stageSince) > 1_000_000_000, let writer = newestWriter,
       let next = writer.writer?.machine.configurations.count,
@@ -102,7 +101,7 @@ extension Simulation {
     MemberSet.first(configuration.members.count).filter(configuration.members) { !fleet[$0.node].isLost }
   }
 
-  /// The survivors have opened the volume and committed: the others come back.
+  /// Restarts the other nodes after recovery and commits have succeeded on the minimal set.
   func bringBackOthers() {
     liveness.isMinimal = false
     liveness.deadline = now.advanced(byNanoseconds: options.livenessTime)

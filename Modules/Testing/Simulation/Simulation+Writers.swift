@@ -9,21 +9,21 @@ extension Simulation {
   static let readerDeadline: UInt64 = 400_000_000
   static let readTimeout: UInt64 = 1_000_000_000
 
-  /// Starts a writer when none is open or opening.
+  /// Starts a writer if none is running or recovering.
   func supervise() {
     isSupervising = false
     let isAlive = writers.contains { !$0.isDead && !$0.isFenced }
     if !isAlive, machines == nil { startWriter() }
   }
 
-  /// Sees to it that `supervise` runs after a while: how long it takes to notice that the writer is gone.
+  /// Schedules `supervise` after a delay that models failure detection.
   func superviseSoon() {
     guard !isSupervising else { return }
     isSupervising = true
     queue.push(.supervise, at: now.advanced(byNanoseconds: clientChance.within(2_000_000...40_000_000)))
   }
 
-  /// Starts an instance, which asks the metadata service for an epoch.
+  /// Starts a writer, which requests an epoch from the metadata store.
   func startWriter(on host: SimulatedHost? = nil) {
     let writer = SimulatedWriter(peer: .instance(nextInstance), zone: zones[clientChance.index(zones.count)])
     nextInstance += 1
@@ -157,7 +157,7 @@ extension Simulation {
     return start.nodeCount < nodes.count && now.nanoseconds(since: start.time) > options.livenessTime / 2
   }
 
-  /// Looks whether an opening has come to its end.
+  /// Handles the success or failure of a recovery or volume creation, if it has finished.
   private func settleOpening(_ writer: SimulatedWriter) {
     let outcome = writer.recovery?.machine.outcome ?? writer.creation?.machine.outcome
     if let failure = writer.recovery?.machine.failure ?? writer.creation?.machine.failure {
@@ -166,7 +166,7 @@ extension Simulation {
         story.note(now, "\(writer.peer) abandons recovery: \(failure)")
         return end(writer)
       }
-      // As `Volume.open` does: the metadata service has forgotten an epoch, so this opening begins again above it.
+      // The metadata store has lost an epoch, so retry with a higher one, as `Volume.open` does.
       story.note(now, "\(writer.peer) needs another epoch: \(failure)")
       writer.lowestEpoch = max(named, writer.epoch).next
       writer.recovery = nil
@@ -203,7 +203,7 @@ extension Simulation {
     if options.isBackedUp { beginTime(on: writer) }
   }
 
-  /// Now and then the cache of a former writer: of the last one, of one before that, or of one that still runs.
+  /// Sometimes returns the cache of an earlier writer, which need not be the last one and may still be running.
   private func survivingCache(at epoch: VolumeEpoch) -> SurvivingCache? {
     guard clientChance.chance(1, in: 2) else { return nil }
     var cache: SurvivingCache?
@@ -240,7 +240,7 @@ extension Simulation {
     return c
   }
 
-  /// Runs one step of a writer and does what it wants done.
+  /// Runs one step of a writer and performs its effects.
   func stepWriter(
     _ writer: SimulatedWriter, _ body: (inout VolumeWriter, inout VolumeEffects, Instant) -> Void
   ) {
@@ -250,7 +250,7 @@ extension Simulation {
     settleWriter(writer, process)
   }
 
-  /// Looks at a writer after a step, and performs its effects.
+  /// Checks a writer after a step, and performs its effects.
   func settleWriter(_ writer: SimulatedWriter, _ process: WriterProcess) {
     let next = process.machine.nextLSN
     if next > writer.nextLSN {
@@ -306,7 +306,7 @@ extension Simulation {
     acknowledge(writer.waiters.remove(at: i).transaction, by: writer)
   }
 
-  /// A client has been told that its commit is durable.
+  /// Records and checks the acknowledgement of a commit.
   func acknowledge(_ transaction: Int, by writer: SimulatedWriter) {
     counts.acknowledged += 1
     oracle.acknowledge(transaction)
@@ -314,11 +314,11 @@ extension Simulation {
     durability.acknowledged(oracle.transactions[transaction], vdl: writer.vdl, &verdicts)
   }
 
-  /// The instance's process ends: a crash, or it knows that it is fenced.
+  /// Stops a writer that has crashed or detected that it is fenced.
   func end(_ writer: SimulatedWriter) {
     guard !writer.isDead else { return }
     writer.isDead = true
-    // One that has given its cache up keeps nobody from taking an older one.
+    // A writer that has already surrendered its cache must not displace an older cache.
     if let process = writer.writer, process.machine.statistics.cachedPages > 0, clientChance.chance(3, in: 4) {
       formerWriter = process
     }

@@ -6,13 +6,13 @@ import BorealisStorageNode
 import BorealisVolume
 import BorealisWire
 
-/// A whole cluster in one thread: virtual time, one seed, every message and flush in its power.
+/// A deterministic simulation of a whole cluster on one thread, in virtual time.
 ///
-/// The machines are those of the real runtime; only clocks, disks, network and processes are simulated. A run has two
-/// phases. Safety: clients work while faults strike; checkers watch. Liveness: all faults are healed and everything
-/// must complete within bounded virtual time.
+/// It runs the production state machines, and simulates only clocks, disks, the network and processes. In the safety
+/// phase, clients run while faults are injected and checkers verify the invariants. In the liveness phase, all faults
+/// end and every operation must complete within a bounded virtual time.
 ///
-/// Equal options give equal runs, down to `SimulationReport.digest`, in any process on any machine.
+/// Equal options give equal runs, with the same `SimulationReport.digest`, in any process on any machine.
 public final class Simulation {
   let options: SimulationOptions
   let volume = VolumeID(0xB0)
@@ -23,12 +23,12 @@ public final class Simulation {
   var verdicts: Verdicts
   var counts = SimulationReport.Counts()
 
-  // Independent streams of chance, so that one more draw in one part does not change all the others.
+  // The random generators are independent, so that an additional draw in one part does not affect the others.
   var networkChance: DeterministicGenerator
   var diskChance: DeterministicGenerator
   var clientChance: DeterministicGenerator
   var faultChance: DeterministicGenerator
-  /// What the metadata service forgets, and the numbers of openings.
+  /// Generates the metadata store's rollbacks and the `OpeningID` values.
   var metadataChance: DeterministicGenerator
   var archiveChance: DeterministicGenerator
 
@@ -37,22 +37,22 @@ public final class Simulation {
   let sink: SimulatedSink
   var nodes: [SimulatedNode] = []
   var writers: [SimulatedWriter] = []
-  /// The machine of one that has ended in a process that goes on, with its cache.
+  /// A stopped writer whose process is still alive, so that a successor can reuse its cache.
   var formerWriter: WriterProcess?
   var readers: [SimulatedReader] = []
-  /// Hosts and controls, in a run on machines: they start and end the writers then, and have their own faults.
+  /// The hosts and failover controllers of a multi-host run, which start and stop the writers and inject the faults.
   var machines: MachineWorld?
-  /// What the intervals of periodic work are multiplied by: a run on machines lasts for a minute, not for a second.
+  /// The factor for the intervals of periodic work, since a multi-host run lasts about a minute instead of a second.
   var pace: UInt64 { machines == nil ? 1 : 5 }
   /// The zones, by the policy's zone index.
   var zones: [ZoneID] = []
   /// Nodes that new groups are placed on at the beginning.
   var topology: [NodePlacement] = []
 
-  // The truth, and what it is compared with.
+  // The reference models and the checkers.
   let ledger = RecordLedger()
   let oracle: Oracle
-  /// What clients have to see, whatever of it the volume inherits; the oracle above has what the nodes hold.
+  /// The pages that clients must see, including inherited ones, whereas `oracle` has the pages that the nodes store.
   let shown: Oracle
   let fleet = FleetTruth()
   var durability = DurabilityChecker()
@@ -73,8 +73,8 @@ public final class Simulation {
   let prefix = PrefixChecker()
   let archives = ArchiveChecker()
 
-  // Load.
-  /// With `SimulationOptions.Workload.sql`.
+  // The workload.
+  /// The database model, if the workload is `SimulationOptions.Workload.sql`.
   var database: DatabaseWorkload?
   var travel = TimeTravel()
   var mtr: MiniTransaction
@@ -86,10 +86,9 @@ public final class Simulation {
   var outgoing: [Outgoing] = []
   var isSupervising = false
   var isSupervisingReaders = false
-  /// Probes of the liveness phase that were answered out of turn.
+  /// The probes of the liveness phase that were answered out of order.
   var answered: Set<Int> = []
 
-  /// What the run is at.
   enum Phase { case safety, liveness, ended }
 
   /// - Parameter sinks: those of the volumes that this one may inherit from; its own is added.

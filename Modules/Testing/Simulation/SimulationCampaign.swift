@@ -1,10 +1,10 @@
 import BorealisCore
 
-/// Many runs, one seed after the other.
+/// Runs simulations for a sequence of seeds.
 public enum SimulationCampaign {
-  /// What came of them.
+  /// The combined results of the runs.
   public struct Summary: Sendable {
-    /// Runs made.
+    /// The number of runs.
     public var runs = 0
     /// Reports of the runs that failed.
     public var failures: [SimulationReport] = []
@@ -43,7 +43,7 @@ public enum SimulationCampaign {
       counts.events += c.events
       counts.groups += c.groups
     }
-    /// One line for people.
+    /// A one-line summary.
     public var description: String {
       "\(runs) runs, \(failures.count) failed; \(counts.transactions) commits (\(counts.acknowledged) acknowledged),"
         + (counts.snapshots > 0 ? " \(counts.snapshots) snapshots checked," : "")
@@ -58,7 +58,7 @@ public enum SimulationCampaign {
     }
   }
 
-  /// Runs the seeds, each with what it draws, as `adjust` changes it; ends early when `onReport` says false.
+  /// Runs each seed with its options as modified by `adjust`, and stops early if `onReport` returns false.
   public static func run(
     seeds: some Sequence<UInt64>, adjust: (inout SimulationOptions) -> Void = { _ in },
     onReport: (SimulationReport) -> Bool = { _ in true }

@@ -2,11 +2,11 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisStorageNode
 
-/// What can happen next.
+/// An event in the simulation's queue.
 enum SimulationEvent {
   /// A message arrives.
   case deliver(from: PeerID, to: PeerID, bytes: [UInt8])
-  /// A node's periodic work; void when the node has been restarted since.
+  /// A node's periodic work, which is ignored if the node has restarted since.
   case nodeTick(Int, incarnation: UInt32)
   /// A node's disk has finished what it was doing in a lane.
   case storage(Int, incarnation: UInt32, StorageLane)
@@ -16,19 +16,21 @@ enum SimulationEvent {
   case nodeStart(Int)
   /// An instance's periodic work.
   case instanceTick(PeerID)
-  /// The metadata service answers an opener; `read` is the epoch that it read first.
+  /// The metadata store handles a writer's compare-and-swap.
+  ///
+  /// `read` is the epoch that the writer read before.
   case metadata(PeerID, read: VolumeEpoch)
-  /// Look whether a writer must be started.
+  /// A writer is started if none is running.
   case supervise
-  /// Look whether readers must be started.
+  /// Missing readers are started.
   case superviseReaders
-  /// A client does something.
+  /// A client performs its next operation.
   case client(Int)
-  /// A read point that a client held is let go.
+  /// A client closes a read point.
   case closePoint(PeerID, LSN)
-  /// A client of the database has all the pages that it wanted.
+  /// All page reads of a database task have completed.
   case databaseTask(Int)
-  /// A client of the database reads a page at its read point, after the head was of no use.
+  /// A snapshot reads a page at its read point, because the latest version was unusable.
   case databaseRead(task: Int, page: Int)
   /// A client of the database reads a snapshot again that it has held.
   case databaseSnapshot(Int)
@@ -38,9 +40,9 @@ enum SimulationEvent {
   case fault
   /// A fault ends.
   case heal(Healing)
-  /// Progress of the liveness phase is looked at.
+  /// The progress of the current phase is checked.
   case liveness
-  /// A host, a control or their store does something, in a run on machines.
+  /// A step of a host, a failover controller or the cluster store in a multi-host run.
   case machines(() -> Void)
 }
 
@@ -48,7 +50,7 @@ enum SimulationEvent {
 enum Healing {
   case mend(cut: Int)
   case disk(Int)
-  /// Not a healing: a node whose files were deleted is noticed, and ends.
+  /// A node whose files were deleted is detected and stopped.
   case vanished(Int)
   case metadata
   case network

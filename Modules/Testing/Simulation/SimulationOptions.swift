@@ -2,9 +2,9 @@ import BorealisArchive
 import BorealisCore
 import BorealisReplicationPolicy
 
-/// What a run looks like: the volume, the load, and the trouble.
+/// The volume layout, workload and faults of a simulation run.
 ///
-/// Drawn from a seed, or set by hand.
+/// The options are derived from a seed, and can then be overridden.
 ///
 /// var options = SimulationOptions(seed: 7)
 /// options.policy = MyPolicy()
@@ -12,29 +12,29 @@ import BorealisReplicationPolicy
 ///
 /// Times are virtual and in nanoseconds.
 public struct SimulationOptions: Sendable {
-  /// Decides everything that is left to chance in the run.
+  /// The seed for all random choices in the run.
   public var seed: UInt64
-  /// Copies and quorums.
+  /// The replication policy.
   ///
-  /// Not validated here: a wrong policy is what one may want to see fail.
+  /// It is not validated, so that a run can demonstrate how an incorrect policy fails.
   public var policy: any ReplicationPolicy
   /// Storage nodes in each zone that the policy uses, at the beginning.
   public var nodesPerZone: Int
-  /// Nodes more that can take the place of others.
+  /// The number of spare nodes.
   public var spares: Int
-  /// Bytes of a page.
+  /// The page size, in bytes.
   public var pageSize: Int
-  /// Pages of an extent.
+  /// The extent size, in pages.
   public var extentPages: UInt64
-  /// Pages of an object's first extent, fewer than of the others; 0: all are equal.
+  /// The size of an object's smaller first extent in pages, or 0 if all extents are equal.
   public var firstExtentPages: UInt64
-  /// Pages of a protection group; small, so that the volume grows during the run.
+  /// The size of a protection group in pages, which is small so that the volume grows during the run.
   public var groupPages: UInt64
   /// Objects that clients write to.
   public var objects: Int
   /// Pages of each object.
   public var pagesPerObject: Int
-  /// Bytes of a chunk of a node's log.
+  /// The chunk size of a node's log, in bytes.
   public var chunkBytes: Int
   /// Pages in the caches of writer and readers.
   public var cachePages: Int
@@ -54,55 +54,59 @@ public struct SimulationOptions: Sendable {
   public var holdsForWoken: Bool
   /// Whether writers compress page images, and clients write pages that compress.
   package var compressesImages: Bool
-  /// Whether commits are sent when somebody waits, and some are waited for by nobody, as those of a file system are.
+  /// Whether commits are sent only when a client waits, and some have no waiter, as with a file system.
   public var commitsLater: Bool
   /// What clients do.
   public var workload = Workload.pages
-  /// Whether the volume is backed up, and restored, cloned and backtracked from there; no seed draws this.
-  public var isBackedUp = false
-  /// What trouble there is.
-  public var faults: FaultClass
-  /// How many of the first nodes have a full disk from the moment on at which they were formatted, for a while.
-  public var fullDisksAtStart: Int
-  /// Whether a disk is lost by its files being deleted: the node goes on for a while as if nothing had happened.
-  public var disksVanish: Bool
-  /// Mean time between two faults that begin.
-  public var faultInterval: UInt64
-  /// The network while it is troubled.
+  /// Whether the volume is backed up, restored, cloned and backtracked.
   ///
-  /// Of loss, delay, duplication and corruption only what `faults` names counts.
+  /// The seed never enables this option.
+  public var isBackedUp = false
+  /// The kinds of fault to inject.
+  public var faults: FaultClass
+  /// The number of nodes whose disks are temporarily full immediately after formatting.
+  public var fullDisksAtStart: Int
+  /// Whether a disk loss deletes the node's files while the node keeps running for a while.
+  public var disksVanish: Bool
+  /// The mean interval between the starts of two faults.
+  public var faultInterval: UInt64
+  /// The network's behavior in the safety phase.
+  ///
+  /// Loss, delay, duplication and corruption apply only if `faults` includes them.
   public var network: NetworkQuality
-  /// Pages in one message of a segment that is copied to another node.
+  /// The number of pages per message when a segment is copied to another node.
   public var baselinePages: Int
-  /// Changes of one page that each mini-transaction makes besides its own, while every writer holds a read point from
-  /// its first commit on; 0: neither.
+  /// The number of additional changes that each mini-transaction makes to one hot page.
+  ///
+  /// If it is not 0, every writer also holds a read point from its first commit onward.
   public var hotChanges: Int
   /// Invariants that are not checked.
   public var ignoredInvariants: Set<Invariant>
-  /// The liveness phase must have reached its end after this time.
+  /// The timeout of the liveness phase.
   public var livenessTime: UInt64
-  /// Keep the story of every message.
+  /// Whether the trace keeps all events, including every message.
   public var isVerbose: Bool
   /// What clients do with the volume.
   public enum Workload: String, Sendable, Hashable, CaseIterable {
     /// Mini-transactions over random pages, and reads of single pages.
     case pages
-    /// A database, as SQLite keeps it: transactions that read and change several pages and page 0, grow and shrink it,
-    /// and readers of all of it.
+    /// An SQLite-like database.
+    ///
+    /// Transactions change page 0 and several other pages, and grow or shrink the database. Snapshots read all of it.
     case sql
   }
-  /// A fault planted in a machine.
+  /// A deliberate bug to enable in a state machine.
   package var plantedBug: PlantedBug?
   /// A fault planted in the verifier of the backup.
   package var verifierBug: VerifierBug?
   /// Whether the backup's sink loses objects, as it does for a quarter of the seeds.
   package var losesBackupObjects: Bool { isBackedUp && plantedBug == nil && !faults.isEmpty && seed % 4 == 2 }
 
-  /// Draws everything from `seed`.
+  /// Derives all options from `seed`.
   public init(seed: UInt64) {
     self.seed = seed
     var g = DeterministicGenerator(seed: seed ^ 0x5EED_0F0D_DEED_5EED)
-    // A stream apart: a draw more from it leaves everything else that the seed means as it is.
+    // Drawing from a separate generator leaves the seed's other options unchanged.
     var apart = DeterministicGenerator(seed: seed ^ 0x0DD5_EED5_0F0D_5EED)
     func pick<T>(_ choices: [T]) -> T { choices[g.index(choices.count)] }
     policy = pick([
@@ -138,7 +142,7 @@ public struct SimulationOptions: Sendable {
     if g.chance(1, in: 20) { faults = [] }
     self.faults = faults
     faultInterval = pick([60_000_000, 120_000_000, 250_000_000])
-    // Rates of all kinds: those that the seed does not have may be switched on by hand.
+    // Every kind of fault gets a rate, because the caller may enable kinds that the seed did not select.
     func rate(_ kind: FaultClass, _ range: ClosedRange<UInt64>) -> UInt64 {
       faults.contains(kind) ? g.within(range) : apart.within(range)
     }
@@ -156,7 +160,7 @@ public struct SimulationOptions: Sendable {
     fullDisksAtStart = apart.chance(1, in: 4) && faults.contains(.fullDisk) ? Int(apart.within(1...6)) : 0
   }
 
-  /// One line for people.
+  /// A one-line summary.
   public var summary: String {
     (hotChanges == 0 ? "" : "\(hotChanges) extra changes to one page per commit, ")
       + "policy \(policy.name), \(nodesPerZone) nodes per zone, \(spares) spares, pages \(pageSize) B x \(objects)x\(pagesPerObject),"

@@ -1,18 +1,18 @@
 import BorealisCore
 
-/// What came of a run.
+/// The result of a simulation run.
 public struct SimulationReport: Sendable, CustomStringConvertible {
-  /// How often things happened.
+  /// Event counters.
   public struct Counts: Sendable, Hashable {
-    /// Mini-transactions that a writer took.
+    /// Mini-transactions that a writer accepted.
     public var transactions = 0
     /// Mini-transactions whose waiter was told that they are durable.
     public var acknowledged = 0
-    /// Extents of deleted objects that a writer gave back, each a mini-transaction.
+    /// Extents of deleted objects that a writer discarded, each in one mini-transaction.
     public var discards = 0
     /// Page reads that were compared with the oracle.
     public var reads = 0
-    /// Snapshots of a whole database that were judged.
+    /// Snapshots of a whole database that were checked.
     public var snapshots = 0
     /// Commits that were restored from the backup and compared with the oracle.
     public var restores = 0
@@ -20,13 +20,13 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
     public var holds = 0
     /// Clones that were started, each a whole cluster.
     public var clones = 0
-    /// Those of them whose parent is a clone.
+    /// Clones whose parent is a clone.
     public var clonesOfClones = 0
     /// Backtracks that became durable.
     public var backtracks = 0
-    /// Those of them that went forth, to a commit that an earlier one had undone.
+    /// Forward backtracks, to a commit that an earlier backtrack had undone.
     public var backtracksForth = 0
-    /// Times that records were lost to the backup, which said so.
+    /// Backup gaps that an archiver reported.
     public var backupGaps = 0
     /// Page reads that ended with an error that may be retried.
     public var readsFailed = 0
@@ -51,7 +51,7 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
     /// Protection groups at the end.
     public var groups = 0
 
-    /// Adds what another run has done with its backup.
+    /// Adds the counters for the backup, clones and backtracks of another run.
     mutating func addTime(of other: Counts) {
       restores += other.restores
       holds += other.holds
@@ -64,22 +64,22 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
   }
   /// The seed.
   public var seed: UInt64
-  /// What was drawn from it, or set.
+  /// The options of the run.
   public var options: SimulationOptions
   /// Hash of everything that happened: equal for equal runs, in any process on any machine.
   public var digest: UInt64 = 0
-  /// How often things happened.
+  /// Event counters.
   public var counts = Counts()
   /// Virtual time at the end, in nanoseconds.
   public var virtualNanoseconds: UInt64 = 0
-  /// What should not have been; empty when all is well.
+  /// The invariant violations, which are empty if the run passed.
   public var violations: [Violation] = []
   /// The last notable events; all of them in a verbose run.
   public var story: [String] = []
 
   /// Whether nothing was violated.
   public var passed: Bool { violations.isEmpty }
-  /// One line for people.
+  /// A one-line summary.
   public var description: String {
     let outcome = violations.first.map { "FAILED \($0)" } ?? "passed"
     return "seed \(seed): \(outcome); digest \(hexadecimal(digest, digits: 16)), \(counts.transactions) commits,"
@@ -87,7 +87,7 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
       + " recoveries, \(counts.membershipChanges) membership changes, \(counts.events) events,"
       + " \(virtualNanoseconds / 1_000_000) ms"
   }
-  /// Everything a person needs to look into a failure.
+  /// The summary, options, violations and trace needed to investigate a failure.
   public var explanation: String {
     var lines = [description, options.summary]
     lines += violations.map { "  \($0)\n    (\($0.invariant): \($0.invariant.statement))" }

@@ -4,24 +4,24 @@ import BorealisStorageBackend
 import BorealisStorageNode
 import BorealisWire
 
-/// Six real storage nodes on a network that loses and delays, for a caller that blocks: it steps the time itself.
+/// Six real storage nodes on an unreliable network, for a blocking caller that advances time by calling `step`.
 final class SteppedFleet {
   static let volume = VolumeID(1)
 
   private(set) var now = Instant.zero
   let topology = (0..<6).map { NodePlacement(node: NodeID($0 + 1), zone: ZoneID(UInt8($0 / 2))) }
-  /// Whether nodes crash and are cut off, and packets go astray.
+  /// Whether nodes crash or are partitioned, and packets are lost or delayed.
   var hasFaults = true
-  /// What has come for instances.
+  /// The messages that have arrived for instances.
   var inbox: [Outgoing] = []
   var onViolation: (String) -> Void = { _ in }
   private var chance: DeterministicGenerator
   private var configuration = StorageNodeConfiguration()
   private var nodes: [SimulatedNode] = []
   private var network = EventQueue<Outgoing>()
-  /// Until when each node is down, and until when it hears nothing.
+  /// For each node, the time until which it is down, and the time until which it receives no messages.
   private var (downUntil, deafUntil) = ([Instant](repeating: .zero, count: 6), [Instant](repeating: .zero, count: 6))
-  /// Of a thousand packets, how many are lost, and how many are late.
+  /// The rate of both packet loss and packet delay, per thousand packets.
   private let trouble: UInt64
 
   init(pageSize: Int, seed: UInt64) {
@@ -40,7 +40,7 @@ final class SteppedFleet {
       network.push(message, at: now.advanced(byNanoseconds: delay))
     }
   }
-  /// Lets a millisecond pass.
+  /// Advances virtual time by one millisecond.
   func step() {
     now = now.advanced(byMilliseconds: 1)
     if hasFaults, chance.chance(1, in: 150) { strike(chance.index(nodes.count)) }
@@ -73,7 +73,7 @@ final class SteppedFleet {
           id: node.id, volume: Self.volume, backend: node.disk.backend, configuration: configuration, now: now))
     } catch { onViolation("error: \(node.id) does not start: \(error)") }
   }
-  /// Takes each lane's job as far as its next sync, so that a crash finds writes that are not synced.
+  /// Runs each lane's job, sometimes pausing before a sync so that a crash can find unsynced writes.
   private func work(_ node: SimulatedNode, into out: inout [Outgoing]) {
     guard let process = node.process else { return }
     if now.nanoseconds % 5_000_000 == 0 { process.machine.tick(now: now, into: &out) }

@@ -10,12 +10,12 @@ final class SteppedRegionVolume: RegionVolume {
   let fleet: SteppedFleet
   let pageSize: Int
   let allocationLimit: UInt64 = 8000
-  /// Milliseconds of waiting after which the process ends; nil: it does not.
+  /// The remaining milliseconds of waiting before the process crashes, or nil if it does not crash.
   var lifetime: UInt64?
-  /// The nodes that hear nothing of its last milliseconds, a bit for each; so some have records that others lack.
+  /// A bit mask of the nodes that miss the last messages before the crash, so that the nodes' logs differ.
   var unreached: UInt64 = 0
   var waitingWrite: PageWrite?
-  /// Is shown each record that is sent to a node, with its payload.
+  /// Called with the header and payload of each record that is sent to the first node.
   var onRecord: (RecordHeader, UnsafeRawBufferPointer) -> Void = { _, _ in }
   private let limits: ReplicationLimits
   private var epoch = VolumeEpoch.zero
@@ -33,7 +33,7 @@ final class SteppedRegionVolume: RegionVolume {
 
   // MARK: Waiting
 
-  /// Steps the fleet until `isDone`, which is given what has come for this opening.
+  /// Steps the fleet until `isDone`, which receives the messages for the current epoch, returns true.
   private func wait(_ isDone: (_ messages: [[UInt8]]) throws(VolumeError) -> Bool) throws(VolumeError) {
     for _ in 0..<60_000 {
       let messages = fleet.inbox.filter { $0.to == .instance(epoch.value) }.map(\.bytes)
@@ -45,7 +45,9 @@ final class SteppedRegionVolume: RegionVolume {
     }
     throw VolumeError(.damaged, operation: "simulate", detail: "no progress for a minute")
   }
-  /// Runs the writer until `isDone`, which may issue records; it is asked again where there is no room for them.
+  /// Runs the writer until `isDone` returns true.
+  ///
+  /// `isDone` may issue records, and is retried if it throws `wouldBlock`.
   private func run(_ isDone: (inout VolumeWriter, inout VolumeEffects) throws(VolumeError) -> Bool) throws(VolumeError)
   {
     try wait { messages throws(VolumeError) in
@@ -72,7 +74,7 @@ final class SteppedRegionVolume: RegionVolume {
     fleet.send(messages.filter { unreached >> ($0.to.node?.value ?? 0) & 1 == 0 })
   }
 
-  // MARK: Openings
+  // MARK: Opening the volume
 
   /// Opens the volume as `Volume.open` does.
   func open() throws(VolumeError) {

@@ -1,8 +1,8 @@
 import BorealisCore
 
-/// What happened, for people: the last notable events, or all of them with every message when replaying a seed.
+/// A readable trace of the most recent notable events, or of all events and messages in a verbose run.
 struct Story {
-  /// Whether details are kept too, and nothing is forgotten.
+  /// Whether details are recorded and the capacity is ignored.
   let isVerbose: Bool
   private let capacity: Int
   private var ring: [String] = []
@@ -14,7 +14,7 @@ struct Story {
     self.isVerbose = isVerbose
   }
 
-  /// Notes something notable: a crash, an opening, a fault.
+  /// Records a notable event, such as a crash, a recovery or a fault.
   mutating func note(_ now: Instant, _ text: String) {
     let line = "\(now)  \(text)"
     guard !isVerbose, ring.count == capacity else { return ring.append(line) }
@@ -22,7 +22,7 @@ struct Story {
     next = (next + 1) % capacity
     forgotten += 1
   }
-  /// Notes something of which there is very much, when verbose.
+  /// Records a frequent event if the trace is verbose.
   mutating func detail(_ now: Instant, _ text: @autoclosure () -> String) {
     if isVerbose { ring.append("\(now)  . \(text())") }
   }

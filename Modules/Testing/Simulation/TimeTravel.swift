@@ -1,7 +1,7 @@
 import BorealisArchive
 import BorealisCore
 
-/// What a run remembers of its snapshots, holds, backtracks and clones.
+/// The state of a run's snapshots, holds, backtracks and clones.
 struct TimeTravel {
   var sinks = SimulatedSinks()
   /// How many ancestors the volume has.
@@ -15,36 +15,38 @@ struct TimeTravel {
   var backtrack: Destination?
   /// The commits that backtracks have undone.
   var undone: [ClosedRange<LSN>] = []
-  /// What a clone shows first, and the oracle's numbers of the commits by which writers have tried to make it so.
+  /// A clone's initial state.
+  ///
+  /// `births` has the oracle's numbers of the commits that attempted to establish it.
   var birth: Destination?
   var births: [Int] = []
   /// The clones that run, and how many there have been.
   var clones: [Simulation] = []
   var clonesBegun = 0
-  /// The story of a clone that has failed.
+  /// The trace of a clone that has failed.
   var storyOfClone: [String] = []
 }
 
-/// A state that a volume is to show: that of a clone's parent, or of its own past.
+/// The target state of a clone or a backtrack.
 struct Destination {
   var origin: VolumeOrigin
   /// Every page of that state, for the oracle.
   let pages: [Oracle.Write]
   let isBacktrack: Bool
-  /// The LSN of the commit that makes it so, once that is made, and what the volume inherited before.
+  /// The LSN of the commit that establishes this state and the volume's previous origin, once that commit is issued.
   var committed: (lsn: LSN, former: VolumeOrigin?)?
 }
 
-/// A snapshot or a hold that is being made, in one history after the other, as `BackupHistory.hold` does it.
+/// A snapshot or hold that is being created in each inherited history in turn, as in `BackupHistory.hold`.
 struct HoldUnderWay {
   enum Purpose {
     case snapshot, clone, backtrack
-    /// It takes the place of this hold, and ends by itself after the window.
+    /// Replaces the named hold, and expires after the retention period.
     case succeeding(String)
   }
   enum Step {
     case write, readAnnouncements, plan
-    /// Waits for the end of the collections that have announced something.
+    /// Waits for the garbage collections that have announced deletions to finish.
     case settle(until: Instant)
   }
   let name: String
@@ -52,7 +54,7 @@ struct HoldUnderWay {
   /// The commit, with the history and the run that have it.
   let origin: VolumeOrigin
   let expires: UInt64
-  /// What is being held now: that commit, or what the volume inherited there.
+  /// The commit currently being held, which is `origin` or a commit that it inherits from.
   var current: VolumeOrigin
   var steps: ArraySlice<Step> = []
   /// When it takes its next step.
@@ -61,7 +63,7 @@ struct HoldUnderWay {
   var hasWaited = false
 }
 
-/// What a writer knows of the pages that its volume inherits, as `InheritedPageReader` and `LogArchiverHost` do.
+/// A writer's state for inherited pages, which `InheritedPageReader` and `LogArchiverHost` keep in production.
 final class SimulatedHeir {
   let inheritance: Inheritance
   let origin: VolumeOrigin
@@ -70,11 +72,11 @@ final class SimulatedHeir {
   let since: LSN
   /// The LSN from which nothing is inherited any more, once that is known.
   var end: LSN?
-  /// Objects all of whose pages this writer has made the volume's own.
+  /// The objects whose inherited pages this writer has all hidden.
   var owned: Set<ObjectID> = []
   /// The pages that are still to be copied; nil before that has begun.
   var toCopy: [PageID]?
-  /// When its hold began to be one that ends with the window, by the wall clock.
+  /// The wall-clock time at which the hold began to be replaced by one that expires after the retention period.
   var retiredAt: UInt64?
 
   init(_ inheritance: Inheritance, origin: VolumeOrigin, pages: SimulatedPast, since: LSN) {
@@ -83,6 +85,6 @@ final class SimulatedHeir {
 }
 
 extension SimulatedWriter {
-  /// The heir where pages may be inherited at the head.
+  /// The inheritance state, if the writer's latest state can still contain inherited pages.
   var activeHeir: SimulatedHeir? { heir.flatMap { $0.inheritance.isActive(at: nil, end: $0.end) ? $0 : nil } }
 }

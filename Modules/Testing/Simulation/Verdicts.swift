@@ -1,11 +1,11 @@
 import BorealisCore
 
-/// Collects violations; the run ends at the first few.
+/// Collects invariant violations, which end the run after the current event.
 struct Verdicts {
   /// Violations beyond this many are not kept.
   static let violationsMax = 16
   private(set) var violations: [Violation] = []
-  /// Virtual now.
+  /// The current virtual time.
   var now: Instant = .zero
   private let ignored: Set<Invariant>
 
@@ -21,13 +21,14 @@ struct Verdicts {
   mutating func require(_ condition: Bool, _ invariant: Invariant, _ text: @autoclosure () -> String) {
     if !condition { report(invariant, text()) }
   }
-  /// Reports what a machine says of itself; a text that begins with an invariant's number counts as that one.
+  /// Reports the results of a state machine's `checkInvariants`.
+  ///
+  /// A message that begins with an invariant's number is attributed to that invariant.
   mutating func report(machine name: String, _ texts: [String]) {
     for text in texts {
       let word = text.prefix { $0.isLetter || $0.isNumber }
       report(Invariant(rawValue: String(word)) ?? .machine, "\(name): \(text)")
     }
   }
-  /// Whether there is any.
   var isEmpty: Bool { violations.isEmpty }
 }
