@@ -150,7 +150,7 @@ extension SinkTrial {
     try await write(old)
     var found: [String] = []
     for round in 0..<100 {
-      // Between two pages, and during each, names come and go before and behind the place that the list has reached.
+      // During the listing, objects are created and deleted both before and after its current position.
       let passing = ["v/\(10 + round % 20)/new", "v/00/\(round)"]
       async let others: Void = {
         try await write(passing + ["v/01/\(round)"])
@@ -191,7 +191,7 @@ extension SinkTrial {
     try await write(["v/a", "v/b", "v/c/d"])
     for _ in 0..<2 { try await sink.delete("v/a") }
     try await each(Array(0..<8)) { _ in try await sink.delete("v/b") }
-    // A folder is no object.
+    // Deleting a prefix must not delete the objects below it.
     try await sink.delete("v/c")
     try await demandOnly(["v/c/d"])
   }

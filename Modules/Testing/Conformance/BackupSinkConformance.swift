@@ -9,7 +9,7 @@ import BorealisSystem
 ///       try await check.run { MySink(at: place) }
 ///     }
 ///
-/// No check can cut the power, or see whether a call blocks its thread: those two promises are left to the author.
+/// The checks cannot simulate a power loss or detect a blocked thread, so the sink's author must verify both cases.
 public enum BackupSinkConformance {
   /// One named check.
   public struct Check: Sendable, CustomStringConvertible {
@@ -22,7 +22,7 @@ public enum BackupSinkConformance {
     /// - Parameters:
     ///   - patience: how long cancelled calls may take to end.
     ///   - open: makes a sink on that store, as a new process would. The sink before it is not used again.
-    /// - Throws: what was promised and not found.
+    /// - Throws: a description of the violation.
     public func run(
       patience: Duration = .seconds(30), _ open: @escaping @Sendable () async throws -> any BackupSink
     ) async throws(ConformanceFailure) {
@@ -58,7 +58,7 @@ public enum BackupSinkConformance {
   ]
 }
 
-/// A sink under a check, and what checks have in common.
+/// The sink under test, with the helpers that the checks share.
 struct SinkTrial: Sendable {
   let sink: any BackupSink
   let reopen: @Sendable () async throws -> any BackupSink
@@ -105,7 +105,7 @@ struct SinkTrial: Sendable {
     }
   }
 
-  /// The object is read with these bytes, and listed with their number.
+  /// Checks that the object has these contents and is listed with their size.
   func demandObject(_ name: String, _ bytes: [UInt8]) async throws {
     let read = try await sink.read(name, nil)
     try demand(bytesAreEqual(read, bytes), "'\(name)' gives \(read.count) bytes other than the \(bytes.count) written")
@@ -120,7 +120,7 @@ struct SinkTrial: Sendable {
     throw Finding("\(what) should be \(code), and succeeded")
   }
 
-  /// Runs a call in a task that is cancelled after `delay`, or before the call where that is nil, until it has ended.
+  /// Cancels a call after `delay`, or before it starts if `delay` is nil, and checks that it ends in time.
   func cancel(after delay: Duration?, _ what: String, _ call: @escaping @Sendable () async throws -> Void) async throws
   {
     let task = Task {

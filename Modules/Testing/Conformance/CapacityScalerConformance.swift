@@ -13,7 +13,7 @@ public enum CapacityScalerConformance {
     public let name: String
     let body: @Sendable (any CapacityScaler) throws -> Void
 
-    /// Runs the check on copies of a scaler that was not asked yet.
+    /// Runs the check on copies of an unused scaler.
     ///
     /// - Throws: the reason why `scaler` does not pass.
     public func run(_ scaler: any CapacityScaler) throws(ConformanceFailure) {
@@ -33,17 +33,17 @@ public enum CapacityScalerConformance {
   ]
 }
 
-/// Loads of clusters as they may be measured, and as they should not be.
+/// Generates both realistic and invalid cluster loads.
 struct LoadGenerator {
   var random: DeterministicGenerator
   private(set) var now = Instant(nanoseconds: 1_000_000_000)
   init(seed: UInt64) { random = DeterministicGenerator(seed: seed) }
 
-  /// From milliseconds to a day later: scalers wait for minutes.
+  /// Advances time by up to a day, because scalers have delays of several minutes.
   mutating func passTime() {
     now = now.advanced(byMilliseconds: random.within(1...(random.chance(1, in: 20) ? 86_400_000 : 90_000)))
   }
-  /// A cluster of a writer and up to fifteen readers; the first instance has `capacity`.
+  /// Generates a cluster with up to fifteen readers, in which instance `i0` has the given capacity, role and tier.
   mutating func cluster(_ capacity: InstanceCapacity, role: InstanceRole, tier: PromotionTier) -> ClusterLoad {
     let quiet = random.chance(1, in: 3)
     var instances = [instance(0, role, tier, capacity, quiet)]
@@ -74,7 +74,7 @@ struct LoadGenerator {
       idleNanoseconds: quiet ? random.below(3_600_000_000_000) : 0)
   }
 
-  /// Loads that no instance has, and clusters that no cluster is.
+  /// Returns out-of-range loads and inconsistent clusters.
   static func strange(_ capacity: InstanceCapacity) -> [(InstanceLoad, ClusterLoad)] {
     let shares: [Double] = [0, -1, 1.5, 1e300, .infinity, -.infinity, .nan]
     let sizes: [InstanceCapacity] = [
@@ -99,7 +99,7 @@ struct LoadGenerator {
   }
 }
 
-/// Asks a copy of `scaler` many times, as a cluster would: each load has the capacity answered before.
+/// Calls a copy of `scaler` repeatedly, feeding each returned capacity into the next load as a cluster would.
 @discardableResult
 private func answers(
   _ scaler: any CapacityScaler, seed: UInt64,

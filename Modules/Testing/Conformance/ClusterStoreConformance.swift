@@ -6,9 +6,9 @@ import Synchronization
 ///     @Test(arguments: ClusterStoreConformance.checks)
 ///     func conforms(check: ClusterStoreConformance.Check) throws { try check.run { MyStore(at: emptyPlace) } }
 ///
-/// They block, and cannot cut a store's power. They are for a store that is well and loses no answer.
+/// The checks block, and cannot simulate a power loss. They require a healthy store that loses no responses.
 public enum ClusterStoreConformance {
-  /// Opens the store anew, as another host would; always the same one, which is empty at first.
+  /// Opens the same initially empty store on each call, as another host would.
   public typealias Open = @Sendable () throws -> any ClusterStore
 
   /// One named check.
@@ -42,7 +42,7 @@ extension ClusterStore {
     try demand(try replace(key, expecting: old, with: new), "a swap of '\(key)' from what it has is refused")
   }
 
-  /// Compares bytes, since Swift takes different spellings of a letter for equal.
+  /// Compares bytes, because Swift treats canonically equivalent Unicode strings as equal.
   fileprivate func has(_ text: String?, under key: String) throws -> Bool {
     try value(of: key).map { Array($0.utf8) } == text.map { Array($0.utf8) }
   }
@@ -84,7 +84,7 @@ private func comparesValues(_ open: ClusterStoreConformance.Open) throws {
   try demandRefusals(of: ["", "new"], at: nil)
   try store.demandSwap("key", from: nil, to: "caf\u{E9}")
   try demandRefusals(of: [nil, "", "caf", "caf\u{E9}\n", "Caf\u{E9}", "cafe\u{301}"], at: "caf\u{E9}")
-  // The value alone counts, whoever has written it and however often.
+  // The comparison must depend only on the value, regardless of its writer or revision.
   try open().demandSwap("key", from: "caf\u{E9}", to: "caf\u{E9}")
   try store.demandSwap("key", from: "caf\u{E9}", to: "tea")
 }

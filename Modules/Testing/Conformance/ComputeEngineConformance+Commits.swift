@@ -4,7 +4,7 @@ import BorealisCore
 import BorealisVolume
 import BorealisVolumeHost
 
-// Starting, and what a commit promises.
+// Checks of startup and of commit guarantees.
 extension ComputeEngineConformance {
   static let commits: [Check] = [
     Check(name: "1 a started instance takes connections, and a first writer makes what it needs") { trial in
@@ -18,7 +18,7 @@ extension ComputeEngineConformance {
       _ = try await reader.instance.connect().ids()
     },
     Check(name: "1 a writer that cannot start has closed its storage") { trial in
-      // On a volume that was taken before the engine could make what it needs.
+      // The volume is fenced before the engine can initialize it.
       let taken = try await trial.openVolume()
       _ = try await trial.openVolume()
       let error = try await trial.failure(of: "a start on a volume that was taken") {
@@ -56,7 +56,7 @@ extension ComputeEngineConformance {
       let writer = try await trial.startWithTable()
       let idle = try await writer.instance.connect()
       let instance = writer.instance
-      // Before the clock runs: a server takes its time for a connection.
+      // Connect before the timer starts, because connecting to a server engine is slow.
       var connections: [any SQLConnection] = []
       for _ in 1...4 { connections.append(try await instance.connect()) }
       let acknowledged = try await withThrowingTaskGroup(of: [Int].self) { group in
@@ -108,7 +108,7 @@ extension ComputeEngineConformance {
     },
   ]
 
-  /// Expects that what was given to an engine is closed: a page cannot be read any more.
+  /// Checks that the storage given to an engine is closed, so that page reads fail.
   static func expectClosed(_ what: String, _ read: () async throws -> Void) async throws {
     do { try await read() } catch let error as VolumeError {
       return try demand(error.code == .closed, "\(what) is not closed: \(error)")

@@ -4,7 +4,7 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-// Health, the end of an instance, and calls from many tasks.
+// Checks of health reporting, shutdown and concurrent calls.
 extension ComputeEngineConformance {
   private static func health(
     _ trial: EngineTrial, _ instance: any EngineInstance, milliseconds: UInt64 = 10_000
@@ -17,7 +17,7 @@ extension ComputeEngineConformance {
     return found.code
   }
 
-  /// Stops an instance while a transaction of it is under way, and expects that it ends well.
+  /// Stops an instance during a transaction, and checks that the transaction commits.
   private static func stopDuringTransaction(_ trial: EngineTrial, firstRow: Int, isFirst: Bool) async throws {
     let instance = isFirst ? try await trial.startWithTable().instance : try await trial.startWriter().instance
     let (began, isStopping) = (Gate(patience: trial.patience), Gate(patience: 500))
@@ -37,7 +37,7 @@ extension ComputeEngineConformance {
           await instance.stop()
         }
         group.addTask {
-          // Who stops takes no connections any more, or not for long.
+          // A stopping instance soon rejects new connections, which shows that the stop has begun.
           while !began.isOpen { try await Task.sleep(for: .milliseconds(1)) }
           while let other = try? await instance.connect() { other.close() }
           isStopping.open()
@@ -64,7 +64,7 @@ extension ComputeEngineConformance {
       reader.instance.terminate()
       let ended = try await health(trial, reader.instance)
       try demand(ended == .terminated, "an instance that has ended: \(ended.map(\.rawValue) ?? "healthy")")
-      // A writer notices when it next reaches storage; the volume is told at once where another opens it.
+      // Opening the volume fences it immediately, but the engine detects that only at its next storage access.
       _ = try await trial.openVolume()
       try await trial.eventually("a writer whose volume was taken says so") {
         _ = try? await writer.instance.connect().insert(1)
@@ -86,7 +86,7 @@ extension ComputeEngineConformance {
       try demand(try await trial.rowsForNextWriter() == [], "what was not committed is there")
     },
     Check(name: "6 stop lets transactions in progress finish") { trial in
-      // A stop has a limit: a machine that is busy elsewhere may need another try.
+      // A graceful stop has a timeout, so an overloaded machine may need another attempt.
       var finding: (any Error)?
       for attempt in 1...3 {
         do {
@@ -148,7 +148,7 @@ extension ComputeEngineConformance {
   ]
 }
 
-/// Where threads wait for a task.
+/// Blocks threads until a task opens it or a timeout in milliseconds expires.
 private final class Gate: Sendable {
   private let count = Atomic(0)
   private let opened = Atomic(false)
@@ -160,7 +160,9 @@ private final class Gate: Sendable {
   var isOpen: Bool { opened.load(ordering: .acquiring) }
   func open() { opened.store(true, ordering: .releasing) }
 
-  /// Waits until the gate is open; when its patience ends, it gives up for all.
+  /// Waits until the gate is open.
+  ///
+  /// A timeout releases all waiting threads.
   func enter() {
     count.wrappingAdd(1, ordering: .acquiringAndReleasing)
     let deadline = SystemClock.now.advanced(byMilliseconds: patience)

@@ -4,14 +4,14 @@ import BorealisCore
 import BorealisVolume
 import BorealisVolumeHost
 
-// What readers show, and what becomes of instances whose storage changes.
+// Checks of readers and of role changes.
 extension ComputeEngineConformance {
   static let roles: [Check] = [
     Check(name: "3 a reader shows committed transactions, whole and in order") { trial in
       let writer = try await trial.startWithTable()
       let reader = try await trial.startReader(of: writer)
       let (input, output) = (try await writer.instance.connect(), try await reader.instance.connect())
-      // Each transaction has two rows: the reader may be behind, and shows 1...2n always.
+      // Each transaction inserts two rows, so even a lagging reader must show exactly the rows 1...2n.
       let writing = Task {
         for id in stride(from: 1, to: 400, by: 2) {
           try await input.transaction { db in

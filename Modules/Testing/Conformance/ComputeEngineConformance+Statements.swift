@@ -1,7 +1,7 @@
 import BorealisComputeEngine
 import BorealisCore
 
-// What a statement means is the same with every engine: applications swap them in their tests.
+// Statements must behave the same on every engine, because applications swap engines in their tests.
 extension ComputeEngineConformance {
   static let statements: [Check] = [
     Check(name: "8 a value belongs to the parameter of its number") { trial in

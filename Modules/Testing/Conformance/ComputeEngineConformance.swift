@@ -5,7 +5,7 @@ public import BorealisComputeEngine
 ///     @Test(arguments: ComputeEngineConformance.checks)
 ///     func conforms(check: ComputeEngineConformance.Check) async throws { try await check.run(MyEngine()) }
 ///
-/// Each check runs on storage nodes in memory of its own. The SQL is what SQLite, PostgreSQL and MySQL all take.
+/// Each check runs on its own in-memory storage nodes, and uses SQL that SQLite, PostgreSQL and MySQL all accept.
 public enum ComputeEngineConformance {
   /// One named check.
   public struct Check: Sendable, CustomStringConvertible {
@@ -13,13 +13,13 @@ public enum ComputeEngineConformance {
     public let name: String
     let body: @Sendable (EngineTrial) async throws -> Void
 
-    /// Runs the check; what it has started is ended afterwards.
+    /// Runs the check, and then terminates the instances that it started.
     ///
     /// - Parameters:
     ///   - engine: the engine to check.
     ///   - patienceMilliseconds: how long anything may take before it counts as never; what works takes a fraction of
     ///     it.
-    /// - Throws: what was promised and not found.
+    /// - Throws: a description of the violation.
     public func run(
       _ engine: any ComputeEngine, patienceMilliseconds: UInt64 = 20_000
     ) async throws(ConformanceFailure) {

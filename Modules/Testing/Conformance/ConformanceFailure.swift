@@ -4,11 +4,11 @@ public struct ConformanceFailure: Error, CustomStringConvertible, Sendable {
   public let check: String
   /// What was expected and what was found.
   public let reason: String
-  /// Makes a failure.
+  /// Creates a failure of the named check.
   public init(check: String, reason: String) {
     self.check = check
     self.reason = reason
   }
-  /// One line for people.
+  /// A one-line summary.
   public var description: String { "\(check): \(reason)" }
 }

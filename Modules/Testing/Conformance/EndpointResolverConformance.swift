@@ -33,7 +33,7 @@ public enum EndpointResolverConformance {
   ]
 }
 
-/// Members as an endpoint may have them: any number, zones, roles and connections.
+/// Returns up to eight members with random zones, roles and connection counts.
 private func someMembers(_ random: inout DeterministicGenerator) -> [EndpointMember] {
   (0..<random.index(9)).map { i in
     EndpointMember(
@@ -41,7 +41,7 @@ private func someMembers(_ random: inout DeterministicGenerator) -> [EndpointMem
       connections: random.index(5))
   }
 }
-/// `count` members without connections, in zones in turn.
+/// Returns `count` members without connections, assigned to zones round-robin.
 private func members(_ count: Int, zones: Int) -> [EndpointMember] {
   (0..<count).map { EndpointMember("i\($0)", role: .reader, zone: ZoneID(UInt8($0 % zones))) }
 }
@@ -49,7 +49,9 @@ private func someZone(_ random: inout DeterministicGenerator) -> ZoneID? {
   random.chance(1, in: 4) ? nil : ZoneID(UInt8(random.index(4)))
 }
 
-/// How often each of `members` is chosen in `times` questions, with connections that grow and zones in turn.
+/// Counts how often each member is chosen in `times` calls.
+///
+/// Each choice adds a connection, and the client's zone rotates.
 private func ask(
   _ resolver: inout any EndpointResolver, _ members: [EndpointMember], times: Int, zones: Int
 ) throws -> [InstanceIdentifier: Int] {
@@ -69,7 +71,7 @@ private func ask(
 private func answerIsAMember(_ resolver: any EndpointResolver) throws {
   var random = DeterministicGenerator(seed: 1)
   for _ in 0..<500 {
-    // A fresh copy each time: what a value remembers is the third sentence's.
+    // Use a fresh copy each time, because item 3 of the contract covers state kept across membership changes.
     var resolver = resolver
     let members = someMembers(&random)
     let zone = someZone(&random)
@@ -91,7 +93,7 @@ private func answersRepeat(_ resolver: any EndpointResolver) throws {
     }
   }
   let first = answers(2)
-  // Between the two another copy works: state that copies share would show.
+  // Running another copy in between exposes state that is shared among copies.
   _ = answers(3)
   for _ in 0..<3 {
     try demand(answers(2) == first, "the same sequence of calls returned different results the second time")

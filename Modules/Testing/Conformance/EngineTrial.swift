@@ -10,7 +10,7 @@ import Synchronization
 /// An engine and the storage nodes in memory that a check runs it on.
 final class EngineTrial: Sendable {
   let engine: any ComputeEngine
-  /// How long anything may take before a check gives up, in milliseconds.
+  /// The timeout of each operation, in milliseconds.
   let patience: UInt64
   let fleet: StorageFleet
   private let hasVolume = Mutex(false)
@@ -21,7 +21,7 @@ final class EngineTrial: Sendable {
     self.patience = patience
     fleet = try StorageFleet.inMemory()
   }
-  /// Ends everything, whatever state it is in.
+  /// Terminates all instances and stops the storage nodes.
   func end() async {
     for instance in started.withLock({ $0 }) { instance.terminate() }
     let fleet = fleet
@@ -30,7 +30,7 @@ final class EngineTrial: Sendable {
 
   // MARK: Storage
 
-  /// Becomes the volume's one writer; who was that before is fenced.
+  /// Creates or opens the volume for writing, which fences the previous writer.
   func openVolume() async throws -> Volume {
     let fleet = fleet
     let exists = hasVolume.withLock { hasVolume in
@@ -63,14 +63,14 @@ final class EngineTrial: Sendable {
     started.withLock { $0.append(instance) }
     return instance
   }
-  /// A writer on the volume, created where there is none.
+  /// Starts a writer, creating the volume if necessary.
   func startWriter(
     _ name: InstanceIdentifier = "writer"
   ) async throws -> (instance: any EngineInstance, volume: Volume) {
     let volume = try await openVolume()
     return (try await start(name, .writer(volume)), volume)
   }
-  /// A writer whose database has the checks' table.
+  /// Starts a writer and creates the table that the checks use.
   func startWithTable() async throws -> (instance: any EngineInstance, volume: Volume) {
     let (instance, volume) = try await startWriter()
     let connection = try await instance.connect()
@@ -84,7 +84,7 @@ final class EngineTrial: Sendable {
     let storage = try await attachReader(of: writer.volume)
     return (try await start(name, .reader(storage, writer: writer.instance.address)), storage)
   }
-  /// The rows that whoever writes next finds.
+  /// Starts a new writer and returns the IDs of the rows that it finds.
   func rowsForNextWriter() async throws -> [Int] {
     let (instance, _) = try await startWriter("next")
     let connection = try await instance.connect()
@@ -94,7 +94,7 @@ final class EngineTrial: Sendable {
 
   // MARK: Waiting
 
-  /// Waits until `condition` holds; an error of the engine counts as not yet.
+  /// Waits until `condition` holds, retrying after engine errors.
   func eventually(_ what: String, _ condition: () async throws -> Bool) async throws {
     let deadline = SystemClock.now.advanced(byMilliseconds: patience)
     var last = ""
@@ -106,7 +106,7 @@ final class EngineTrial: Sendable {
       try await Task.sleep(for: .milliseconds(2))
     }
   }
-  /// The error of `body`, where it ends at all.
+  /// Returns the error that `body` throws, or nil if it succeeds, and fails the check if it times out.
   func failure(
     of what: String, _ body: @escaping @Sendable () async throws -> Void
   ) async throws -> (any Error)? {
@@ -119,11 +119,11 @@ final class EngineTrial: Sendable {
     case .failure(let error): return error
     }
   }
-  /// Expects that `body` ends, and well.
+  /// Checks that `body` succeeds within the timeout.
   func success(of what: String, _ body: @escaping @Sendable () async throws -> Void) async throws {
     if let error = try await failure(of: what, body) { throw Finding("\(what): \(error)") }
   }
-  /// Expects that `body` fails with a SQL error; the error.
+  /// Checks that `body` throws an `SQLError`, and returns that error.
   @discardableResult
   func sqlError(
     of what: String, _ code: SQLError.Code? = nil, _ body: @escaping @Sendable () async throws -> Void
@@ -136,11 +136,11 @@ final class EngineTrial: Sendable {
 }
 
 extension SQLConnection {
-  /// Numbered parameters in order: PostgreSQL's way, which SQLite takes too.
+  /// Inserts a row using PostgreSQL's numbered parameters, which SQLite also accepts.
   func insert(_ id: Int) async throws(SQLError) {
     try await execute("INSERT INTO t VALUES ($1, $2)", parameters: [.integer(Int64(id)), .text("row \(id)")])
   }
-  /// All rows, each checked to be whole.
+  /// Returns the IDs of all rows, and checks each row's contents.
   func ids() async throws -> [Int] {
     try await rows("SELECT id, v FROM t ORDER BY id", parameters: []).map { row in
       let id: Int = try row.get(0)

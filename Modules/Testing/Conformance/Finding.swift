@@ -1,10 +1,10 @@
-/// What a check found to be otherwise than promised.
+/// A contract violation that a check has found.
 struct Finding: Error, CustomStringConvertible {
   let description: String
   init(_ description: String) { self.description = description }
 }
 
-/// Ends a check where `condition` does not hold.
+/// Fails the check unless `condition` holds.
 func demand(_ condition: Bool, _ otherwise: @autoclosure () -> String) throws(Finding) {
   if !condition { throw Finding(otherwise()) }
 }

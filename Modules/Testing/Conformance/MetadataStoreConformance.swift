@@ -7,9 +7,9 @@ import Synchronization
 ///     @Test(arguments: MetadataStoreConformance.checks)
 ///     func conforms(check: MetadataStoreConformance.Check) throws { try check.run { MyStore(at: emptyPlace) } }
 ///
-/// They block, and cannot cut a store's power.
+/// The checks block, and cannot simulate a power loss.
 public enum MetadataStoreConformance {
-  /// Opens the store anew, as another process would; always the same one, which is empty at first.
+  /// Opens the same initially empty store on each call, as another process would.
   public typealias Open = @Sendable () throws -> any MetadataStore
 
   /// One named check.

@@ -13,7 +13,7 @@ public enum ReaderScalerConformance {
     public let name: String
     let body: @Sendable (any ReaderScaler) throws -> Void
 
-    /// Runs the check on copies of a scaler that was not asked yet.
+    /// Runs the check on copies of an unused scaler.
     ///
     /// - Throws: the reason why `scaler` does not pass.
     public func run(_ scaler: any ReaderScaler) throws(ConformanceFailure) {
@@ -33,7 +33,7 @@ public enum ReaderScalerConformance {
   ]
 }
 
-/// Asks a copy of `scaler` many times; the clusters have as many readers as come.
+/// Calls a copy of `scaler` repeatedly, on clusters with a random number of readers.
 @discardableResult
 private func answers(
   _ scaler: any ReaderScaler, seed: UInt64,
@@ -79,7 +79,7 @@ private func strangeLoads(_ scaler: any ReaderScaler) throws {
     let answer = scaler.readers(for: cluster, now: now)
     try demand(bounds.contains(answer), "returned \(answer), outside \(bounds), for \(cluster)")
   }
-  // More readers than there may be.
+  // This cluster has more readers than the limit allows.
   let crowd = (0..<1000).map { InstanceLoad(instance: "i\($0)", role: .reader, capacity: InstanceCapacity(acu: 1)) }
   let answer = scaler.readers(for: ClusterLoad(instances: crowd), now: Instant(nanoseconds: .max))
   try demand(bounds.contains(answer), "returned \(answer), outside \(bounds), for a thousand readers")

@@ -87,7 +87,7 @@ private func ruleIsAFunction(_ policy: any ReplicationPolicy) throws {
 private func ruleFollowsMembers(_ policy: any ReplicationPolicy) throws {
   let members = members(of: policy)
   let plain = policy.rule(members: members)
-  // The same members behind two others, which are not active.
+  // Place the same members after two inactive ones.
   let shift = 2
   let extra = (0..<shift).map { SegmentMember(node: NodeID(200 + UInt32($0)), zone: ZoneID(0)) }
   let active = MemberSet(rawValue: MemberSet.first(members.count).rawValue << UInt16(shift))
@@ -191,7 +191,7 @@ private func placementRefuses(_ policy: any ReplicationPolicy) throws {
       throw Violation(description: "placed \(placed) though zone \(id) lacks a node")
     } catch let error as ReplicationPolicyError {
       try expect(error.code == .tooFewNodes, "\(error.code) for a lack of nodes")
-      // Where the zone's only node is gone, so is the zone.
+      // A zone without any nodes is absent from the topology, so the error cannot name it.
       let stands = fewer.contains { $0.zone == id }
       try expect(error.zone == id || !stands, "named \(String(describing: error.zone)), not \(id)")
     }

@@ -28,7 +28,7 @@ private func readsReturnLastWrite(_ trial: StorageTrial) throws {
   let backend = try trial.place.open()
   var generator = DeterministicGenerator(seed: 11)
   var model = [UInt8](repeating: 0, count: 40_000)
-  // Overlapping, at odd places, some of them over the border of a block; the first half is read after each write.
+  // The writes overlap, are unaligned and may cross blocks. The first 30 are read back immediately.
   for index in 0..<60 {
     let offset = generator.index(30_000)
     let bytes = generator.bytes(1 + generator.index(9_000))
@@ -85,7 +85,7 @@ private func releasedBytesAreZero(_ trial: StorageTrial) throws {
   var generator = DeterministicGenerator(seed: 13)
   var model = generator.bytes(300_000)
   try backend.put(.pages, at: 0, model)
-  // Odd borders, a whole middle, up to and beyond the end, nothing.
+  // The ranges are unaligned, span whole blocks, reach the end, extend beyond it, or are empty.
   let ranges: [(UInt64, UInt64)] = [(70_001, 1), (100_003, 150_001), (290_000, 10_000), (280_000, 50_000), (5, 0)]
   for (offset, length) in ranges {
     try backend.release(.pages, from: offset, length: ByteCount(length))

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 
 extension StorageBackendConformance {
-  /// Contract 2 to 4: what is there after a loss of power, and after a failure.
+  /// Checks items 2 to 4 of the contract: the contents after a power loss or a failed sync.
   static let durability: [Check] = [
     Check(name: "2 synced writes survive loss of power", needs: [.losePower], body: syncedWritesSurvive),
     Check(name: "2 synced sizes, releases and truncations survive", needs: [.losePower], body: syncedShapesSurvive),
@@ -60,7 +60,7 @@ private func syncedShapesSurvive(_ trial: StorageTrial) throws {
   }
 }
 
-/// Many small writes, far apart, then one sync: a backend that flushes only what it remembers loses some.
+/// Checks that one sync covers many scattered writes, which fails if a backend tracks only some dirty ranges.
 private func syncCoversTheFile(_ trial: StorageTrial) throws {
   var backend = try trial.place.open()
   var generator = DeterministicGenerator(seed: 23)
@@ -76,8 +76,9 @@ private func syncCoversTheFile(_ trial: StorageTrial) throws {
   for (offset, bytes) in writes { try trial.expect(backend, .log, at: offset, is: bytes, "one of many, synced") }
 }
 
-/// Random writes and syncs; after each loss of power every sector must be one of the versions it has had since it was
-/// last synced, and the file's end between the synced and the last one.
+/// Checks that after a power loss, every sector has one of its versions since the last sync.
+///
+/// The file size must be between the synced size and the latest size.
 private func sectorsAreOldOrNew(_ trial: StorageTrial) throws {
   let sector = 512
   let count = 96
@@ -128,7 +129,7 @@ private func syncedSectorsStay(_ trial: StorageTrial) throws {
     let synced = generator.bytes(512 * 40)
     try backend.put(.log, at: 0, synced)
     try backend.sync(.log)
-    // Every other sector is written anew, each write as near to its neighbours as can be; the last goes over the end.
+    // Overwrite every other sector completely. The last write is beyond the end of the file.
     for sector in stride(from: UInt64(1), to: 42, by: 2) {
       try backend.put(.log, at: sector * 512, generator.bytes(512))
     }
@@ -178,7 +179,7 @@ private func rewrittenAfterFailedSync(_ trial: StorageTrial) throws {
     } catch {}
     try trial.place.setSyncsFail(false, of: .log)
     try trial.expect(!succeeded, "a sync that failed returned")
-    // Either the file takes the bytes again, and then they count, or it says that it must be opened again.
+    // Either the repeated write succeeds and is durable, or the backend reports that it must be reopened.
     var isDurable = false
     do throws(StorageBackendError) {
       try backend.put(.log, at: 0, new)

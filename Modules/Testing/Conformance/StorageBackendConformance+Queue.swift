@@ -3,16 +3,16 @@ import BorealisStorageBackend
 import Synchronization
 
 extension StorageBackendConformance {
-  /// Contract 10: jobs of the log lane that nobody waits for on a thread.
+  /// Checks item 10 of the contract: asynchronous jobs of the log lane.
   ///
-  /// A backend that takes none passes: what it does not take is performed.
+  /// A backend that queues no jobs passes, because declined jobs are performed synchronously.
   static let queue: [Check] = [
     Check(name: "10 queued jobs end as performed ones do", needs: [], body: queuedJobs),
     Check(name: "10 closing waits for queued jobs", needs: [], body: closingWithQueuedJobs),
   ]
 }
 
-/// Remembers what a backend said of its jobs.
+/// Records the job results that a backend reports.
 private final class TrialLane: LogLane {
   struct Ended: Sendable {
     var id: UInt64
@@ -28,7 +28,7 @@ private final class TrialLane: LogLane {
   func goOn() {}
   func returned(_ job: StorageJob) { all.withLock { $0.append(Ended(id: job.id, error: nil, isReturned: true)) } }
 
-  /// Waits until something is said of the job; polls, as the backend's threads are its own.
+  /// Polls until the backend, which uses its own threads, reports the job.
   func await(_ id: UInt64) throws -> Ended {
     for _ in 0..<120_000 {
       if let found = heard.first(where: { $0.id == id }) { return found }
@@ -38,7 +38,7 @@ private final class TrialLane: LogLane {
   }
 }
 
-/// Writes `bytes` with a flush behind them in the way that the backend takes; whether that was the queue.
+/// Writes and syncs `bytes`, through the queue if possible, and returns whether the queue performed the job.
 private func write(
   _ backend: any StorageBackend, _ lane: TrialLane, id: UInt64, at offset: UInt64, _ bytes: [UInt8]
 ) throws -> Bool {
@@ -61,11 +61,12 @@ private func queuedJobs(_ trial: StorageTrial) throws {
   var model = [UInt8](repeating: 0, count: 300 << 10)
   var queued: [UInt64] = []
   for id in UInt64(1)...200 {
-    // Mostly whole sectors, as the log has them; what no queue takes in between, and the end of the reservation.
+    // Most writes are whole sectors, as in the log. Some are unaligned or beyond the reservation, which a queue may
+    // decline.
     let count = generator.chance(7, in: 8) ? (1 + generator.index(40)) * 512 : 1 + generator.index(9000)
     let offset = generator.index((model.count - count) / 512) * 512
     let bytes = generator.bytes(count)
-    // Somebody else writes into the file, too, without a flush.
+    // Unsynced writes that bypass the queue go to the same file.
     if generator.chance(1, in: 4) {
       try backend.put(.log, at: UInt64(model.count) + id * 512, [UInt8(truncatingIfNeeded: id)])
     }

@@ -32,7 +32,7 @@ private func reservationKeepsContents(_ trial: StorageTrial) throws {
   }
 }
 
-/// One thread reserves while another writes behind the end: its bytes must not be zeroed.
+/// Checks that a reservation does not zero bytes that another thread concurrently writes beyond the end.
 private func reservationBesideWrites(_ trial: StorageTrial) throws {
   let backend = try trial.place.open()
   let bytes = [UInt8](repeating: 7, count: 1_000)
@@ -74,7 +74,7 @@ private func fullDiskHeals(_ trial: StorageTrial) throws {
   let first = generator.bytes(step)
   try backend.put(.log, at: 0, first)
   try trial.place.setFull(true)
-  // A little may still fit somewhere; not 64 MiB.
+  // A few writes may still succeed, but one must fail before 64 MiB.
   var written = [first]
   var failure: StorageBackendError?
   while failure == nil && written.count < 1_024 {

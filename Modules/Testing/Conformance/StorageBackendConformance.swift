@@ -8,35 +8,35 @@ public import BorealisStorageBackend
 ///       #expect(try check.run { MyPlace() } == .passed)
 ///     }
 ///
-/// A check opens, closes, crashes and fills places, so it takes a maker of places and not a backend.
+/// A check opens, closes, crashes and fills the storage, so it takes a storage factory instead of a backend.
 public enum StorageBackendConformance {
-  /// What some checks do to a place beyond opening it, where that is possible.
+  /// A fault that some checks need to inject into the storage under test.
   public enum Ability: String, Sendable, Hashable, CaseIterable {
-    /// Lose power: what was not synced may be gone.
+    /// Simulates a power loss, which may discard unsynced data.
     case losePower
-    /// Be full, and have space again.
+    /// Exhausts the free space and restores it.
     case fillUp
-    /// Fail syncs.
+    /// Makes syncs fail.
     case failSyncs
   }
-  /// How a check ended that did not fail.
+  /// The result of a check that did not fail.
   public enum Outcome: Sendable, Hashable {
-    /// The backend does what is promised.
+    /// The backend meets the contract.
     case passed
-    /// The place lacks an ability that the check needs: nothing is known.
+    /// The check was skipped, because the storage under test lacks a required ability.
     case impossible(Ability)
   }
   /// One named check.
   public struct Check: Sendable, CustomStringConvertible {
     /// The name, beginning with the number in the contract.
     public let name: String
-    /// What a place must be able to do for this check.
+    /// The abilities that this check requires.
     public let needs: [Ability]
     let body: @Sendable (StorageTrial) throws -> Void
 
-    /// Runs the check on a new place, which is destroyed afterwards.
+    /// Runs the check on new storage, which is destroyed afterwards.
     ///
-    /// - Throws: what was promised and not found.
+    /// - Throws: a description of the violation.
     public func run(_ makePlace: () throws -> any StorageBackendPlace) throws(ConformanceFailure) -> Outcome {
       let place: any StorageBackendPlace
       do { place = try makePlace() } catch {
@@ -57,21 +57,22 @@ public enum StorageBackendConformance {
   public static let checks: [Check] = contents + durability + space + lifetime + queue
 }
 
-/// A place that a backend keeps its bytes in, for conformance checks: a directory, a disk, an object in memory.
+/// The storage that a backend uses during conformance checks, such as a directory, a disk or an in-memory object.
 ///
-/// A check opens it at most once at a time, except to see the second opening refused. `losePower`, `setFull` and
-/// `setSyncsFail` are called only where `abilities` says that they work.
+/// A check has at most one backend open on it, except to verify that a second `open` fails. `losePower`, `setFull` and
+/// `setSyncsFail` are called only if `abilities` lists them.
 public protocol StorageBackendPlace: AnyObject, Sendable {
-  /// What can be done to this place.
+  /// The faults that this storage can inject.
   var abilities: [StorageBackendConformance.Ability] { get }
   /// The number of bytes to a multiple of which the backend rounds sizes up: 1 (the default), 2, 4, 8 or 16.
   var sizeUnit: UInt64 { get }
-  /// Opens the place; empty the first time.
+  /// Opens a backend on the storage, which is initially empty.
   func open() throws(StorageBackendError) -> any StorageBackend
-  /// Ends the open backend as loss of power would and opens the place again; `seed` chooses which unsynced changes are
-  /// lost.
+  /// Simulates a power loss and opens a new backend.
+  ///
+  /// `seed` determines which unsynced changes are lost.
   func losePower(seed: UInt64) throws -> any StorageBackend
-  /// Takes all free space away, or gives it back.
+  /// Exhausts or restores the free space.
   func setFull(_ isFull: Bool) throws
   /// Makes the open backend's syncs of the file fail, or succeed again.
   func setSyncsFail(_ fail: Bool, of file: StorageFile) throws
@@ -82,17 +83,17 @@ public protocol StorageBackendPlace: AnyObject, Sendable {
 extension StorageBackendPlace {
   /// Sizes are exact.
   public var sizeUnit: UInt64 { 1 }
-  /// Not possible unless implemented.
+  /// Throws, because the default implementation does not support this fault.
   public func losePower(seed: UInt64) throws -> any StorageBackend { throw StorageTrial.Violation("no losePower") }
-  /// Not possible unless implemented.
+  /// Throws, because the default implementation does not support this fault.
   public func setFull(_ isFull: Bool) throws { throw StorageTrial.Violation("no setFull") }
-  /// Not possible unless implemented.
+  /// Throws, because the default implementation does not support this fault.
   public func setSyncsFail(_ fail: Bool, of file: StorageFile) throws {
     throw StorageTrial.Violation("no setSyncsFail")
   }
 }
 
-/// What a check works with.
+/// The storage under test, with the assertions that the checks share.
 struct StorageTrial: Sendable {
   struct Violation: Error, CustomStringConvertible {
     let description: String
@@ -137,11 +138,10 @@ struct StorageTrial: Sendable {
 }
 
 extension StorageBackend {
-  /// Writes an array.
   func put(_ file: StorageFile, at offset: UInt64, _ bytes: [UInt8]) throws(StorageBackendError) {
     try perform(.write(file, at: offset, bytes))
   }
-  /// Reads into a new array; the buffer is full of rubbish before, so that bytes left alone are seen.
+  /// Reads into an array that is prefilled with a nonzero pattern, which exposes bytes that the backend did not set.
   func bytes(_ file: StorageFile, at offset: UInt64, count: Int) throws(StorageBackendError) -> [UInt8] {
     var result = [UInt8](repeating: 0xA5, count: count)
     let failure: StorageBackendError? = result.withUnsafeMutableBytes { raw in
@@ -154,7 +154,7 @@ extension StorageBackend {
 }
 
 extension DeterministicGenerator {
-  /// That many random bytes, none of them zero.
+  /// Returns `count` random nonzero bytes.
   mutating func bytes(_ count: Int) -> [UInt8] {
     var words = [UInt64](repeating: 0, count: (count + 7) / 8)
     for index in words.indices { words[index] = next() | 0x0101_0101_0101_0101 }

@@ -1,15 +1,14 @@
 import BorealisSystem
 import Synchronization
 
-/// Sleeps.
 func pause(milliseconds: Int) {
   var time = timespec(tv_sec: 0, tv_nsec: milliseconds * 1_000_000)
   nanosleep(&time, nil)
 }
 
-/// Runs `body` on that many threads of its own, waits for all, and throws what one of them threw first.
+/// Runs `body` on `count` new threads, waits for all of them, and rethrows the first error.
 ///
-/// Threads and not tasks: calls of a backend block.
+/// It uses threads instead of tasks because the calls under test block.
 func onThreads(_ count: Int, _ body: @escaping @Sendable (Int) throws -> Void) throws {
   let work = ThreadWork(body)
   var threads: [pthread_t] = []

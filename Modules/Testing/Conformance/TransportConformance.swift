@@ -9,7 +9,7 @@ import Synchronization
 ///     @Test(arguments: TransportConformance.checks)
 ///     func conforms(check: TransportConformance.Check) throws { try check.run(myEnd, itsOtherEnd) }
 ///
-/// Messages may be lost, so the checks send them again and again. They block.
+/// Messages may be lost, so the checks resend them. The checks block.
 public enum TransportConformance {
   /// One named check.
   public struct Check: Sendable, CustomStringConvertible {
@@ -17,12 +17,12 @@ public enum TransportConformance {
     public let name: String
     fileprivate let body: @Sendable (TransportTrial) throws -> Void
 
-    /// Runs the check on two new ends that reach each other; a transport within one process is both.
+    /// Runs the check on two new, connected transports, which are the same object for an in-process transport.
     ///
     /// - Parameters:
     ///   - near: the end that sends first.
     ///   - far: the other one.
-    ///   - patience: how long something that has to happen is waited for.
+    ///   - patience: the timeout for each expected event.
     /// - Throws: the reason why the transport does not pass.
     public func run(_ near: any Transport, _ far: any Transport, patience: Duration = .seconds(120))
       throws(ConformanceFailure)
@@ -30,7 +30,7 @@ public enum TransportConformance {
       let trial = TransportTrial(near: near, far: far, patience: patience)
       let outcome = Mutex<Result<Void, any Error>?>(nil)
       let done = ThreadSignal()
-      // On a thread that can be left behind: a broken transport may never return.
+      // The check runs on a thread that can be abandoned, because a broken transport may never return.
       _ = WorkerThread {
         let result = Result { try body(trial) }
         outcome.withLock { $0 = result }
@@ -55,7 +55,7 @@ public enum TransportConformance {
   ]
 }
 
-/// Keeps what it is sent.
+/// Collects the messages that it receives.
 private final class Inbox: MessageReceiver {
   private let messages = Mutex<Set<[UInt8]>>([])
   let bursts = Atomic(0)
