@@ -67,7 +67,7 @@ extension MachineWorld {
       cut(side, from: rest, "\(other.name) is cut off", for: expectNoMove())
     case .controlCutOff: cutControl(of: machines[chance.index(machines.count)], writer: writer)
     case .controlPaused: pause(other.control, "the control of \(other.name)", for: expectNoMove())
-    case .storeTrouble: troubleStoreAlone()
+    case .storeTrouble: injectOnlyStoreFault()
     case .handover, .deafHeir, .heirWithoutStore: beginHandover(from: writer, to: other)
     case .hostsSplit:
       // Both sides reach the nodes and the store, and each considers the other failed.
@@ -100,10 +100,10 @@ extension MachineWorld {
   }
 
   /// Injects a store fault, and checks that commits made during the fault are acknowledged before it ends.
-  private func troubleStoreAlone() {
+  private func injectOnlyStoreFault() {
     let time = expectNoMove() + 2000
     let first = simulation.oracle.transactions.count
-    troubleStore(for: time)
+    injectStoreFault(for: time)
     after(time - 1500) { [self] in
       let taken = first..<simulation.oracle.transactions.count
       after(1499) { [self] in

@@ -86,7 +86,7 @@ extension MachineWorld {
   }
 
   /// Makes the store slow or unavailable, or reverts it to an earlier state.
-  func troubleStore(for time: UInt64) {
+  func injectStoreFault(for time: UInt64) {
     switch chance.below(storeForgets ? 4 : 2) {
     case 0:
       simulation.metadata.isAvailable = false
@@ -130,7 +130,7 @@ extension MachineWorld {
     case 8: cutFromNodes(machine, for: time)
     case 9: deafen(machine, for: time)
     case 10: cut([machine.controlPeer], oneWay: oneWay, "the control of \(machine.name) is cut off", for: time)
-    case 11, 12: troubleStore(for: time)
+    case 11, 12: injectStoreFault(for: time)
     default:
       for host in hosts where host.state.duty == .writes && host !== any.host { handOver(from: host, to: any) }
     }

@@ -51,7 +51,7 @@ extension MachineWorld {
 
   /// Steps the host's role controller, and broadcasts its state if it has changed or a heartbeat is due.
   func step(_ host: SimulatedHost, isDue: Bool = false) {
-    lookAtWriter(of: host)
+    reconcileWriter(of: host)
     var state = host.state
     state.appointment = host.roll.appointment
     if isDue { state.reachesQuorum = reachesQuorum(host) }
@@ -65,7 +65,7 @@ extension MachineWorld {
     case .promote: promote(host)
     case .demote(let isGraceful):
       host.drainedAt = isGraceful ? now.advanced(byMilliseconds: chance.within(10...600)) : nil
-      lookAtWriter(of: host)
+      reconcileWriter(of: host)
     // A recovery cannot be cancelled, so it runs to completion first.
     case .open, .cancel, nil: break
     }
@@ -101,7 +101,7 @@ extension MachineWorld {
   }
 
   /// Completes the host's action when its recovery or drain has ended, and detects a fenced writer.
-  private func lookAtWriter(of host: SimulatedHost) {
+  private func reconcileWriter(of host: SimulatedHost) {
     if host.role.state == .demoting {
       if let writer = host.writer, let end = host.drainedAt, !writer.isDead {
         writer.isDraining = true

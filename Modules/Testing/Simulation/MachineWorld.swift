@@ -143,13 +143,13 @@ final class MachineWorld {
 
   func startControl(on machine: SimulatedMachine) {
     guard machine.control == nil, !machine.isLost else { return }
-    let control = SimulatedControl(on: machine, now: now)
+    let control = SimulatedController(on: machine, now: now)
     control.arbiter.roll.plantedBug = bug
     machine.control = control
     tick(control, of: machine.name)
   }
 
-  private func tick(_ control: SimulatedControl, of name: String) {
+  private func tick(_ control: SimulatedController, of name: String) {
     after(50, in: control) { self.tick(control, of: name) }
     for ended in refusals(to: control) { control.arbiter.roll.noteEnd(of: ended) }
     let proposal = control.arbiter.decide(now: now)
@@ -163,7 +163,7 @@ final class MachineWorld {
     }
   }
 
-  private func propose(_ proposal: FailoverPolicy.Proposal, by control: SimulatedControl, of name: String) {
+  private func propose(_ proposal: FailoverPolicy.Proposal, by control: SimulatedController, of name: String) {
     control.isAsking = true
     let why = "\(proposal.reason.rawValue), says the control of \(name)"
     let request = {

@@ -15,7 +15,7 @@ extension RegionWorld {
       guard violation == nil, let primary else { return }
       let secondary = regions.filter { $0 !== primary }[chance.index(regions.count - 1)]
       switch chance.below(14) {
-      case 0: copyAnew(secondary, from: primary)
+      case 0: wipeAndRecopy(secondary, from: primary)
       case 1: rejoin(primary, with: secondary)
       case 2: switchOver(from: primary, to: secondary)
       case 3: lose(primary)
@@ -70,7 +70,7 @@ extension RegionWorld {
   /// Ends all faults, then checks that commits reach every Region under load and that the Regions converge without it.
   private func settle() {
     note("all faults end")
-    (trouble, cuts, isLoaded) = ((0, 0, 0), [], true)
+    (faultRate, cuts, isLoaded) = ((0, 0, 0), [], true)
     for region in regions {
       if isDetached(region) { wipe(region, milliseconds: 0) }
       (region.downUntil, region.volume.callsLeft, region.order) = (min(region.downUntil, now), nil, nil)
@@ -116,7 +116,7 @@ extension RegionWorld {
 
   // MARK: Single faults
 
-  private func copyAnew(_ region: SimulatedRegion, from primary: SimulatedRegion) {
+  private func wipeAndRecopy(_ region: SimulatedRegion, from primary: SimulatedRegion) {
     rest()
     wipe(region, milliseconds: 100)
     expectOnlyDifferences(for: region, from: primary)
@@ -184,8 +184,8 @@ extension RegionWorld {
 
   private func storm() {
     func rate() -> UInt64 { [0, 0, 5, 30, 200][chance.index(5)] }
-    trouble = (rate(), rate(), rate())
-    note("random faults begin, affecting \(trouble) of every 1,000 packets")
+    faultRate = (rate(), rate(), rate())
+    note("random faults begin, affecting \(faultRate) of every 1,000 packets")
     let pause: UInt64 = 20 << chance.below(6)
     (breaksSpools, breaksSessions) = (chance.chance(1, in: 2), chance.chance(1, in: 3))
     defer { (breaksSpools, breaksSessions) = (false, false) }

@@ -40,7 +40,7 @@ final class RegionWorld {
   private let latency: UInt64
   private var network = EventQueue<(from: String, to: String, packet: SimulatedRegion.Packet)>()
   /// The rates of packet loss, delay and duplication, per thousand packets.
-  var trouble: (loss: UInt64, delay: UInt64, duplication: UInt64) = (0, 0, 0)
+  var faultRate: (loss: UInt64, delay: UInt64, duplication: UInt64) = (0, 0, 0)
   /// The one-way network partitions.
   var cuts: [(from: String, to: String)] = []
 
@@ -101,9 +101,9 @@ final class RegionWorld {
   // MARK: The network
 
   func send(_ packet: SimulatedRegion.Packet, from: String, to: String, after pause: UInt64 = 0) {
-    guard !cuts.contains(where: { $0 == (from, to) }), !chance.chance(trouble.loss, in: 1000) else { return }
-    for copy in 0..<(chance.chance(trouble.duplication, in: 1000) ? 2 : 1) {
-      let delay = copy > 0 || chance.chance(trouble.delay, in: 1000) ? chance.below(20_000_000 << chance.below(6)) : 0
+    guard !cuts.contains(where: { $0 == (from, to) }), !chance.chance(faultRate.loss, in: 1000) else { return }
+    for copy in 0..<(chance.chance(faultRate.duplication, in: 1000) ? 2 : 1) {
+      let delay = copy > 0 || chance.chance(faultRate.delay, in: 1000) ? chance.below(20_000_000 << chance.below(6)) : 0
       network.push((from, to, packet), at: now.advanced(byNanoseconds: pause + latency + delay))
     }
   }

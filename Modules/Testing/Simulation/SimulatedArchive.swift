@@ -95,7 +95,7 @@ final class SimulatedSinks {
 /// A writer's archiver, with the state that `LogArchiverHost` keeps for one archiver run.
 final class SimulatedArchiver {
   /// A base backup in progress, whose pages are read sequentially while the volume changes.
-  struct BaseUnderWay {
+  struct PendingBase {
     var base: ArchiveBase
     var images: LayerWriter
     var nextPage = 0
@@ -109,7 +109,7 @@ final class SimulatedArchiver {
   /// The log file that is being uploaded, which must be stored before the next one begins.
   var storing: LogLayer?
   var nextLayer = Instant.zero
-  var base: BaseUnderWay?
+  var base: PendingBase?
   /// One in this many of the writer's batches is dropped.
   ///
   /// A value of 1 forces the archiver to pull its whole first log file from the nodes.

@@ -13,7 +13,7 @@ final class SimulatedMachine {
   let tier: Int
   /// Nil while the process is down.
   var host: SimulatedHost?
-  var control: SimulatedControl?
+  var control: SimulatedController?
   /// Whether it is without power, and so does not even refuse connections.
   var isLost = false
 
@@ -72,7 +72,7 @@ final class SimulatedHost: SimulatedProcess {
 }
 
 /// A failover controller process.
-final class SimulatedControl: SimulatedProcess {
+final class SimulatedController: SimulatedProcess {
   var arbiter: FailoverPolicy
 
   init(on machine: SimulatedMachine, now: Instant) {

@@ -82,7 +82,7 @@ struct SimulatedNetwork {
   /// Ends one partition.
   mutating func mend(_ id: Int) { cuts.removeAll { $0.id == id } }
   /// Ends all partitions.
-  mutating func mendAll() { cuts.removeAll() }
+  mutating func endAllPartitions() { cuts.removeAll() }
 
   /// Whether a message from `a` to `b` cannot pass.
   func isCut(_ a: PeerID, _ b: PeerID) -> Bool {

@@ -57,7 +57,7 @@ final class SimulatedWriter {
   /// The address reserved for the first archiver, if `strandArchiver` has partitioned it in advance.
   var archiverPeer: PeerID?
   /// What the volume inherits, or has inherited during this writer's time.
-  var heir: SimulatedHeir?
+  var heir: InheritedState?
   /// The clone or backtrack target that the writer must establish before clients may commit.
   var destination: Destination?
   /// The lowest read point that an engine could hold.

@@ -58,7 +58,7 @@ extension Simulation {
     for put in sink.underWay where put.due <= now { store(put.name, put.bytes) }
     sink.underWay.removeAll { $0.due <= now }
     for writer in writers {
-      tickHeir(of: writer)
+      tickInheritance(of: writer)
       if let archiver = writer.archiver { note(archiver, on: writer) }
       guard let archiver = writer.archiver, let process = writer.writer else { continue }
       follow(archiver, of: writer, process)

@@ -14,7 +14,7 @@ extension Simulation {
     switch clientChance.below(100) {
     case 0..<53: commit(on: writer)
     case 53..<55: deleteObject(on: writer)
-    case 55..<63: glance(writer)
+    case 55..<63: checkCachedPages(writer)
     case 63..<73: readHead(writer)
     case 73..<83: readAtPoint(writer)
     default:
@@ -163,7 +163,7 @@ extension Simulation {
   // MARK: reads on writers
 
   /// Reads pages out of the writer's cache.
-  func glance(_ writer: SimulatedWriter) {
+  func checkCachedPages(_ writer: SimulatedWriter) {
     guard let process = writer.writer else { return }
     for _ in 0..<3 {
       let page = clientChance.index(oracle.pageCount)

@@ -32,11 +32,11 @@ extension Simulation {
       travel.clones = travel.clones.filter { $0 !== clone } + clone.travel.clones
       if let hold = clone.travel.birth?.origin.hold { travel.sinks.release(hold) }
       digest.mix(clone.digest.value)
-      counts.addTime(of: clone.counts)
+      counts.addBackupCounts(of: clone.counts)
       guard !clone.verdicts.isEmpty else { continue }
       let name = "clone \(clone.sink.history)"
       for violation in clone.verdicts.violations { verdicts.report(violation.invariant, "\(name): \(violation.text)") }
-      clone.tellState()
+      clone.traceFinalState()
       travel.storyOfClone = clone.story.lines.map { "\(name): \($0)" } + clone.travel.storyOfClone
       return
     }

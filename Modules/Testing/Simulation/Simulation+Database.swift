@@ -232,7 +232,7 @@ extension Simulation {
     }
   }
   /// Rereads a snapshot whose read point was kept open.
-  func lookAgain(_ id: Int) {
+  func rereadSnapshot(_ id: Int) {
     guard let i = database?.index(of: id), let task = database?.tasks[i], let point = task.point else { return }
     if let writer = writers.first(where: { $0.peer == task.peer }) {
       readSnapshot(id, on: writer, point)

@@ -33,8 +33,8 @@ extension Simulation {
     case .writerCrash: crashWriter()
     case .twoWriters: startSecondWriter()
     case .readerCrash: crashReader()
-    case .slowDisk: beginDiskTrouble(full: false)
-    case .fullDisk: beginDiskTrouble(full: true)
+    case .slowDisk: beginDiskFault(full: false)
+    case .fullDisk: beginDiskFault(full: true)
     case .bitRot: rot()
     case .lostDisk: loseDisk()
     case .membership: changeMembership()
@@ -115,7 +115,7 @@ extension Simulation {
     return true
   }
 
-  private func beginDiskTrouble(full: Bool) -> Bool {
+  private func beginDiskFault(full: Bool) -> Bool {
     let i = faultChance.index(nodes.count)
     let node = nodes[i]
     guard !node.isLost, node.slowness == 1, !node.disk.backend.isFull else { return false }

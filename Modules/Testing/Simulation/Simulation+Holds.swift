@@ -16,7 +16,7 @@ extension Simulation {
     let offers = archives.offers(in: sink, sink.map, upTo: sink.map.head)
     let doomed = left.map { left in offers.filter { left.plan(to: $0.position) == nil } }
     let undone = offers.filter { offer in travel.undone.contains { $0.contains(offer.position.lsn) } }
-    let purpose: HoldUnderWay.Purpose =
+    let purpose: PendingHold.Purpose =
       switch doomed == nil ? archiveChance.below(4) : 0 {
       case 1 where mayClone: .clone
       case 2 where database == nil && counts.backtracks < Self.backtracksMax,
@@ -48,27 +48,27 @@ extension Simulation {
   func retire(_ origin: VolumeOrigin) {
     beginHold(on: origin, for: .succeeding(origin.hold), expires: wallClock + Self.window)
   }
-  private func beginHold(on origin: VolumeOrigin, for purpose: HoldUnderWay.Purpose, expires: UInt64 = .max) {
+  private func beginHold(on origin: VolumeOrigin, for purpose: PendingHold.Purpose, expires: UInt64 = .max) {
     travel.holdsBegun += 1
     let name = "\(sink.history)-\(travel.holdsBegun)"
     story.detail(now, "hold \(name) on \(origin.commit.lsn) of backup \(origin.history) begins: \(purpose)")
-    travel.holdsUnderWay.append(
-      HoldUnderWay(name: name, purpose: purpose, origin: origin, expires: expires, current: origin, steps: stepsOfHold))
+    travel.pendingHolds.append(
+      PendingHold(name: name, purpose: purpose, origin: origin, expires: expires, current: origin, steps: stepsOfHold))
   }
-  private var stepsOfHold: ArraySlice<HoldUnderWay.Step> {
+  private var stepsOfHold: ArraySlice<PendingHold.Step> {
     options.plantedBug == .holdAfterPlan ? [.readAnnouncements, .plan, .write] : [.write, .readAnnouncements, .plan]
   }
 
   /// Advances each unfinished hold that is due, and occasionally verifies and deletes a snapshot.
   func continueHolds() {
-    let holds = travel.holdsUnderWay
-    travel.holdsUnderWay = []
+    let holds = travel.pendingHolds
+    travel.pendingHolds = []
     for var hold in holds {
       if hold.due <= now {
         guard step(&hold) else { continue }
         if archiveChance.chance(1, in: 4) { hold.due = now.advanced(byMilliseconds: archiveChance.below(150)) }
       }
-      travel.holdsUnderWay.append(hold)
+      travel.pendingHolds.append(hold)
     }
     guard !travel.snapshots.isEmpty, archiveChance.chance(UInt64(travel.snapshots.count), in: 15) else { return }
     let snapshot = travel.snapshots.remove(at: archiveChance.index(travel.snapshots.count))
@@ -76,7 +76,7 @@ extension Simulation {
     travel.sinks.release(snapshot.name)
   }
   /// Performs one step of a hold, and returns whether it is still in progress.
-  private func step(_ hold: inout HoldUnderWay) -> Bool {
+  private func step(_ hold: inout PendingHold) -> Bool {
     let (sink, position) = (travel.sinks[hold.current.history], hold.current.position)
     switch hold.steps.popFirst() {
     case .write:
@@ -106,7 +106,7 @@ extension Simulation {
     }
     return true
   }
-  private func refuse(_ hold: HoldUnderWay) -> Bool {
+  private func refuse(_ hold: PendingHold) -> Bool {
     verdicts.require(
       !isInWindow(hold.origin.commit.time) || hold.origin.history != sink.history, .i20,
       "\(hold.origin.commit.lsn) is restorable, but backup \(hold.current.history) lacks files that it needs")
@@ -114,7 +114,7 @@ extension Simulation {
     return false
   }
 
-  private func use(_ hold: HoldUnderWay) {
+  private func use(_ hold: PendingHold) {
     counts.holds += 1
     var origin = hold.origin
     origin.hold = hold.name

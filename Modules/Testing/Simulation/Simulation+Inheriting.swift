@@ -7,9 +7,9 @@ import BorealisVolume
 // checkers verify page reads.
 extension Simulation {
   /// Loads the volume's inheritance after a recovery, and assigns any pending clone or backtrack target to the writer.
-  func beginTime(on writer: SimulatedWriter) {
+  func beginBackupAndInheritance(on writer: SimulatedWriter) {
     _ = shown.open(epoch: writer.epoch, vdl: writer.base) { _ in false }
-    findHeir(of: writer)
+    loadInheritedState(of: writer)
     let isBorn = travel.births.contains {
       oracle.transactions[$0].lsn <= writer.base && !oracle.transactions[$0].isRemoved
     }
@@ -17,20 +17,20 @@ extension Simulation {
     writer.destination = travel.backtrack.take()
     beginRun(on: writer)
   }
-  private func findHeir(of writer: SimulatedWriter) {
+  private func loadInheritedState(of writer: SimulatedWriter) {
     writer.heir =
-      reading("what \(writer.peer) inherits") { () throws(VolumeError) -> SimulatedHeir? in
+      reading("what \(writer.peer) inherits") { () throws(VolumeError) -> InheritedState? in
         let header = try Inheritance.whole(Inheritance.headerPage, size: options.pageSize, rawRead(writer.view))
         guard let (found, origin) = try SimulatedPast.heritage(header.bytes) else { return nil }
         var inheritance = found
         inheritance.plantedBug = options.plantedBug
         let pages = try SimulatedPast(travel.sinks[origin.history], at: origin.position, travel.sinks)
-        return SimulatedHeir(inheritance, origin: origin, pages: pages, since: header.lsn)
+        return InheritedState(inheritance, origin: origin, pages: pages, since: header.lsn)
       } ?? nil
   }
 
   /// Performs the writer's background work for inherited pages, and occasionally checks the pages that clients see.
-  func tickHeir(of writer: SimulatedWriter) {
+  func tickInheritance(of writer: SimulatedWriter) {
     guard writer.isOpen, !isQuiet else { return }
     if let destination = writer.destination { return goOn(to: destination, on: writer) }
     if let heir = writer.heir, heir.origin.isCopied, archiveChance.chance(1, in: 2) { copy(as: heir, on: writer) }
@@ -49,9 +49,9 @@ extension Simulation {
   /// Returns whether all holds and page copying have finished, and if so checks every page.
   func hasArrived() -> Bool {
     guard let writer = newestWriter else { return false }
-    liveness.waitingFor = "\(travel.holdsUnderWay.count) holds, and pages to copy: \(writer.heir?.toCopy ?? [])"
+    liveness.waitingFor = "\(travel.pendingHolds.count) holds, and pages to copy: \(writer.heir?.toCopy ?? [])"
     let isCopying = writer.heir.map { $0.origin.isCopied && $0.retiredAt == nil } ?? false
-    guard travel.holdsUnderWay.isEmpty, !isCopying else { return false }
+    guard travel.pendingHolds.isEmpty, !isCopying else { return false }
     compare(on: writer, at: nil, .i21)
     return true
   }
@@ -62,7 +62,7 @@ extension Simulation {
     guard let (lsn, former) = destination.committed else { return inherit(destination, on: writer) }
     guard writer.vdl >= lsn else { return }
     (writer.destination, writer.servesFrom) = (nil, lsn)
-    findHeir(of: writer)
+    loadInheritedState(of: writer)
     compare(on: writer, at: nil, destination.isBacktrack ? .i14 : .i12)
     if let former { retire(former) }
     guard destination.isBacktrack else { return beginRun(on: writer) }
@@ -106,7 +106,7 @@ extension Simulation {
     }
   }
   /// Hides all inherited pages of an object, and returns whether the writer accepted the commit.
-  func ownAll(of object: ObjectID, showing: [Oracle.Write], as heir: SimulatedHeir, on writer: SimulatedWriter) -> Bool
+  func ownAll(of object: ObjectID, showing: [Oracle.Write], as heir: InheritedState, on writer: SimulatedWriter) -> Bool
   {
     var transaction = MiniTransaction(pageSize: options.pageSize)
     let made: Void? = reading("a discard of \(writer.peer)") { () throws(VolumeError) in
@@ -120,7 +120,7 @@ extension Simulation {
   /// Copies a few inherited pages.
   ///
   /// After the last page, it ends the inheritance, discards the ownership maps and retires the hold.
-  private func copy(as heir: SimulatedHeir, on writer: SimulatedWriter) {
+  private func copy(as heir: InheritedState, on writer: SimulatedWriter) {
     if let end = heir.end {
       guard writer.vdl >= end, heir.retiredAt == nil else { return }
       for map in shown.reserved where discardExtent(of: map.object, showing: [], on: writer) != .noneLeft { return }
@@ -148,7 +148,7 @@ extension Simulation {
     }
   }
   /// The pages from the cursor on in which the nodes may differ from what the volume inherits.
-  private func differing(from heir: SimulatedHeir, on writer: SimulatedWriter) throws(VolumeError) -> [PageID] {
+  private func differing(from heir: InheritedState, on writer: SimulatedWriter) throws(VolumeError) -> [PageID] {
     let cursor = try heir.inheritance.cursor(rawRead(writer.view))
     let pages = (0..<oracle.pageCount).map(oracle.page).filter { $0 >= cursor }
     guard let left = heir.origin.left else {

@@ -42,7 +42,7 @@ extension Simulation {
   static let probe = PeerID.instance(0x7FFF_FFFF)
 
   /// Runs every 20 ms: ends the safety phase when enough was done, then drives the stages of the liveness phase.
-  func lookAtProgress() {
+  func checkProgress() {
     switch phase {
     case .safety:
       let isEnough = counts.transactions >= options.transactions || now.nanoseconds >= options.safetyTime
@@ -71,7 +71,7 @@ extension Simulation {
     liveness.deadline = now.advanced(byNanoseconds: options.livenessTime)
     liveness.stageSince = now
     network.quality = .good
-    network.mendAll()
+    network.endAllPartitions()
     metadata.isAvailable = true
     for i in nodes.indices where nodes[i].isLost { heal(.vanished(i)) }
     for i in nodes.indices where !nodes[i].isLost {

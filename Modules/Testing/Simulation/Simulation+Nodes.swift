@@ -92,7 +92,7 @@ extension Simulation {
       guard let status = node.process?.machine.status(of: id) else { continue }
       monotony.restarted(node.id, id, status, fleet: fleet, &verdicts)
     }
-    lookAtSegments(node)
+    checkSegments(node)
     queue.push(
       .nodeTick(i, incarnation: node.incarnation),
       at: now.advanced(byNanoseconds: diskChance.within(1_000_000...nodeTickInterval)))
@@ -128,7 +128,7 @@ extension Simulation {
     if let lost = process.machine.unsavedLostCommits {
       verdicts.report(.machine, "\(node.id) reports lost commits after LSN \(lost.after), but no disk was rolled back")
     }
-    lookAtSegments(node)
+    checkSegments(node)
     route(&outgoing, from: node.peer)
     checkNode(node)
     queue.push(.nodeTick(i, incarnation: incarnation), at: now.advanced(byNanoseconds: nodeTickInterval))
@@ -209,7 +209,7 @@ extension Simulation {
       process.machine.damageCounts.found == 0 || fleet[node.id].hasRot, .machine,
       "\(node.id) finds damage on a disk that has none")
     // Records that were waiting for an index may now advance the SCL and be acknowledged.
-    lookAtSegments(node)
+    checkSegments(node)
     route(&outgoing, from: node.peer)
     checkNode(node)
     pump(i)
@@ -251,14 +251,14 @@ extension Simulation {
     process.machine.complete(job, error: failure, now: now, into: &outgoing)
     tails?.check(process.machine, fleet: fleet, &verdicts)
     if let failure { story.detail(now, "\(node.id) \(lane): \(failure)") }
-    lookAtSegments(node)
+    checkSegments(node)
     route(&outgoing, from: node.peer)
     checkNode(node)
     pump(i)
   }
 
   /// Checks the status of the node's segments against their history.
-  private func lookAtSegments(_ node: SimulatedNode) {
+  private func checkSegments(_ node: SimulatedNode) {
     guard let process = node.process else { return }
     for group in 0..<UInt32(max(1, quorums.groups)) {
       let id = ProtectionGroupID(group)

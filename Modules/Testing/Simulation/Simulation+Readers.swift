@@ -68,14 +68,14 @@ extension Simulation {
     }
     for read in reader.effects.reads { completeRead(reader, read) }
     for event in reader.effects.events { note(event, by: reader.peer) }
-    if clientChance.chance(1, in: 4) { glance(reader) }
+    if clientChance.chance(1, in: 4) { checkCachedPages(reader) }
     if clientChance.chance(1, in: 8) {
       verdicts.report(machine: reader.peer.description, reader.process.machine.checkInvariants())
     }
   }
 
   /// Checks that random pages in the reader's cache never show a partial mini-transaction.
-  private func glance(_ reader: SimulatedReader) {
+  private func checkCachedPages(_ reader: SimulatedReader) {
     for _ in 0..<2 {
       let page = clientChance.index(oracle.pageCount)
       let lsn = buffer.withUnsafeMutableBytes {

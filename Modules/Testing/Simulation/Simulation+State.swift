@@ -7,7 +7,7 @@ import BorealisWire
 // Appends the final state to the trace of a failed run.
 extension Simulation {
   /// Notes the state of every node and instance.
-  func tellState() {
+  func traceFinalState() {
     for node in nodes {
       guard let process = node.process else {
         story.note(now, "\(node.id): \(node.isLost ? "lost" : "down")")

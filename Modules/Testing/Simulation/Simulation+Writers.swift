@@ -200,7 +200,7 @@ extension Simulation {
         opened: opened, configuration: writerConfiguration(), instance: writer.peer, now: now,
         surviving: survivingCache(at: opened.epoch)))
     stepWriter(writer) { machine, effects, now in machine.start(now: now, into: &effects) }
-    if options.isBackedUp { beginTime(on: writer) }
+    if options.isBackedUp { beginBackupAndInheritance(on: writer) }
   }
 
   /// Sometimes returns the cache of an earlier writer, which need not be the last one and may still be running.

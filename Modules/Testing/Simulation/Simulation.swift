@@ -176,17 +176,17 @@ public final class Simulation {
     case .closePoint(let peer, let point): closePoint(peer, point)
     case .databaseTask(let id): finish(id)
     case .databaseRead(let id, let page): readAgain(page, for: id)
-    case .databaseSnapshot(let id): lookAgain(id)
+    case .databaseSnapshot(let id): rereadSnapshot(id)
     case .archive: tickArchive()
     case .fault: beginFault()
     case .heal(let healing): heal(healing)
-    case .liveness: lookAtProgress()
+    case .liveness: checkProgress()
     case .machines(let step): step()
     }
   }
 
   func report() -> SimulationReport {
-    if !verdicts.isEmpty { tellState() }
+    if !verdicts.isEmpty { traceFinalState() }
     counts.messages = network.sent
     counts.messagesLost = network.lost
     counts.groups = Set(quorums.configurations.map(\.group)).count

@@ -31,7 +31,7 @@ public enum SimulationCampaign {
       counts.reads += c.reads
       counts.readsFailed += c.readsFailed
       counts.snapshots += c.snapshots
-      counts.addTime(of: c)
+      counts.addBackupCounts(of: c)
       counts.nodeCrashes += c.nodeCrashes
       counts.writerCrashes += c.writerCrashes
       counts.recoveriesBegun += c.recoveriesBegun

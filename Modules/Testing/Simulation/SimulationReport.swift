@@ -52,7 +52,7 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
     public var groups = 0
 
     /// Adds the counters for the backup, clones and backtracks of another run.
-    mutating func addTime(of other: Counts) {
+    mutating func addBackupCounts(of other: Counts) {
       restores += other.restores
       holds += other.holds
       clones += other.clones

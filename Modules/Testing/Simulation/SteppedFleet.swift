@@ -22,11 +22,11 @@ final class SteppedFleet {
   /// For each node, the time until which it is down, and the time until which it receives no messages.
   private var (downUntil, deafUntil) = ([Instant](repeating: .zero, count: 6), [Instant](repeating: .zero, count: 6))
   /// The rate of both packet loss and packet delay, per thousand packets.
-  private let trouble: UInt64
+  private let faultRate: UInt64
 
   init(pageSize: Int, seed: UInt64) {
     chance = DeterministicGenerator(seed: seed)
-    trouble = [0, 10, 100][chance.index(3)]
+    faultRate = [0, 10, 100][chance.index(3)]
     (configuration.pageSize, configuration.chunkSize, configuration.logLimit) = (pageSize, 64 << 10, 4 << 20)
     (configuration.indexMemory, configuration.stagedLimit) = (32 << 10, 256 << 10)
     (configuration.gossipInterval, configuration.pullDelay) = (25_000_000, 8_000_000)
@@ -35,8 +35,8 @@ final class SteppedFleet {
   }
 
   func send(_ messages: [Outgoing]) {
-    for message in messages where !(hasFaults && chance.chance(trouble, in: 1000)) {
-      let delay = hasFaults && chance.chance(trouble, in: 1000) ? chance.below(200_000_000) : chance.below(2_000_000)
+    for message in messages where !(hasFaults && chance.chance(faultRate, in: 1000)) {
+      let delay = hasFaults && chance.chance(faultRate, in: 1000) ? chance.below(200_000_000) : chance.below(2_000_000)
       network.push(message, at: now.advanced(byNanoseconds: delay))
     }
   }

@@ -8,7 +8,7 @@ struct TimeTravel {
   var depth = 0
   /// Decides which objects the sink loses, and which of the shown times are restored.
   var lossChance = DeterministicGenerator(seed: 0)
-  var holdsUnderWay: [HoldUnderWay] = []
+  var pendingHolds: [PendingHold] = []
   var holdsBegun = 0
   var snapshots: [(name: String, position: ArchivePosition)] = []
   /// The backtrack that the next writer is to make.
@@ -38,7 +38,7 @@ struct Destination {
 }
 
 /// A snapshot or hold that is being created in each inherited history in turn, as in `BackupHistory.hold`.
-struct HoldUnderWay {
+struct PendingHold {
   enum Purpose {
     case snapshot, clone, backtrack
     /// Replaces the named hold, and expires after the retention period.
@@ -64,7 +64,7 @@ struct HoldUnderWay {
 }
 
 /// A writer's state for inherited pages, which `InheritedPageReader` and `LogArchiverHost` keep in production.
-final class SimulatedHeir {
+final class InheritedState {
   let inheritance: Inheritance
   let origin: VolumeOrigin
   let pages: SimulatedPast
@@ -86,5 +86,5 @@ final class SimulatedHeir {
 
 extension SimulatedWriter {
   /// The inheritance state, if the writer's latest state can still contain inherited pages.
-  var activeHeir: SimulatedHeir? { heir.flatMap { $0.inheritance.isActive(at: nil, end: $0.end) ? $0 : nil } }
+  var activeHeir: InheritedState? { heir.flatMap { $0.inheritance.isActive(at: nil, end: $0.end) ? $0 : nil } }
 }
