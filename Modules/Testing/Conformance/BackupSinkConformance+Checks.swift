@@ -145,7 +145,7 @@ extension SinkTrial {
     try demand(found == all, "of \(all.count) names, pages of 1,000 give \(found.count)")
   }
 
-  func listsBearWriters() async throws {
+  func listsTolerateWriters() async throws {
     let old = (10..<30).map { "v/\($0)/old" }
     try await write(old)
     var found: [String] = []

@@ -47,7 +47,7 @@ public enum BackupSinkConformance {
     Check(name: "4 lists are ascending, by prefix and after a name") { try await $0.listsAreOrdered() },
     Check(name: "4 pages leave nothing out and give nothing twice") { try await $0.pagesJoin() },
     Check(name: "4 a page of a thousand is full") { try await $0.largePagesAreFull() },
-    Check(name: "4 lists are complete while others write") { try await $0.listsBearWriters() },
+    Check(name: "4 lists are complete while others write") { try await $0.listsTolerateWriters() },
     Check(name: "5 what was deleted is gone, and nothing else") { try await $0.deletedIsGone() },
     Check(name: "5 deleting what is not there succeeds") { try await $0.deletesRepeat() },
     Check(name: "6 a write that was cancelled can be repeated") { try await $0.cancelledWritesRepeat() },

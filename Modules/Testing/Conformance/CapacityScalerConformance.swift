@@ -29,7 +29,7 @@ public enum CapacityScalerConformance {
     Check(name: "2 the first size lies within the bounds", body: initialIsWithinBounds),
     Check(name: "2 every answer lies within the bounds, which stay", body: answersAreWithinBounds),
     Check(name: "3 asked twice at one moment it says the same", body: answersAreStable),
-    Check(name: "4 a load out of range is taken as it comes", body: strangeLoads),
+    Check(name: "4 a load out of range is taken as it comes", body: outOfRangeLoads),
   ]
 }
 
@@ -157,7 +157,7 @@ private func answersAreStable(_ scaler: any CapacityScaler) throws {
   }
 }
 
-private func strangeLoads(_ scaler: any CapacityScaler) throws {
+private func outOfRangeLoads(_ scaler: any CapacityScaler) throws {
   let bounds = scaler.bounds
   var (scaler, now) = (scaler, Instant.zero)
   for (load, cluster) in LoadGenerator.strange(scaler.initial) {

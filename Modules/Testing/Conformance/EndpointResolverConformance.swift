@@ -29,7 +29,7 @@ public enum EndpointResolverConformance {
     Check(name: "2 the same value and arguments give the same answers", body: answersRepeat),
     Check(name: "3 an instance that has left gets nothing", body: leaversGetNothing),
     Check(name: "3 an instance that is new gets its share", body: newcomersGetAShare),
-    Check(name: "4 no member starves", body: nobodyStarves),
+    Check(name: "4 no member starves", body: noMemberStarves),
   ]
 }
 
@@ -125,7 +125,7 @@ private func newcomersGetAShare(_ resolver: any EndpointResolver) throws {
   }
 }
 
-private func nobodyStarves(_ resolver: any EndpointResolver) throws {
+private func noMemberStarves(_ resolver: any EndpointResolver) throws {
   var random = DeterministicGenerator(seed: 4)
   for zones in 1...3 {
     for count in 1...16 {

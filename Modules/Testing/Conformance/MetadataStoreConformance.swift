@@ -34,7 +34,7 @@ public enum MetadataStoreConformance {
     Check(name: "an unfinished creation is replaced, and cannot be finished then", body: replacesCreation),
     Check(name: "1 an epoch advances from the present one alone, as far as is asked", body: advances),
     Check(name: "1 no two callers get one epoch", body: racesHaveOneWinner),
-    Check(name: "2 what a call has returned is there after reopening", body: keepsWhatItSaid),
+    Check(name: "2 what a call has returned is there after reopening", body: resultsSurviveReopening),
   ]
 }
 
@@ -105,7 +105,7 @@ private func racesHaveOneWinner(_ open: @escaping MetadataStoreConformance.Open)
   try demand(!epochs.isEmpty && Set(epochs).count == epochs.count, "an epoch was given twice, or none at all")
 }
 
-private func keepsWhatItSaid(_ open: MetadataStoreConformance.Open) throws {
+private func resultsSurviveReopening(_ open: MetadataStoreConformance.Open) throws {
   let (store, other) = (try open(), try open())
   try store.create(metadata(isBeingCreated: true))
   try demand(try other.load() == metadata(isBeingCreated: true), "another opening does not find the new volume")

@@ -27,7 +27,7 @@ public enum ReaderScalerConformance {
   public static let checks: [Check] = [
     Check(name: "1 the same value and arguments give the same answers", body: answersRepeat),
     Check(name: "1 asked twice at one moment it says the same", body: answersAreStable),
-    Check(name: "1 a load out of range is taken as it comes", body: strangeLoads),
+    Check(name: "1 a load out of range is taken as it comes", body: outOfRangeLoads),
     Check(name: "2 the bounds lie within 0...15", body: boundsArePossible),
     Check(name: "2 every answer lies within the bounds, which stay", body: answersAreWithinBounds),
   ]
@@ -71,7 +71,7 @@ private func answersAreStable(_ scaler: any ReaderScaler) throws {
   }
 }
 
-private func strangeLoads(_ scaler: any ReaderScaler) throws {
+private func outOfRangeLoads(_ scaler: any ReaderScaler) throws {
   let bounds = scaler.bounds
   var (scaler, now) = (scaler, Instant.zero)
   for (_, cluster) in LoadGenerator.strange(InstanceCapacity(acu: 2)) {
