@@ -28,7 +28,7 @@ extension ServerSessionThread<PQSession> {
     let canceller = PQSession.Canceller()
     return try await start(cancellation: "SQLSTATE 57014", cancel: { canceller.cancel() }) { cutter throws(SQLError) in
       let session = try PQSession(target, instance: instance, cutter: cutter, timeoutMilliseconds: timeoutMilliseconds)
-      session.tell(canceller)
+      session.register(canceller)
       if let onCommitSent { session.onCommitSent = { onCommitSent() } }
       return session
     }

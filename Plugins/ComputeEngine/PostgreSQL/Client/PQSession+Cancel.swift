@@ -27,5 +27,5 @@ extension PQSession {
     }
   }
   /// Associates `canceller` with this connection.
-  func tell(_ canceller: Canceller) { canceller.follow(connection) }
+  func register(_ canceller: Canceller) { canceller.follow(connection) }
 }

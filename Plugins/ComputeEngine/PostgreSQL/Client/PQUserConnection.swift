@@ -17,7 +17,7 @@ package final class PQUserConnection: UserConnection, @unchecked Sendable {
       host: login.host, port: login.port, user: login.user, password: login.password,
       database: login.database ?? "postgres", security: .verified(authority: login.authority), application: application)
     session = try PQSession(target, timeoutMilliseconds: UInt64(seconds) * 1000)
-    session.tell(canceller)
+    session.register(canceller)
   }
 
   package var isInTransaction: Bool { session.isInTransaction }

@@ -38,11 +38,11 @@ final class PostmasterProbe: Sendable {
   /// Returns why the server is not accepting connections, or nil if no problem is known.
   ///
   /// The call takes at most `milliseconds`. A later response counts for the next call.
-  func trouble(within milliseconds: UInt64) async -> String? {
+  func acceptProblem(within milliseconds: UInt64) async -> String? {
     let begin = SystemClock.now
     guard !places.isEmpty else { return nil }
     if state.withLock({ begin >= $0.nextAt }) {
-      _ = WorkerThread { self.knock() }
+      _ = WorkerThread { self.runProbe() }
       let since = state.withLock { state in
         let since = state.silentSince ?? begin
         state.silentSince = since
@@ -62,7 +62,7 @@ final class PostmasterProbe: Sendable {
   }
   /// Blocks until the postmaster has forked a backend for every earlier connection, and returns false on a timeout.
   func isQueueServed() -> Bool { places.isEmpty || places.contains { $0.answers(within: 2000) } }
-  private func knock() {
+  private func runProbe() {
     guard places.contains(where: { $0.answers(within: Self.attemptMilliseconds) }) else { return }
     let reads = state.withLock { state in
       state.nextAt = SystemClock.now.advanced(byMilliseconds: Self.pauseMilliseconds)

@@ -10,7 +10,7 @@ final class ClusterNotes: Sendable {
   /// The databases other than `postgres` and `template1` that allow connections, by cluster.
   private let databases = Mutex<[String: [String]]>([:])
   /// The time until which the database `postgres` is tried last because it refused a connection, by cluster.
-  private let homeless = Mutex<[String: Instant]>([:])
+  private let fallbackUntil = Mutex<[String: Instant]>([:])
   /// The major version of each cluster's servers, once one has started here.
   private let versions = Mutex<[String: Int]>([:])
 
@@ -32,15 +32,15 @@ final class ClusterNotes: Sendable {
   func databases(of cluster: String) -> [String] {
     let others = ["template1"] + (databases.withLock { $0[cluster] } ?? noted(cluster))
     // The order avoids repeated refusals, each of which adds a line to the server log.
-    return isHomeless(cluster) ? others + [PostgreSQLServer.ownDatabase] : [PostgreSQLServer.ownDatabase] + others
+    return prefersFallback(cluster) ? others + [PostgreSQLServer.ownDatabase] : [PostgreSQLServer.ownDatabase] + others
   }
   /// Returns whether the database `postgres` has refused an internal connection within the last minute.
-  func isHomeless(_ cluster: String) -> Bool {
-    homeless.withLock { $0[cluster].map { SystemClock.now < $0 } ?? false }
+  func prefersFallback(_ cluster: String) -> Bool {
+    fallbackUntil.withLock { $0[cluster].map { SystemClock.now < $0 } ?? false }
   }
   /// Records that the database `postgres` refused a connection, so that it is tried last for one minute.
-  func noteHomeless(_ cluster: String) {
-    homeless.withLock { $0[cluster] = SystemClock.now.advanced(byMilliseconds: 60_000) }
+  func preferFallback(_ cluster: String) {
+    fallbackUntil.withLock { $0[cluster] = SystemClock.now.advanced(byMilliseconds: 60_000) }
   }
   private func noted(_ cluster: String) -> [String] {
     SystemFiles.text(of: databaseNote(cluster))?.split(separator: "\n").map(String.init) ?? []

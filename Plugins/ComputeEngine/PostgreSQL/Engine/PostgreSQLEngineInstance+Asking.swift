@@ -4,7 +4,7 @@ import BorealisCore
 import BorealisSystem
 
 /// A query that is in progress on a short-lived connection.
-struct BriefQuestion: Sendable {
+struct OneShotQuery: Sendable {
   let sql: String
   let server: PostgreSQLServer
   let answer: Task<Result<[SQLRow], SQLError>, Never>
@@ -45,7 +45,7 @@ extension PostgreSQLEngineInstance {
     let probe: SessionThread
     do throws(SQLError) {
       guard let new = try await newProbe(attachment, timeoutMilliseconds / 2) else {
-        return try await askBriefly(attachment.database.server, sql, timeoutMilliseconds / 2)
+        return try await runOneShotQuery(attachment.database.server, sql, timeoutMilliseconds / 2)
       }
       probe = new
     } catch {
@@ -79,7 +79,7 @@ extension PostgreSQLEngineInstance {
   private func newProbe(_ attachment: Attachment, _ timeoutMilliseconds: UInt64) async throws(SQLError)
     -> SessionThread?
   {
-    guard !engine.notes.isHomeless(cluster) else { return nil }
+    guard !engine.notes.prefersFallback(cluster) else { return nil }
     let server = attachment.database.server
     let attempt = state.withLock { state in
       if let known = state.own.attempt, known.server === server { return known.result }
@@ -100,7 +100,7 @@ extension PostgreSQLEngineInstance {
     defer { state.withLock { if $0.own.attempt?.server === server { $0.own.attempt = nil } } }
     let new: SessionThread
     do throws(SQLError) { new = try await connectProbe(server, timeoutMilliseconds: Self.attemptMilliseconds) } catch {
-      if error.isAnswer, error.code != .tooManyConnections { engine.notes.noteHomeless(cluster) }
+      if error.isAnswer, error.code != .tooManyConnections { engine.notes.preferFallback(cluster) }
       return .failure(error)
     }
     // A connection that is not kept closes when the checks that waited for it have released it.
@@ -116,13 +116,13 @@ extension PostgreSQLEngineInstance {
   ///
   /// Only one such query runs at a time. If an overloaded machine delays the response beyond the timeout of a health
   /// check, later checks use that response.
-  private func askBriefly(
+  private func runOneShotQuery(
     _ server: PostgreSQLServer, _ sql: String, _ timeoutMilliseconds: UInt64
   ) async throws(SQLError) -> [SQLRow] {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     let answered = await withTimeLimit(milliseconds: timeoutMilliseconds) { () -> Result<[SQLRow], SQLError>? in
       repeat {
-        let question = self.pendingQuestion(server, orAsk: sql)
+        let question = self.pendingQuery(server, orAsk: sql)
         let answer = await question.answer.value
         if question.sql == sql { return answer }
       } while SystemClock.now < deadline
@@ -139,10 +139,10 @@ extension PostgreSQLEngineInstance {
       instance: identifier.name)
   }
   /// Returns the query that is in progress on the server, and starts `sql` if there is none.
-  private func pendingQuestion(_ server: PostgreSQLServer, orAsk sql: String) -> BriefQuestion {
+  private func pendingQuery(_ server: PostgreSQLServer, orAsk sql: String) -> OneShotQuery {
     state.withLock { state in
       if let known = state.own.question, known.server === server { return known }
-      let question = BriefQuestion(sql: sql, server: server, answer: Task { await self.answer(of: server, to: sql) })
+      let question = OneShotQuery(sql: sql, server: server, answer: Task { await self.answer(of: server, to: sql) })
       state.own.question = question
       return question
     }
@@ -166,13 +166,13 @@ extension PostgreSQLEngineInstance {
     state.withLock { state in
       if state.own.question?.sql == sql, state.own.question?.server === server { state.own.question = nil }
       if isAnswer, state.attachment?.database.server === server {
-        state.own.askableAt = SystemClock.now.advanced(byMilliseconds: Self.briefMilliseconds)
+        state.own.nextQueryAt = SystemClock.now.advanced(byMilliseconds: Self.briefMilliseconds)
       }
     }
     return result
   }
   /// Whether the health query can be skipped, because the server recently responded on a short-lived connection.
-  var hasAnsweredLately: Bool { state.withLock { $0.own.probe == nil && SystemClock.now < $0.own.askableAt } }
+  var respondedRecently: Bool { state.withLock { $0.own.probe == nil && SystemClock.now < $0.own.nextQueryAt } }
   /// Opens the connection of health checks.
   func connectProbe(
     _ server: PostgreSQLServer, timeoutMilliseconds: UInt64 = 10_000

@@ -31,7 +31,7 @@ extension PostgreSQLEngineInstance {
     let order = ServerOrder(
       engine: engine, cluster: cluster, instance: identifier, bounds: bounds,
       onLog: { [weak self, engine, cluster, identifier, onLog] line in
-        Self.tell(line, engine, cluster, identifier, onLog)
+        Self.emitLog(line, engine, cluster, identifier, onLog)
         self?.noteLog(line)
       }, onWait: onWait, resources: resources, features: features)
     let started: Result<ServedDatabase, EngineError> = await onThread {
@@ -64,7 +64,7 @@ extension PostgreSQLEngineInstance {
       throw state.ended
     }
     guard storage.role == .writer else { return }
-    if let line = database.server.lastLines.last { tellSettingsWithoutEffect(after: line) }
+    if let line = database.server.lastLines.last { warnOfIgnoredSettings(after: line) }
     Task { [weak self] in await self?.reserveSession(database.server) }
     // Readers that start now need the role to log in.
     Task { [weak self] in await self?.checkRole(database.server, 10_000) }
@@ -88,7 +88,7 @@ extension PostgreSQLEngineInstance {
       // The old server's log may have set this value again before that server exited.
       state.own.staleness = nil
       state.own.probe = probe
-      state.own.askableAt = .zero
+      state.own.nextQueryAt = .zero
       state.own.slots = SlotWatch()
       state.own.commits.restart()
       return true
@@ -121,7 +121,7 @@ extension PostgreSQLEngineInstance {
     ("startup", "insufficient parameter settings", "the writer's parameter settings are higher than this reader's"),
   ]
   /// Passes a line of the server log to the log file, the cluster's log and `PostgreSQLOptions.onLog`.
-  private static func tell(
+  private static func emitLog(
     _ line: String, _ engine: PostgreSQLEngine, _ cluster: String, _ instance: InstanceIdentifier,
     _ onLog: @Sendable (LogLevel, String) -> Void
   ) {
@@ -130,17 +130,17 @@ extension PostgreSQLEngineInstance {
     engine.options.onLog(instance, line)
   }
   /// Logs a warning in the background for each ineffective `ALTER SYSTEM` setting, with the timestamp of `line`.
-  private func tellSettingsWithoutEffect(after line: String) {
+  private func warnOfIgnoredSettings(after line: String) {
     guard let server = attachment()?.database.server, let end = line.firstRange(of: "] ")?.upperBound else { return }
     _ = WorkerThread { [engine, cluster, identifier, onLog] in
       for text in server.settingsWithoutEffect {
-        Self.tell("\(line[..<end])borealis WARNING:  \(text)", engine, cluster, identifier, onLog)
+        Self.emitLog("\(line[..<end])borealis WARNING:  \(text)", engine, cluster, identifier, onLog)
       }
     }
   }
   private func noteLog(_ line: String) {
     // Only the writer warns, because all instances get `postgresql.auto.conf` from the volume.
-    if role == .writer, line.contains("] postmaster LOG:  received SIGHUP") { tellSettingsWithoutEffect(after: line) }
+    if role == .writer, line.contains("] postmaster LOG:  received SIGHUP") { warnOfIgnoredSettings(after: line) }
     if SlotWatch.isRefusal(line) { state.withLock { $0.own.slots.refusedAt = SystemClock.now } }
     guard let staleness = Self.staleness(in: line) else { return }
     state.withLock { state in

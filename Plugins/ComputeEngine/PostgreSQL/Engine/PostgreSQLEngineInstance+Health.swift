@@ -18,7 +18,7 @@ extension PostgreSQLEngineInstance {
     if isChanging { throw EngineError(.unresponsive, identifier, "the instance is switching to different storage") }
     guard let attachment, !isTerminated else { throw state.ended }
     try state.checkNotFenced(attachment.database.storage)
-    if let staleness = standstill(attachment.database) { throw end(attachment, staleness) }
+    if let staleness = stallReason(attachment.database) { throw end(attachment, staleness) }
     guard attachment.database.server.isRunning else {
       let words = attachment.database.server.lastWords
       terminate(ifStill: attachment)
@@ -26,17 +26,17 @@ extension PostgreSQLEngineInstance {
     }
     let isReader = attachment.database.storage.role == .reader
     // The postmaster is probed in parallel, because existing connections keep working when it hangs.
-    async let closed = attachment.database.door.trouble(within: timeoutMilliseconds)
+    async let closed = attachment.database.acceptProbe.acceptProblem(within: timeoutMilliseconds)
     let answered = await withTimeLimit(milliseconds: timeoutMilliseconds) { [self] in
-      await look(attachment, timeoutMilliseconds, isIsolated: isIsolated, wasStale: staleness != nil)
+      await runHealthQuery(attachment, timeoutMilliseconds, isIsolated: isIsolated, wasStale: staleness != nil)
     }
-    let trouble = await closed
+    let acceptProblem = await closed
     if self.isTerminated { throw state.ended }
     try state.checkNotFenced(attachment.database.storage)
-    guard answered == true, trouble == nil else {
+    guard answered == true, acceptProblem == nil else {
       // A timeout without an injected fault may be caused by the raised CPU share; see `ProcessorShare`.
       if answered == nil, !isIsolated { ProcessorShare.own.giveBack() }
-      let silence = answered == true ? trouble : nil
+      let silence = answered == true ? acceptProblem : nil
       throw EngineError(
         .unresponsive, identifier, silence ?? "the server did not respond within \(timeoutMilliseconds) ms")
     }
@@ -52,14 +52,14 @@ extension PostgreSQLEngineInstance {
     _ = await withTimeLimit(milliseconds: rest) { [self] in await checkRole(attachment.database.server, rest) }
   }
   /// Runs the health query, records its results, and returns whether the server responds in the expected role.
-  private func look(
+  private func runHealthQuery(
     _ attachment: Attachment, _ timeoutMilliseconds: UInt64, isIsolated: Bool, wasStale: Bool
   ) async -> Bool {
     if isIsolated {
       try? await Task.sleep(for: .milliseconds(timeoutMilliseconds))
       return false
     }
-    if hasAnsweredLately { return true }
+    if respondedRecently { return true }
     let (isReader, snapshot) = (attachment.database.storage.role == .reader, state.withLock { $0.own.commits.position })
     let query = isReader ? Self.healthQuery : Self.healthQuery(countingSince: snapshot)
     let rows: [SQLRow]
@@ -117,7 +117,7 @@ extension PostgreSQLEngineInstance {
     terminate(ifStill: attachment)
     return EngineError(.terminated, identifier, "\(staleness); the reader restarts at a new read point")
   }
-  private func standstill(_ database: ServedDatabase) -> String? {
+  private func stallReason(_ database: ServedDatabase) -> String? {
     if database.hasLostReadPoint {
       return "the reader's read point expired because too much was written since it last advanced"
     }

@@ -25,7 +25,9 @@ extension PostgreSQLEngineInstance {
     let answer = await withTimeLimit(milliseconds: 5000) { [self] in
       // The listen queue, the logins and the active sessions are checked in the order in which a client passes through
       // them, so that no client is missed.
-      guard await onThread({ database.door.isQueueServed() && !Self.hasArrivals(database.server) }) else { return true }
+      guard await onThread({ database.acceptProbe.isQueueServed() && !Self.hasPendingLogins(database.server) }) else {
+        return true
+      }
       guard let row = (try? await ask(Self.clientQuery, 2000))?.first, row[0] == .integer(0) else { return true }
       return countsVacuum(isRunning: row[1] != .integer(0))
     }
@@ -56,7 +58,7 @@ extension PostgreSQLEngineInstance {
   ///
   /// Such a backend has the postmaster's title until it receives the startup packet. The scan is repeated for 100 ms,
   /// so that internal connections, which log in quickly, do not count.
-  private static func hasArrivals(_ server: PostgreSQLServer) -> Bool {
+  private static func hasPendingLogins(_ server: PostgreSQLServer) -> Bool {
     for _ in 0..<10 {
       let isAnyThere = server.meter.withLock { $0.children(of: server.pid) }.contains { pid in
         let title = SystemFiles.text(of: "/proc/\(pid)/cmdline")?.prefix { $0 != "\0" } ?? ""

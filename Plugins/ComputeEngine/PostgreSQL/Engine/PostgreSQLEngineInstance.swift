@@ -28,8 +28,8 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     /// The health check connection, which stays open after a timeout because clients may hold all other slots.
     var probe: SessionThread?
     /// The earliest time of the next health query while `probe` is nil.
-    var askableAt = Instant.zero
-    var question: BriefQuestion?
+    var nextQueryAt = Instant.zero
+    var question: OneShotQuery?
     /// The attempt to open `probe` that is in progress.
     var attempt: ProbeAttempt?
     /// Whether the cluster's own connections are the reason for which the server refuses clients.

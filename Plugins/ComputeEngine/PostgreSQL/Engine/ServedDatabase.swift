@@ -18,7 +18,7 @@ final class ServedDatabase: Sendable {
   let storage: EngineStorage
   let server: PostgreSQLServer
   /// Checks that the postmaster accepts new connections.
-  let door: PostmasterProbe
+  let acceptProbe: PostmasterProbe
   let mount: any MountedFileSystem
   /// A reader's own changes; nil for the writer.
   let overlay: OverlaySpace?
@@ -75,7 +75,7 @@ final class ServedDatabase: Sendable {
       let mayHaveRemains = view.overlay == nil && BlueGreenServer.mayHaveRemains(on: view.files)
       (server, certificates) = try order.startServer(storage, view.files, on: mount, in: path, isNew: isNew, account)
       if mayHaveRemains { order.removeRemainsOfDeployment(from: server) }
-      door = PostmasterProbe(server.configuration.address) { [server] in server.isReady }
+      acceptProbe = PostmasterProbe(server.configuration.address) { [server] in server.isReady }
       limit?.begin()
       hasStarted.raise()
       self.mount = mount

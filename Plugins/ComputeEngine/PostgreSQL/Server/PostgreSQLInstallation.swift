@@ -39,10 +39,10 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
   /// Returns every supported installation in `places`, newest first.
   ///
   /// The call runs each server to get its version, so it blocks for a few milliseconds.
-  public static func all(in places: [String] = places) -> [PostgreSQLInstallation] { look(in: places).found }
+  public static func all(in places: [String] = places) -> [PostgreSQLInstallation] { discover(in: places).found }
 
   /// Returns the supported installations, the unsupported ones, and the last error from querying a version.
-  private static func look(
+  private static func discover(
     in places: [String]
   ) -> (found: [PostgreSQLInstallation], others: [PostgreSQLInstallation], failure: PostgreSQLError?) {
     var found: [PostgreSQLInstallation] = []
@@ -90,7 +90,7 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
   public static func find(
     version: Int? = nil, in places: [String] = places
   ) throws(PostgreSQLError) -> PostgreSQLInstallation {
-    let (found, others, failure) = look(in: places)
+    let (found, others, failure) = discover(in: places)
     if let right = found.first(where: { version == nil || $0.version == version }) { return right }
     if let failure { throw failure }
     if let version {

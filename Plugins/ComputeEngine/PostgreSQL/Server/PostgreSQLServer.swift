@@ -161,21 +161,21 @@ package final class PostgreSQLServer: Sendable {
   /// A standby's total time to start, as a multiple of the start timeout.
   ///
   /// This bound is needed because a standby that receives no WAL keeps polling for it, which looks like progress.
-  private static let standbyPatience: UInt64 = 5
+  private static let standbyTimeoutFactor: UInt64 = 5
 
   private func waitForConnections(_ milliseconds: UInt64, _ isWanted: () -> Bool) throws(PostgreSQLError) {
     let pause = ThreadSignal()
     let begin = SystemClock.now
     // The end-of-recovery checkpoint shares one CPU with the mount's threads. It writes one page at a time, and nothing
     // else runs because clients are waiting for it.
-    var together: OneProcessor?
+    var cpuAffinity: OneProcessor?
     var written = (bytes: UInt64(0), at: begin)
-    var (hasTold, nextCheck) = (false, begin)
+    var (hasReportedDelay, nextCheck) = (false, begin)
     var progress = StartProgress(of: pid, named: configuration.instance.name, begin)
-    let standbyEnd = begin.advanced(byMilliseconds: (Self.standbyPatience - 1) * milliseconds)
+    let standbyEnd = begin.advanced(byMilliseconds: (Self.standbyTimeoutFactor - 1) * milliseconds)
     while true {
       if let writer = log.endOfRecovery(below: pid) {
-        if together == nil { together = OneProcessor(for: configuration.mountThreads() + [writer], owner: pid) }
+        if cpuAffinity == nil { cpuAffinity = OneProcessor(for: configuration.mountThreads() + [writer], owner: pid) }
         // The checkpoint logs nothing until it completes, so its writes count as progress.
         let bytes = ProcessTree.bytesWritten(by: writer) ?? 0
         if bytes != written.bytes { written = (bytes, SystemClock.now) }
@@ -194,22 +194,22 @@ package final class PostgreSQLServer: Sendable {
         _ = process.waitForEnd(milliseconds: 200)
         throw PostgreSQLError(.notStarted, "server of \(configuration.instance)", "\(ending)\(lastWords)")
       }
-      progress.look(SystemClock.now)
-      let lastSign =
+      progress.sample(SystemClock.now)
+      let lastProgressAt =
         configuration.role == .primary ? max(written.at, log.progressAt, progress.at) : min(progress.at, standbyEnd)
       let isWanted = isWanted()
       let consistentAt = configuration.role == .primary ? nil : log.consistentAt
       let quietUntil = (consistentAt ?? begin).advanced(byMilliseconds: Self.quietMilliseconds)
-      if !hasTold, SystemClock.now >= max(quietUntil, nextCheck) {
+      if !hasReportedDelay, SystemClock.now >= max(quietUntil, nextCheck) {
         let reason = reasonForDelay()
         if let reason { configuration.onWait(reason) }
-        (hasTold, nextCheck) = (reason != nil, SystemClock.now.advanced(byMilliseconds: 1000))
+        (hasReportedDelay, nextCheck) = (reason != nil, SystemClock.now.advanced(byMilliseconds: 1000))
       }
       if isWanted, consistentAt != nil {
         pause.wait(milliseconds: 10)
         continue
       }
-      guard isWanted, SystemClock.now < lastSign.advanced(byMilliseconds: milliseconds) else {
+      guard isWanted, SystemClock.now < lastProgressAt.advanced(byMilliseconds: milliseconds) else {
         terminate()
         _ = process.waitForEnd(milliseconds: 2000)
         throw PostgreSQLError(

@@ -21,7 +21,7 @@ struct StartProgress {
     at = now
     nextAt = now.advanced(byMilliseconds: Self.pauseMilliseconds)
   }
-  mutating func look(_ now: Instant) {
+  mutating func sample(_ now: Instant) {
     guard now >= nextAt else { return }
     nextAt = now.advanced(byMilliseconds: Self.pauseMilliseconds)
     let new = work
