@@ -204,10 +204,10 @@
 
   /// A connection that several threads use in turn, and that is opened again after it was lost.
   final class KeptConnection: @unchecked Sendable {
-    // @unchecked: `session` is used only while `turn` is held.
+    // @unchecked: `session` is used only while `sessionLock` is held.
     private let target: MySQLTarget
     private let cutter = SocketCutter()
-    private let turn = Guarded(())
+    private let sessionLock = Guarded(())
     private var session: MySQLSession?
 
     init(_ target: MySQLTarget) {
@@ -218,7 +218,7 @@
     /// Runs statements that can safely be repeated, and returns their rows; blocks.
     @discardableResult
     func query(_ sql: String, _ parameters: SQLValue...) throws(SQLError) -> [SQLRow] {
-      let result = turn.withLock(within: 10_000) { _ in
+      let result = sessionLock.withLock(within: 10_000) { _ in
         Result { () throws(SQLError) in
           if let session, !session.isLost {
             do throws(SQLError) { return try session.query(sql, parameters: parameters) } catch {

@@ -41,7 +41,7 @@
         throw EngineError(.terminated, name, reason)
       }
       let isAnswered = await withTimeLimit(milliseconds: timeoutMilliseconds) { [self] in
-        guard isIsolated else { return await look(attachment) }
+        guard isIsolated else { return await runHealthQuery(attachment) }
         try? await Task.sleep(for: .milliseconds(timeoutMilliseconds))
         return false
       }
@@ -54,7 +54,7 @@
       if let verdict = database.replica?.condition.verdict { beginReplacement(of: attachment, verdict) }
     }
     /// Runs the health query, records its results, and returns whether the server responded.
-    private func look(_ attachment: Attachment) async -> Bool {
+    private func runHealthQuery(_ attachment: Attachment) async -> Bool {
       let (server, query) = (attachment.database.server, Self.healthQuery(engine.options.flavor))
       var probe = state.withLock { $0.attachment?.generation == attachment.generation ? $0.own.probe : nil }
       for _ in 0..<2 {
