@@ -35,7 +35,7 @@ package final class ServerConnection<
     self.owner = owner
     self.instanceState = instanceState
     self.opener = opener
-    do throws(SQLError) { try await open() } catch { throw told(error, instanceState.isTerminated) }
+    do throws(SQLError) { try await open() } catch { throw callerError(error, instanceState.isTerminated) }
   }
   deinit { close() }
 
@@ -83,10 +83,10 @@ package final class ServerConnection<
       // After `terminate` nothing is acknowledged, whatever the server had answered.
       guard isEnded, owner.role == .writer else { return value }
       throw lost("the instance has stopped", sql, isOutcomeUnknown: true)
-    } catch let error as SQLError { throw told(error, isEnded) }
+    } catch let error as SQLError { throw callerError(error, isEnded) }
   }
   /// Returns the error for the caller; if the instance has ended, that replaces any other error.
-  private func told(_ error: SQLError, _ isEnded: Bool) -> SQLError {
+  private func callerError(_ error: SQLError, _ isEnded: Bool) -> SQLError {
     guard isEnded, error.code != .connectionLost else { return error }
     return SQLError(
       .connectionLost, "the instance has stopped: \(error.message)", engineCode: error.engineCode, sql: error.sql,
@@ -106,7 +106,7 @@ package final class ServerConnection<
       settle(wasIn: wasIn, isIn: isIn, isQuery: true, failed: error != nil)
       let isEnded = instanceState.isTerminated
       if isEnded { close() }
-      return error.map { told($0, isEnded) }
+      return error.map { callerError($0, isEnded) }
     }
     return Source(feed)
   }

@@ -26,7 +26,7 @@ package final class ServerDirectories: Sendable {
   /// The identity of each cluster's servers, once one has started here.
   private let accounts = Mutex<[String: ServerAccount]>([:])
   /// Serializes the creation of secrets.
-  private let turn = Mutex<Void>(())
+  private let secretsLock = Mutex<Void>(())
   /// Serializes the choice of addresses.
   private let addressing = Mutex<Void>(())
   /// Serializes writes to logs, because two runs of an instance share one.
@@ -127,7 +127,7 @@ package final class ServerDirectories: Sendable {
   ///
   /// The text is empty if the database has a password that must be kept although it is not known here.
   package func password(of cluster: String) throws(ServerError) -> (text: String, isNew: Bool) {
-    try turn.withLock { _ throws(ServerError) in
+    try secretsLock.withLock { _ throws(ServerError) in
       let path = secrets(of: cluster) + "/superuser-password"
       if let text = try readSecret(path, of: cluster) {
         return (try keptLogins(of: cluster) == nil ? text : "", SystemFiles.exists(unset(cluster)))
@@ -156,7 +156,7 @@ package final class ServerDirectories: Sendable {
   }
   /// Returns the password of the cluster's internal account, and generates it if necessary.
   package func clusterPassword(of cluster: String) throws(ServerError) -> String {
-    try turn.withLock { _ throws(ServerError) in
+    try secretsLock.withLock { _ throws(ServerError) in
       let path = secrets(of: cluster) + "/cluster-password"
       if let text = try readSecret(path, of: cluster) { return text }
       try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
@@ -175,7 +175,7 @@ package final class ServerDirectories: Sendable {
   package func certificates(
     of cluster: String, names: [String], in path: String, owner: ServiceUser?
   ) throws(ServerError) -> ServerCertificates {
-    try turn.withLock { _ throws(ServerError) in
+    try secretsLock.withLock { _ throws(ServerError) in
       try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
       _ = try ServerCertificates.makeAuthority(in: secrets(of: cluster), cluster: cluster)
       return try ServerCertificates.make(in: path, authority: secrets(of: cluster), names: names, owner: owner)
@@ -183,7 +183,7 @@ package final class ServerDirectories: Sendable {
   }
   /// Takes a step of replacing the cluster's authority.
   package func rotateAuthority(_ step: String, of cluster: String) throws(ServerError) {
-    try turn.withLock { _ throws(ServerError) in
+    try secretsLock.withLock { _ throws(ServerError) in
       try ServerCertificates.rotateAuthority(step, in: secrets(of: cluster), cluster: cluster)
     }
   }
