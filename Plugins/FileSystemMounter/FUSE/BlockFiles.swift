@@ -1,12 +1,11 @@
 import BorealisFileSystem
 import Synchronization
 
-/// Knows the files that are written in whole blocks, by the names under which the kernel has found them.
+/// Tracks the files that are written in whole blocks, based on the names that the kernel looks up.
 final class BlockFiles: Sendable {
-  /// What is known of inodes.
   private struct State: Sendable {
     var places: NamedPlaces
-    /// One for all who have a file open: what of a block has come is part of what everybody reads.
+    /// One assembler per inode, because a partial block must be visible through every handle.
     var files: [InodeNumber: (assembler: BlockAssembler, directory: InodeNumber, name: FileName)] = [:]
   }
   private let rule: WholeBlocks
@@ -17,7 +16,7 @@ final class BlockFiles: Sendable {
     state = Mutex(State(places: NamedPlaces(rule.directories)))
   }
 
-  /// A name has been found, made or moved there.
+  /// Records a name after a lookup, creation or rename.
   func found(_ name: FileName, in directory: InodeNumber, _ inode: InodeNumber, _ type: FileType) {
     state.withLock { state in
       if type == .directory {
@@ -29,16 +28,16 @@ final class BlockFiles: Sendable {
       }
     }
   }
-  /// The last name is gone.
+  /// Forgets an inode whose last link was removed.
   func removed(_ inode: InodeNumber) {
     state.withLock { state in
       state.places.removed(inode)
       state.files[inode] = nil
     }
   }
-  /// Puts the writes of a file together; nil for one that is none of these.
+  /// Returns the file's assembler, or nil if the file is not written in whole blocks.
   func assembler(for inode: InodeNumber) -> BlockAssembler? { state.withLock { $0.files[inode]?.assembler } }
-  /// The names that led to a file when it was first found.
+  /// Returns the path components under which a file was first looked up.
   func path(of inode: InodeNumber) -> [FileName]? {
     state.withLock { state in
       guard let file = state.files[inode] else { return nil }
@@ -47,11 +46,10 @@ final class BlockFiles: Sendable {
   }
 }
 
-/// Puts writes to a file together again that the kernel has cut.
+/// Reassembles block writes that the kernel has split into several requests.
 ///
-/// It sends the parts one after the other, each when the one before is answered, and has the inode locked meanwhile: no
-/// other write, cut or sync of the file comes between them. A read may: the kernel gives the page in which the parts
-/// meet free between them.
+/// The kernel sends the parts serially under the inode lock, so no other write, truncation or sync comes between them.
+/// A read can, because the kernel unlocks the page in which the parts meet.
 final class BlockAssembler: Sendable {
   /// The beginning of a block.
   struct Part: Sendable {
@@ -63,12 +61,13 @@ final class BlockAssembler: Sendable {
 
   init(blockSize: Int) { self.blockSize = blockSize }
 
-  /// The beginning of a block that is being written, which no file has yet.
+  /// The buffered beginning of a block, which is not in the file yet.
   var begun: Part? { held.withLock { $0 } }
 
-  /// Has `body` write all blocks that are whole now, in one call, and keeps the rest back.
+  /// Passes all complete blocks to `body` in one call, and buffers the remainder.
   ///
-  /// What was kept back and is not gone on with is forgotten: whoever wrote it was killed, or was told of an error.
+  /// A remainder that the next write does not continue is discarded, because its writer was killed or received an
+  /// error.
   func write(
     at offset: UInt64, _ bytes: UnsafeRawBufferPointer,
     _ body: (UInt64, UnsafeRawBufferPointer) throws(FileSystemError) -> Void
@@ -81,7 +80,7 @@ final class BlockAssembler: Sendable {
     if before == nil, offset % size == 0, bytes.count % blockSize == 0 { return try body(offset, bytes) }
     var all = Part(offset: offset, bytes: [])
     if let before, before.offset + UInt64(before.bytes.count) == offset { all = before }
-    // Within a block, and not the rest of one that has begun: nothing to wait for.
+    // An unaligned write that does not continue a buffered block is passed through.
     guard all.offset % size == 0 else { return try body(offset, bytes) }
     all.bytes.append(contentsOf: bytes)
     let whole = all.bytes.count / blockSize * blockSize
@@ -99,13 +98,12 @@ final class BlockAssembler: Sendable {
 }
 
 extension BlockAssembler.Part {
-  /// Puts these bytes over what was read of the file from `offset` on, `count` bytes of `buffer`; how many there are
-  /// now.
+  /// Overlays this part on the `count` bytes that were read from `offset`, and returns the new count.
   func lay(over buffer: UnsafeMutableRawBufferPointer, from offset: UInt64, count: Int) -> Int {
     let (begin, end) = (max(self.offset, offset), min(self.offset + UInt64(bytes.count), offset + UInt64(buffer.count)))
     guard begin < end else { return count }
     let (first, last) = (Int(begin - offset), Int(end - offset))
-    // The file has not grown to there yet.
+    // The gap between the end of the file and this part reads as zeros.
     if first > count {
       UnsafeMutableRawBufferPointer(rebasing: buffer[count..<first]).initializeMemory(as: UInt8.self, repeating: 0)
     }

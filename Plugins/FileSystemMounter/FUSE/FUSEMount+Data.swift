@@ -6,7 +6,7 @@ import Synchronization
 
 // Open files and their data.
 extension FUSEMount {
-  /// Bytes of one read or write at most: what the kernel sends at once, and one mini-transaction takes.
+  /// The maximum size of a read or write, which fits in one kernel request and one mini-transaction.
   static let requestBytesMax: UInt32 = 1 << 20
 
   private func handle(_ number: UInt64) throws(FileSystemError) -> FileHandle {
@@ -23,20 +23,21 @@ extension FUSEMount {
     }
     let file: OpenFile
     do throws(FileSystemError) { file = try files.open(inode) } catch {
-      // Unlinked since the kernel looked the name up: it looks again, and makes a new one where it was to.
+      // The file was unlinked after the lookup. ESTALE makes the kernel repeat the lookup, and create the file if
+      // requested.
       guard error.code == .notFound else { throw error }
       return .error(ESTALE)
     }
     let attributes = try files.attributes(of: file)
     if information.flags & O_TRUNC != 0, attributes.size == 0 {
-      // Nothing to cut off, and a change all the same.
+      // O_TRUNC updates the modification time even if the file is already empty.
       var change = AttributeChange()
       change.modified = Int64(clamping: SystemClock.wallClock)
       try files.setAttributes(of: inode, change)
     }
     return .opened(try begin(file, attributes, information))
   }
-  /// Gives an open file its number, and empties it where that was asked for.
+  /// Assigns a handle to an open file, and applies O_TRUNC.
   func begin(
     _ file: OpenFile, _ attributes: FileAttributes, _ information: fuse_file_info
   ) throws(FileSystemError) -> fuse_file_info {
@@ -50,24 +51,24 @@ extension FUSEMount {
     let handle = FileHandle(file: file, blocks: blockFiles?.assembler(for: file.inode))
     return opened(information, as: handles.withLock { $0.add(handle) })
   }
-  /// What the kernel is told of an open file.
+  /// Builds the reply to an open request.
   func opened(_ information: fuse_file_info, as number: UInt64) -> fuse_file_info {
     var information = information
     information.keep_cache = caching.keepsData ? 1 : 0
     information.direct_io = caching.isDirect ? 1 : 0
-    // Nothing is held back until a file is closed.
+    // No flush request is needed, because no data is deferred until close.
     borealis_leave_out_flush(&information)
     information.fh = number
     return information
   }
-  /// Closes a file; nobody is there any more to hear of an error.
+  /// Closes a file and ignores errors, which the kernel cannot report to the process.
   func release(_ number: UInt64) {
     if let own = localFiles?.file(number) {
       localFiles?.close(own)
       return
     }
     guard let file = handles.withLock({ $0.remove(number) })?.file else { return }
-    // It may go with this close, while somebody has it with O_PATH still.
+    // This close may delete the inode while an O_PATH descriptor still refers to it, so save its attributes.
     if removed.attributes(file.inode) != nil, let last = try? files.attributes(of: file) {
       _ = removed.change(file.inode) { $0 = last }
     }
@@ -83,7 +84,7 @@ extension FUSEMount {
       return .bytes(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
     }
     let handle = try handle(number)
-    // Asked for first: when the rest comes meanwhile, it is part of what is there.
+    // Get the partial block first. If it is completed in the meantime, the read below includes it.
     let begun = handle.blocks?.begun
     var count = try files.read(handle.file, at: offset, into: buffer)
     if handle.blocks != nil { prefetcher?.noteRead(handle.file, at: offset, count: count) }
@@ -91,23 +92,23 @@ extension FUSEMount {
     counters.read(count)
     return .bytes(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
   }
-  /// Answers a request for a sync when that is done, on whatever thread it comes to know.
+  /// Starts a sync, and replies from the thread that completes it.
   ///
-  /// One thread less that has to wake, and a processor to wait for, before the caller goes on.
+  /// This saves a thread wake-up and its scheduling delay.
   ///
-  /// - Parameter written: bytes that the request has written and only waits for: then that is what it is told.
+  /// - Parameter written: For a synchronous write, the byte count with which to reply.
   func sync(_ request: FUSERequest, _ number: UInt64, _ kind: VolumeFileSystem.SyncKind, written: Int? = nil) {
     sync(request, written: written) { end throws(FileSystemError) in
-      // What stays on this machine ends with the mount: it is as durable as it will ever be.
+      // Local files do not outlive the mount, so they need no sync.
       if LocalFiles.owns(number) { return end(nil) }
       try files.sync(try file(number), kind, then: end)
     }
   }
-  /// The same for a directory.
+  /// Starts the sync of a directory, and replies on completion.
   func syncDirectory(_ request: FUSERequest, _ inode: InodeNumber) {
     sync(request, written: nil) { end throws(FileSystemError) in
       do throws(FileSystemError) { try files.sync(inode, then: end) } catch {
-        // One that was removed: everything is made durable, its removal too.
+        // For a removed directory, sync everything, which includes its removal.
         guard error.code == .notFound, removed.attributes(inode) != nil else { throw error }
         try files.syncAll(then: end)
       }
@@ -142,12 +143,12 @@ extension FUSEMount {
     return .done
   }
 
-  // MARK: Room
+  // MARK: Free space
 
-  /// Refuses the growth of a file that is not small, where little room is left.
+  /// Rejects the growth of a large file when free space is low.
   ///
-  /// Growth that is granted counts as promised room, unless it leaves a gap: that is how a segment of a log gets its
-  /// size, and the log has a reserve of its own.
+  /// Accepted growth counts as promised space unless it leaves a hole. Log segments are sized in that way, and the log
+  /// has its own reserve.
   func checkGrowth(
     of file: OpenFile, from offset: UInt64, to end: UInt64, _ operation: StaticString
   ) throws(FileSystemError) {
@@ -201,7 +202,9 @@ extension FUSEMount {
     }
   }
 
-  /// What `statfs` says; takes no lock, so that it answers while everything else waits.
+  /// The result of `statfs`.
+  ///
+  /// It takes no file system lock, so it is available while other requests are blocked.
   var numbers: borealis_statvfs {
     let capacity = options.capacity?() ?? ownCapacity
     let unit = UInt64(files.pageSize)
@@ -224,8 +227,12 @@ extension FUSEMount {
     }
     return MountCapacity(total: FUSEMount.volumeBytesMax, free: FUSEMount.volumeBytesMax)
   }
-  /// Inode numbers are 64 bits, fewer than this is a number that no program takes for too few.
+  /// The reported number of inodes, which is large enough for any program.
+  ///
+  /// Actual inode numbers have 64 bits.
   private static let inodesMax: UInt64 = 1 << 32
-  /// Source: Aurora's limit of a cluster volume, 128 TiB; ours has none before the nodes' disks are full.
+  /// The reported capacity, which is Aurora's volume limit of 128 TiB.
+  ///
+  /// Only the nodes' disks limit the actual size.
   private static let volumeBytesMax = ByteCount.gibibytes(128 << 10)
 }

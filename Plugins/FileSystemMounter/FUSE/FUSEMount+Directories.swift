@@ -3,15 +3,14 @@ import BorealisSystem
 import CBorealisFUSE
 import Synchronization
 
-// Listing directories: from an offset on, without anything kept between two calls.
+// Directory listings, which resume from an offset and keep no state between requests.
 extension FUSEMount {
   /// Offsets of "." and ".."; cookies of entries begin at 16.
   private static let selfOffset: UInt64 = 1
   private static let parentOffset: UInt64 = 2
 
   func openDirectory(_ information: fuse_file_info) -> Answer {
-    // "Not needed": the kernel opens directories without us from then on, and keeps what it has listed until it
-    // changes something in the directory itself.
+    // After ENOSYS, the kernel opens directories without a request, and caches listings until it changes the directory.
     directoriesNeedNoOpen.load(ordering: .relaxed) ? .error(ENOSYS) : .opened(information)
   }
 
@@ -34,7 +33,7 @@ extension FUSEMount {
         let limit = page.entriesLikely
         var entries = try files.list(directory, after: cookie, limit: limit)
         if let localFiles { entries = localFiles.merge(entries, of: directory, after: cookie, limit: limit) }
-        // With their attributes, the kernel takes them for looked up.
+        // The kernel treats an entry with attributes as a lookup.
         if withAttributes {
           for entry in entries { found(entry.name, in: directory, entry.inode, entry.type) }
         }
@@ -52,10 +51,10 @@ extension FUSEMount {
     own.told()
     return own.attributes
   }
-  /// Adds entries as far as there is room; whether all were added.
+  /// Adds as many entries as fit, and returns whether all did.
   private func add(_ entries: [DirectoryEntry], to page: inout DirectoryPage) throws(FileSystemError) -> Bool {
     for (index, entry) in entries.enumerated() {
-      // Names that share a cookie: whoever stops between them begins with the first one again, rather than lose one.
+      // A listing that stops between names with the same cookie resumes at the first of them, so that none is skipped.
       let isShared = index + 1 < entries.count && entries[index + 1].cookie == entry.cookie
       let attributes = page.withAttributes ? listed(entry.inode) : nil
       guard page.add(entry.name, entry.inode, entry.type, attributes, next: entry.cookie - (isShared ? 1 : 0)) else {
@@ -66,9 +65,9 @@ extension FUSEMount {
   }
 }
 
-/// The answer to a listing, as it is filled.
+/// Builds the reply to a directory listing in a fixed buffer.
 private struct DirectoryPage {
-  /// Bytes of an entry, roughly: as many are listed at once as will fit.
+  /// The approximate size of an entry, used to estimate how many to fetch.
   private static let entryBytes = 48
   private static let entryBytesWithAttributes = 176
 
@@ -87,7 +86,7 @@ private struct DirectoryPage {
     self.withAttributes = withAttributes
   }
   var filled: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: buffer[..<count]) }
-  /// How many more will fit, and one.
+  /// The estimated number of entries that still fit, plus one.
   var entriesLikely: Int {
     (buffer.count - count) / (withAttributes ? DirectoryPage.entryBytesWithAttributes : DirectoryPage.entryBytes) + 1
   }

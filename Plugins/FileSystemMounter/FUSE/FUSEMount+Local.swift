@@ -2,13 +2,15 @@ import BorealisFileSystem
 import BorealisSystem
 import CBorealisFUSE
 
-// Files that stay on this machine, as the kernel asks for them.
+// Requests for local files, which are not stored on the volume.
 extension FUSEMount {
   func entry(_ own: LocalFile) -> Answer {
     own.told()
     return .entry(own.attributes)
   }
-  /// A file that is to stay here, made where there is none; nil where it is not to, or the volume has one of that name.
+  /// Finds or creates a local file.
+  ///
+  /// Returns nil if the name does not qualify as local, or already exists on the volume.
   func makeLocal(
     _ name: FileName, in directory: InodeNumber, _ owner: FileOwner, isExclusive: Bool
   ) throws(FileSystemError) -> LocalFile? {
@@ -29,7 +31,7 @@ extension FUSEMount {
   func setAttributes(
     _ own: LocalFile, _ change: AttributeChange, isOpen: Bool
   ) throws(FileSystemError) -> Answer {
-    // ftruncate(2) is a change of a file that has that size already, truncate(2) is not.
+    // If the size is unchanged, ftruncate(2) updates the modification time, but truncate(2) does not.
     if let size = change.size, isOpen || size != own.attributes.size { try own.resize(to: size) }
     own.change { $0.apply(change) }
     return .attributes(own.attributes)
@@ -44,7 +46,7 @@ extension FUSEMount {
     if mode & FALLOC_FL_KEEP_SIZE == 0 { try own.resize(to: offset + count, onlyGrowing: true) }
     return .done
   }
-  /// All of it counts as data.
+  /// Implements SEEK_DATA and SEEK_HOLE as if the file had no holes.
   func seek(_ own: LocalFile, from offset: UInt64, _ whence: Int32) -> Answer {
     let size = own.attributes.size
     guard offset < size else { return .error(ENXIO) }
@@ -55,7 +57,7 @@ extension FUSEMount {
     }
   }
 
-  /// Gives a file another name, on the side where it is.
+  /// Creates a hard link, which is local if and only if the file is.
   func link(_ inode: InodeNumber, as name: FileName, in directory: InodeNumber) throws(FileSystemError) -> Answer {
     guard LocalFiles.owns(inode.value) else {
       try files.link(inode, as: name, in: directory)

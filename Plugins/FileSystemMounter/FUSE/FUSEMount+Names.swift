@@ -4,7 +4,7 @@ import CBorealisFUSE
 
 // Names and attributes.
 extension FUSEMount {
-  /// The kernel is told of a name.
+  /// Records a name that is being reported to the kernel.
   func found(_ name: FileName, in directory: InodeNumber, _ inode: InodeNumber, _ type: FileType) {
     blockFiles?.found(name, in: directory, inode, type)
     if type == .directory { localFiles?.found(name, in: directory, inode) }
@@ -16,7 +16,7 @@ extension FUSEMount {
       found(name, in: directory, attributes.inode, attributes.type)
       return .entry(attributes)
     } catch {
-      // That a name is not there may be remembered too, where nobody else makes it.
+      // The kernel may cache a negative entry if only this mount can create the name.
       guard error.code == .notFound, caching.seconds > 0, removed.attributes(directory) == nil else { throw error }
       return .entry(nil)
     }
@@ -46,21 +46,21 @@ extension FUSEMount {
     if has(FUSE_SET_ATTR_MTIME_NOW) { change.modified = now }
     if let own = localFiles?.file(inode.value) { return try setAttributes(own, change, isOpen: isOpen) }
     do throws(FileSystemError) {
-      // ftruncate(2) is a change of a file that has that size already, truncate(2) is not.
+      // If the size is unchanged, ftruncate(2) updates the modification time, but truncate(2) does not.
       if isOpen, let size = change.size, try files.attributes(of: inode).size == size { change.modified = now }
       try files.setAttributes(of: inode, change)
       if let size = change.size { options.promised?.cut(inode, to: size) }
       return .attributes(try files.attributes(of: inode))
     } catch {
-      // A directory that was removed, and that a process has open: it is changed as long as it is there for somebody.
+      // The attributes of a removed directory can be changed for as long as a process has it open.
       guard error.code == .notFound, let gone = removed.change(inode, { $0.apply(change) }) else { throw error }
       return .attributes(gone)
     }
   }
 
-  // MARK: Making
+  // MARK: Creating
 
-  /// What is made in a directory with the set-group-ID bit gets its group.
+  /// Applies group inheritance if the directory has the set-group-ID bit.
   private func inherited(
     _ owner: FileOwner, from directory: InodeNumber, isDirectory: Bool
   ) throws(FileSystemError) -> FileOwner {
@@ -129,10 +129,10 @@ extension FUSEMount {
     if let held = removed.add(before) { try? files.close(held) }
     return .done
   }
-  /// Runs `body`, which takes the name of `before` away: where that is the last one, a file can still be opened by
-  /// those who have looked it up, until the kernel forgets it.
+  /// Runs `body`, which unlinks `before`, and keeps a file without links open until the kernel forgets it.
   ///
-  /// Otherwise they would get `ESTALE`; the kernel then looks again, once, and what it finds may be gone as well.
+  /// Otherwise a process that has already looked it up would get `ESTALE`. The kernel repeats the lookup only once, and
+  /// the file that it finds then may be removed too.
   func removing(
     _ before: FileAttributes?, _ body: () throws(FileSystemError) -> Void
   ) throws(FileSystemError) {

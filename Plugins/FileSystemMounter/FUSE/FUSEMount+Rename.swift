@@ -2,7 +2,7 @@ import BorealisFileSystem
 import BorealisSystem
 import CBorealisFUSE
 
-/// A name in a directory, and what has it: something on the volume, a file that stays on this machine, or nothing.
+/// A name in a directory, which refers to an inode on the volume, a local file, or nothing.
 private struct NamedEntry {
   let name: FileName
   let directory: InodeNumber
@@ -11,13 +11,13 @@ private struct NamedEntry {
   var isTaken: Bool { stored != nil || local != nil }
 }
 
-// Moving names.
+// Rename requests.
 extension FUSEMount {
   // Linux's RENAME_NOREPLACE and RENAME_EXCHANGE, which not every C library has.
   private static let noReplaceFlag: UInt32 = 1
   private static let exchangeFlag: UInt32 = 2
 
-  /// What the volume has under a name; nil: nothing.
+  /// Looks up a name on the volume, and returns nil if it does not exist.
   func stored(_ name: FileName, in directory: InodeNumber) throws(FileSystemError) -> FileAttributes? {
     do throws(FileSystemError) { return try files.lookup(name, in: directory) } catch {
       guard error.code == .notFound else { throw error }
@@ -40,7 +40,7 @@ extension FUSEMount {
     case FUSEMount.exchangeFlag: mode = .exchange
     default: return .error(EINVAL)
     }
-    // The kernel holds both directories meanwhile: what is found here is what is moved and replaced.
+    // The kernel holds the locks of both directories, so these entries cannot change before the rename.
     let (old, new) = (try entry(name, in: directory), try entry(newName, in: newDirectory))
     if let code = refusal(old, new, mode) { return .error(code) }
     if old.local == nil, new.local == nil {
@@ -55,10 +55,10 @@ extension FUSEMount {
     if mode == .exchange, let moved = new.stored { found(name, in: directory, moved.inode, moved.type) }
     return .done
   }
-  /// Why files that stay on this machine forbid it; nil: they do not.
+  /// Returns an errno if local files prevent the rename.
   ///
-  /// They go only to where others of their kind are: elsewhere it is refused as between two file systems, so that `mv`
-  /// copies.
+  /// A local file can move only to a path that qualifies as local. Other moves fail with `EXDEV`, so that `mv` copies
+  /// the file.
   private func refusal(_ old: NamedEntry, _ new: NamedEntry, _ mode: RenameMode) -> Int32? {
     guard let localFiles else { return nil }
     if let replaced = new.stored, mode == .replace, replaced.inode != old.stored?.inode,
@@ -75,7 +75,7 @@ extension FUSEMount {
     }
     return localFiles.stay(after: moves) ? nil : EXDEV
   }
-  /// Renames where at least one of the names is that of a file that stays here.
+  /// Performs a rename in which at least one name refers to a local file.
   private func renameLocal(
     _ old: NamedEntry, _ new: NamedEntry, _ mode: RenameMode
   ) throws(FileSystemError) {
@@ -85,10 +85,10 @@ extension FUSEMount {
     guard mode != .noReplace || !new.isTaken else {
       throw FileSystemError(.exists, operation: "rename", path: new.name.description)
     }
-    // Both names of one file stay.
+    // A rename between two links to the same file does nothing.
     if old.local === new.local { return }
     if new.stored != nil {
-      // What the volume has there gives way, or comes here.
+      // The target on the volume is either moved to the old name or removed.
       if mode == .exchange {
         try files.rename(new.name, in: new.directory, to: old.name, in: old.directory, .noReplace)
       } else {

@@ -6,15 +6,17 @@ import Synchronization
 
 /// A file system that is mounted through FUSE.
 ///
-/// Its threads hold it: it is served until `unmount`, `abort`, somebody's `umount`, or the end of the process.
+/// Its threads retain it, so it is served until `unmount`, `abort`, an external `umount`, or the end of the process.
 final class FUSEMount: MountedFileSystem {
-  /// The watcher looks this often for calls that wait.
+  /// The interval at which the watcher checks for blocked requests.
   private static let watchMilliseconds: UInt64 = 100
-  /// Looks that a call must have waited before its caller is asked about.
+  /// The number of checks for which a request must be blocked before its caller is tested for a pending SIGKILL.
   private static let looksMin = 2
-  /// A page that could not be read is tried again after this time; to say so has taken seconds.
+  /// The delay before a page read is retried.
+  ///
+  /// It is short, because the failed attempt has already taken seconds.
   static let againMicroseconds: UInt32 = 20_000
-  /// A directory that is busy is tried again this often.
+  /// The interval between attempts to unmount a busy directory.
   private static let retryMilliseconds: UInt64 = 20
 
   private struct State: Sendable {
@@ -25,28 +27,27 @@ final class FUSEMount: MountedFileSystem {
     var isMounted = false
     var isAborted = false
     var isEnded = false
-    /// Nobody needs the session any more.
+    /// Whether the session has ended and its resources are released.
     var isOver = false
     var minor = 0
   }
 
   let files: VolumeFileSystem
   let options: MountOptions
-  /// How long the kernel may keep what it is told.
   let caching: KernelCaching
   let counters = MountCounters()
   let handles = Mutex(HandleTable())
   let removed = RemovedInodes()
   let pending = PendingRequests()
-  /// Files that are written in whole blocks; nil: none are.
+  /// The files that are written in whole blocks, if any are configured.
   let blockFiles: BlockFiles?
   /// Fills the kernel's cache for those files; nil if it is not wanted.
   let prefetcher: RegionPrefetcher?
-  /// Files that stay on this machine; nil: none do.
+  /// The files that are stored only on this machine, if any are configured.
   let localFiles: LocalFiles?
-  /// Another writer has the volume: everything is refused from then on.
+  /// Whether the volume was fenced or closed, after which requests fail with `EIO`.
   let hasFailed = Atomic<Bool>(false)
-  /// The kernel opens directories without asking.
+  /// Whether the kernel can open directories without a request.
   let directoriesNeedNoOpen = Atomic<Bool>(false)
   private let point: MountPoint
   private let session: FUSESession
@@ -68,7 +69,7 @@ final class FUSEMount: MountedFileSystem {
     session = FUSESession()
   }
 
-  /// Mounts and begins to serve; returns when the kernel has been told how.
+  /// Mounts the file system, starts its threads, and waits for the kernel's initialization request.
   func start() throws(MountError) {
     let isReadOnly = options.isReadOnly || files.isReadOnly
     try session.begin(self, at: point, options, isReadOnly: isReadOnly)
@@ -84,31 +85,31 @@ final class FUSEMount: MountedFileSystem {
       throw MountError(.system, path, "the kernel closed the FUSE connection immediately: \(FUSELog.shared.take())")
     }
   }
-  /// The kernel's first request has been answered.
+  /// Signals that the kernel's initialization request has been processed.
   func begun() { hasBegun.raise() }
 
   // MARK: MountedFileSystem
 
-  /// Where it is mounted: an absolute path.
+  /// The absolute path of the mount point.
   var path: String { point.path }
   /// Whether it is still served.
   var isMounted: Bool { state.withLock { $0.isMounted } }
-  /// What was asked of it.
   var statistics: MountStatistics { counters.statistics }
-  /// The threads that serve it, by number.
+  /// The kernel's IDs of the serving threads.
   var threads: [Int32] {
     state.withLock { $0.serving.map { $0.number.load(ordering: .relaxed) } }.filter { $0 > 0 }
   }
 
-  /// Unmounts; tries again and again until `timeoutMilliseconds` are over.
+  /// Unmounts the file system, retrying until the timeout.
   ///
-  /// Nothing becomes durable by it: `VolumeFileSystem.unmount` does that.
-  /// - Throws: `.busy`, where it is still served: there, or where somebody has mounted it, too; `.system`.
+  /// This makes nothing durable; `VolumeFileSystem.unmount` does.
+  ///
+  /// - Throws: `.busy` if it is still in use at this or another mount point, or `.system` if a system call fails.
   func unmount(timeoutMilliseconds: UInt64) throws(MountError) {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     prefetcher?.stop()
     while isMounted {
-      // Where somebody else has detached it, it ends when the last file is closed.
+      // A mount that was detached externally ends when its last file is closed.
       let code = isAtItsPath ? point.unmount() : EBUSY
       if code == 0 { break }
       guard code == EBUSY || code == EAGAIN || code == EINVAL else {
@@ -121,7 +122,8 @@ final class FUSEMount: MountedFileSystem {
       }
       usleep(UInt32(FUSEMount.retryMilliseconds) * 1000)
     }
-    // The kernel keeps what is mounted elsewhere, too, as in a container; and a thread may wait for the volume.
+    // The session continues while the file system is mounted elsewhere, as in a container, or a thread waits for the
+    // volume.
     let end = max(deadline, SystemClock.now.advanced(byMilliseconds: 1000))
     while !state.withLock({ $0.isOver || $0.isAborted }) {
       guard SystemClock.now < end else {
@@ -132,24 +134,25 @@ final class FUSEMount: MountedFileSystem {
     }
     if !state.withLock({ $0.isAborted }) { joinThreads() }
   }
-  /// Whether this is what is mounted there.
+  /// Whether this mount is the topmost one at its path.
   private var isAtItsPath: Bool { point.entry?.minor == state.withLock { $0.minor } }
 
-  /// Ends it at once: calls under way and later ones fail with `ENOTCONN` or `ECONNABORTED`.
+  /// Ends the mount immediately, so that current and later calls fail with `ENOTCONN` or `ECONNABORTED`.
   ///
   /// A change that a thread has begun may still happen afterwards; close the volume where it must not.
   func abort() {
     let found = state.withLock { state -> (minor: Int, running: Int)? in
       guard state.isMounted else { return nil }
       state.isMounted = false
-      // Threads that wait for the volume end when it answers; nobody waits for them.
+      // Threads that are blocked on the volume exit when it responds, and are not joined.
       state.isAborted = true
       return (state.minor, state.running)
     }
     guard let found else { return }
     let isAtItsPath = isAtItsPath
     if point.abort(minor: found.minor, isThere: isAtItsPath) { return }
-    // The connection ends with the last that has the device open, and a thread that waits for a request has it open.
+    // The connection ends with the last reference to the device. Each thread that waits for a request holds one, and
+    // must be woken.
     session.letGoOfDevice()
     guard isAtItsPath else { return }
     point.wake(found.running + 1)
@@ -175,16 +178,16 @@ final class FUSEMount: MountedFileSystem {
     let isLast = state.withLock { state in
       state.isMounted = false
       state.running -= 1
-      // At once, so that nobody adds a thread to a session that is being closed.
+      // Set this under the same lock, so that no thread is added to a session that is closing.
       state.isEnded = state.running == 0
       return state.isEnded
     }
     guard isLast else { return }
-    // They need the session to be answered.
+    // Replying to pending requests requires the session.
     pending.waitUntilEmpty()
     end()
   }
-  /// What the last thread does.
+  /// Releases the session and all open files, on the last serving thread.
   private func end() {
     session.end()
     prefetcher?.stop()
@@ -206,9 +209,9 @@ final class FUSEMount: MountedFileSystem {
     }
   }
 
-  /// Runs `body`, which may wait for the volume: `watchThreads` sees to it that others serve meanwhile.
+  /// Runs `body`, which may block on the volume, and lets `watchThreads` interrupt the request.
   ///
-  /// Nil where the caller has been answered in the meantime, because it is being killed.
+  /// Returns nil if the watcher has already replied because the caller is being killed.
   func waiting<T>(_ request: FUSERequest, _ context: ServingContext, _ body: () -> T) -> T? {
     let thread = context.thread
     thread.waiting.withLock {
@@ -221,7 +224,7 @@ final class FUSEMount: MountedFileSystem {
     }
     return isMine ? result : nil
   }
-  /// Looks after calls that wait: their callers may be killed, and others need threads.
+  /// Interrupts the blocked requests of killed callers, and adds threads when all are blocked.
   private func watchThreads() {
     var before: [UInt64] = []
     while true {
@@ -230,7 +233,7 @@ final class FUSEMount: MountedFileSystem {
       if isEnded { return }
       for thread in serving { letGo(thread) }
       pending.letGo(after: FUSEMount.looksMin, caching)
-      // All are busy, and none with another request than before: they wait for the volume.
+      // If every thread is still serving the same request, all are waiting for the volume.
       let now = serving.map { $0.progress.load(ordering: .relaxed) }
       if now == before, now.allSatisfy({ $0 % 2 == 1 }) { addThreads(options.threads) }
       if now == before, now.allSatisfy({ $0 % 2 == 0 }), !pending.hasEntries {
@@ -240,9 +243,9 @@ final class FUSEMount: MountedFileSystem {
       before = now
     }
   }
-  /// Answers a thread's request where its caller is being killed.
+  /// Fails a thread's request with `EINTR` if its caller is being killed.
   ///
-  /// The kernel leaves a caller alone that waits for us, even for its SIGKILL, until it has an answer.
+  /// The kernel does not end a process that waits for a FUSE reply, even on SIGKILL.
   private func letGo(_ thread: ServingThread) {
     let caller = thread.waiting.withLock { waiting -> Int32? in
       waiting?.looks += 1
@@ -252,7 +255,7 @@ final class FUSEMount: MountedFileSystem {
     guard let caller, CallerState.isBeingKilled(caller) else { return }
     let found = thread.waiting.withLock { waiting -> ServingThread.Waiting? in
       guard waiting?.caller == caller, (waiting?.looks ?? 0) >= FUSEMount.looksMin else { return nil }
-      // The thread may end from now on, and the session stays until this is answered.
+      // The serving thread may now exit, so keep the session alive until the reply is sent.
       pending.beginAnswer()
       defer { waiting = nil }
       return waiting

@@ -12,7 +12,7 @@ public struct FUSEMounter: FileSystemMounter {
 
   /// Creates a mounter without accessing the system.
   public init() { device = MountPrerequisites.device }
-  /// One that looks for the kernel's device elsewhere, so that a test can take it away.
+  /// Creates a mounter that checks another device path, so that tests can simulate a missing device.
   package init(device: String) { self.device = device }
 
   /// Removes the stale mounts at or below a directory, and leaves active mounts in place.

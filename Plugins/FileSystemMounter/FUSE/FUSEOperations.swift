@@ -16,8 +16,8 @@ enum FUSEOperations {
       guard let owner, let connection else { return }
       Unmanaged<FUSEMount>.fromOpaque(owner).takeUnretainedValue().begin(&connection.pointee)
     }
-    // Not here, so that the kernel does it itself: locks (they end with the process, since this mount is the only way
-    // to the files), access, copy_file_range. flush has nothing to do. There are no extended attributes.
+    // The kernel implements locks, access and copy_file_range itself. Its locks end with their process, and suffice
+    // because this mount is the only way to the files. Flush is unnecessary, and extended attributes are unsupported.
     return table
   }()
 
@@ -61,7 +61,7 @@ enum FUSEOperations {
     table.pointee.mknod = { request, parent, name, mode, _ in
       let request = FUSERequest(request)
       request.change { mount throws(FileSystemError) in
-        // Devices, sockets and FIFOs are not for a volume.
+        // A volume cannot store devices, sockets or FIFOs.
         guard mode & S_IFMT == S_IFREG || mode & S_IFMT == 0 else { return .error(EPERM) }
         return try mount.makeFile(FileName(name), in: InodeNumber(parent), request.owner(mode: mode))
       }
@@ -182,7 +182,7 @@ enum FUSEOperations {
 }
 
 extension FileName {
-  /// A name as C has it.
+  /// Creates a name from a C string.
   fileprivate init(_ name: UnsafePointer<CChar>?) {
     guard let name else {
       self.init(bytes: [])

@@ -4,11 +4,11 @@ import BorealisVolume
 import CBorealisFUSE
 import Synchronization
 
-// How a request is served: asked of the mount, counted, answered.
+// The common steps of serving a request: running it on the mount, counting it and replying.
 extension FUSERequest {
-  /// Serves what changes nothing: where its caller is killed meanwhile, it is let go.
+  /// Serves a read-only request, which is interrupted if its caller is killed.
   ///
-  /// - Parameter counted: among `others`; reads and syncs count themselves.
+  /// - Parameter counted: Whether to count it in `others`. Reads and syncs have their own counters.
   func query(
     counted: Bool = true, _ body: (FUSEMount, ServingContext) throws(FileSystemError) -> Answer
   ) {
@@ -20,15 +20,15 @@ extension FUSERequest {
     }
     if let answer { send(answer, mount.caching) }
   }
-  /// Serves what changes something: whoever asked waits until it has happened or failed.
+  /// Serves a modifying request, which is never interrupted.
   ///
-  /// A change that was let go might come after what others did later.
+  /// An interrupted change could take effect after later changes of other processes.
   func change(_ body: (FUSEMount) throws(FileSystemError) -> Answer) {
     let mount = mount
     mount.counters.other()
     send(mount.answer { () throws(FileSystemError) in try body(mount) }, mount.caching)
   }
-  /// Serves what opens a file; where the caller is gone, it is closed again.
+  /// Serves a request that opens a file, and closes the file if the reply cannot be delivered.
   func opening(
     _ information: fuse_file_info, _ body: (FUSEMount, fuse_file_info) throws(FileSystemError) -> Answer
   ) {
@@ -41,7 +41,9 @@ extension FUSERequest {
     default: break
     }
   }
-  /// Serves a write; of a file that was opened with O_SYNC or O_DSYNC, waits until it is durable.
+  /// Serves a write.
+  ///
+  /// With O_SYNC or O_DSYNC, the reply is sent when the write is durable.
   func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64, _ information: fuse_file_info) {
     let mount = mount
     mount.counters.wrote(bytes.count)
@@ -58,13 +60,13 @@ extension FUSERequest {
 }
 
 extension FUSEMount {
-  /// Runs `body`, again where storage is late; what it throws becomes an errno.
+  /// Runs `body`, retries it while storage is unavailable, and converts its error to an errno.
   func answer(_ body: () throws(FileSystemError) -> Answer) -> Answer {
     told { () throws(FileSystemError) in try persistently(body) }
   }
-  /// Runs `body` once; what it throws becomes an errno here and nowhere else.
+  /// Runs `body` once, for a result that a retry would not change.
   ///
-  /// For what is known already, which would be the same again.
+  /// This is the only place that converts errors to errno values.
   func told(_ body: () throws(FileSystemError) -> Answer) -> Answer {
     guard !hasFailed.load(ordering: .relaxed) else {
       counters.failed()
@@ -72,7 +74,7 @@ extension FUSEMount {
     }
     do throws(FileSystemError) { return try body() } catch {
       switch error.volumeError?.code {
-      // Another writer has the volume, or it was closed: what is still in memory is of no worth.
+      // The volume was fenced or closed, so cached data must no longer be served.
       case .fenced, .closed: hasFailed.store(true, ordering: .relaxed)
       default: break
       }
@@ -80,10 +82,9 @@ extension FUSEMount {
       return .error(error.errno)
     }
   }
-  /// Runs `body` again while pages cannot be read because storage is slow or away: a program on a local disk would wait
-  /// as well.
+  /// Retries `body` while pages are unavailable, so that the caller blocks as it would on a slow local disk.
   ///
-  /// A change that needed such a page was taken back as a whole.
+  /// Retrying is safe, because a change that failed to read a page was rolled back completely.
   func persistently<T>(_ body: () throws(FileSystemError) -> T) throws(FileSystemError) -> T {
     while true {
       do throws(FileSystemError) { return try body() } catch {
@@ -92,14 +93,14 @@ extension FUSEMount {
       }
     }
   }
-  /// Tells the kernel how this is served.
+  /// Negotiates the connection's capabilities with the kernel.
   func begin(_ connection: inout fuse_conn_info) {
     func want(_ capability: some BinaryInteger, _ isWanted: Bool) {
       let bit = UInt32(truncatingIfNeeded: capability)
       if isWanted { connection.want |= connection.capable & bit } else { connection.want &= ~bit }
     }
     let isAlone = caching.keepsData
-    // Nobody else changes the data, so the kernel need not throw its pages away when a size or a time has changed.
+    // If only this mount changes the data, the kernel need not invalidate its cache when a size or timestamp changes.
     want(FUSE_CAP_AUTO_INVAL_DATA, !isAlone)
     want(FUSE_CAP_EXPLICIT_INVAL_DATA, isAlone)
     want(FUSE_CAP_CACHE_SYMLINKS, isAlone)
@@ -109,11 +110,11 @@ extension FUSEMount {
     want(FUSE_CAP_ATOMIC_O_TRUNC, true)
     want(FUSE_CAP_READDIRPLUS, true)
     want(FUSE_CAP_READDIRPLUS_AUTO, true)
-    // Writes come in order and at once, so that they can be made durable in order.
+    // Writes must arrive immediately and in order, so that they become durable in order.
     want(FUSE_CAP_WRITEBACK_CACHE, false)
     // The kernel takes set-user-ID bits away itself.
     want(FUSE_CAP_HANDLE_KILLPRIV, false)
-    // Locks are the kernel's own: they end with the process that has them.
+    // The kernel manages locks, and releases them when their process exits.
     want(FUSE_CAP_POSIX_LOCKS, false)
     want(FUSE_CAP_FLOCK_LOCKS, false)
     // Bytes are copied once into the thread's buffer; pipes cost more than that for a page.
@@ -123,7 +124,7 @@ extension FUSEMount {
     directoriesNeedNoOpen.store(
       isAlone && connection.capable & UInt32(FUSE_CAP_NO_OPENDIR_SUPPORT) != 0, ordering: .relaxed)
     connection.max_write = min(connection.max_write, FUSEMount.requestBytesMax)
-    // Enough that checkpoints and scans are not held up by each other.
+    // Allow enough background requests that checkpoints and scans do not block each other.
     connection.max_background = UInt32(options.threadsMax)
     begun()
   }

@@ -2,12 +2,12 @@ import BorealisFileSystem
 import BorealisSystem
 import CBorealisFUSE
 
-/// What a request is answered with.
+/// The reply to a FUSE request.
 enum Answer {
   case done
   case error(Int32)
   case attributes(FileAttributes)
-  /// Nil: there is no such name, which the kernel may remember.
+  /// The result of a lookup, where nil is a negative entry that the kernel may cache.
   case entry(FileAttributes?)
   case opened(fuse_file_info)
   case created(FileAttributes, fuse_file_info)
@@ -18,7 +18,7 @@ enum Answer {
   case numbers(borealis_statvfs)
 }
 
-/// A request of the kernel's, until it is answered.
+/// A request from the kernel, which is valid until its reply is sent.
 struct FUSERequest: Sendable {
   /// The address of libfuse's structure.
   let address: UInt
@@ -28,14 +28,13 @@ struct FUSERequest: Sendable {
 
   private var raw: fuse_req_t? { OpaquePointer(bitPattern: address) }
 
-  /// The mount that it was asked of.
   var mount: FUSEMount {
     guard let owner = fuse_req_userdata(raw) else { preconditionFailure("a request without a mount") }
     return Unmanaged<FUSEMount>.fromOpaque(owner).takeUnretainedValue()
   }
-  /// The thread that asks; 0 where it is not of our process namespace.
+  /// The ID of the calling thread, or 0 if it is outside this PID namespace.
   var caller: Int32 { fuse_req_ctx(raw)?.pointee.pid ?? 0 }
-  /// Who a new inode belongs to.
+  /// Returns the owner and mode of an inode that this request creates.
   func owner(mode: UInt32) -> FileOwner {
     let context = fuse_req_ctx(raw)
     let (user, group, mapping) = (context?.pointee.uid ?? 0, context?.pointee.gid ?? 0, mount.caching.ownerMapping)
@@ -47,10 +46,10 @@ struct FUSERequest: Sendable {
   // MARK: Answering
 
   func none() { fuse_reply_none(raw) }
-  /// Answers with an errno; 0: with nothing but that it is done.
+  /// Replies with an errno, or with success for 0.
   func fail(_ code: Int32) { fuse_reply_err(raw, code) }
 
-  /// Sends an answer; whether its caller was still there.
+  /// Sends a reply, and returns whether the kernel accepted it.
   @discardableResult
   func send(_ answer: Answer, _ caching: KernelCaching) -> Bool {
     let code: Int32
@@ -82,8 +81,9 @@ struct FUSERequest: Sendable {
 
   // MARK: Directory entries
 
-  /// Adds an entry without attributes; the bytes that it takes, which may be more than there are: then it was not
-  /// added.
+  /// Adds an entry without attributes, and returns its size.
+  ///
+  /// If that exceeds the buffer, the entry was not added.
   func add(
     _ name: UnsafePointer<CChar>, _ inode: InodeNumber, _ type: FileType, next: UInt64,
     to buffer: UnsafeMutableRawBufferPointer
@@ -95,7 +95,9 @@ struct FUSERequest: Sendable {
       raw, buffer.baseAddress?.assumingMemoryBound(to: CChar.self), buffer.count, name, &numbers,
       off_t(clamping: next))
   }
-  /// Adds an entry with attributes; nil for them: the kernel asks when it needs them.
+  /// Adds an entry with attributes.
+  ///
+  /// If they are nil, the kernel requests them when needed.
   func add(
     _ name: UnsafePointer<CChar>, _ inode: InodeNumber, _ type: FileType, _ attributes: FileAttributes?,
     _ caching: KernelCaching, next: UInt64, to buffer: UnsafeMutableRawBufferPointer
@@ -109,18 +111,18 @@ struct FUSERequest: Sendable {
   }
 }
 
-/// How long the kernel may keep what it was told.
+/// The policy by which the kernel may cache names, attributes and data.
 struct KernelCaching: Sendable {
-  /// Seconds for names and attributes.
+  /// The cache timeout of names and attributes.
   let seconds: Double
   /// Whether data is kept from one opening to the next.
   let keepsData: Bool
-  /// Whether data is not kept at all; files can then be mapped privately, and not shared.
+  /// Whether I/O bypasses the page cache, which permits only private memory mappings.
   let isDirect: Bool
   /// The translation of the owners in all attributes that the kernel receives.
   let ownerMapping: OwnerMapping?
 
-  /// A day: nobody but this mount changes the files, so it could be for ever.
+  /// The timeout if only this mount changes the files, in which case any value is safe.
   private static let longSeconds = 86400.0
 
   init(_ options: MountOptions, isStill: Bool) {
@@ -128,14 +130,13 @@ struct KernelCaching: Sendable {
     seconds = mayMove ? 0 : KernelCaching.longSeconds
     keepsData = !mayMove
     ownerMapping = options.ownerMapping
-    // What is written in place and not synced with its times, or not yet, shows in neither size nor time: the kernel
-    // would not notice.
+    // The kernel detects changes by size and timestamp, so it would miss an overwrite whose timestamp is not synced.
     isDirect = options.bypassesKernelCache || mayMove
   }
-  /// Seconds for attributes.
+  /// Returns the cache timeout for attributes.
   ///
-  /// An answer about a directory can come to the kernel after a change there that it does not show. Of a file the
-  /// kernel notices; of a directory it would keep the old time.
+  /// A reply can reach the kernel after a change that it does not reflect. The kernel detects this for files, but would
+  /// keep a directory's stale timestamp.
   func seconds(of type: FileType) -> Double { type == .directory ? min(seconds, 1) : seconds }
   func entry(_ attributes: FileAttributes?) -> fuse_entry_param {
     var entry = fuse_entry_param()
@@ -170,7 +171,7 @@ extension FileType {
 }
 
 extension FileAttributes {
-  /// As `stat` has them.
+  /// The attributes as a `stat` structure.
   var numbers: borealis_stat {
     var s = borealis_stat()
     s.st_ino = .init(inode.value)
@@ -180,7 +181,7 @@ extension FileAttributes {
     s.st_gid = gid
     s.st_size = off_t(clamping: size)
     s.st_blksize = 4096
-    // Holes are not looked for: that would cost more than everything else here.
+    // Holes count as allocated, because finding them would dominate the cost of the request.
     s.st_blocks = .init((size + 511) / 512)
     s.st_mtim = FileAttributes.time(modified)
     s.st_ctim = FileAttributes.time(changed)

@@ -8,16 +8,16 @@ final class FUSESession: Sendable {
   /// The address of libfuse's structure; written before any thread serves, and cleared after the last has ended.
   private let address = Atomic<UInt>(0)
   private let hasLetGo = Atomic<Bool>(false)
-  /// Held by whoever ends it, so that it is not ended twice at once.
+  /// Serializes closing the device and ending the session.
   private let ending = Mutex<Void>(())
   /// The session's reference to the mount.
   private let owner = Atomic<UInt>(0)
 
-  /// Mounts at a point.
+  /// Creates the session and mounts it.
   func begin(
     _ mount: FUSEMount, at point: MountPoint, _ options: MountOptions, isReadOnly: Bool
   ) throws(MountError) {
-    // What libfuse says about a failure goes to one place for the whole process: one mount after the other.
+    // Mounts are serialized, because libfuse has one error log for the whole process.
     try FUSELog.shared.one.withLock { _ throws(MountError) in
       _ = FUSELog.shared.take()
       let session = try make(mount, point, options, isReadOnly: isReadOnly)
@@ -52,7 +52,7 @@ final class FUSESession: Sendable {
   }
   /// The options for `-o`.
   static func words(_ options: MountOptions, isReadOnly: Bool) -> String {
-    // A comma would end the word.
+    // A comma would end the option.
     let source = options.source.map { $0 == "," || $0 == "\\" || $0.isNewline ? "_" : $0 }
     var words = ["fsname=\(String(source))", "subtype=borealis", "default_permissions", "noatime"]
     if options.allowsOtherUsers { words.append("allow_other") }
@@ -70,14 +70,14 @@ final class FUSESession: Sendable {
     )
   }
 
-  /// Takes requests and has them served, until the connection ends.
+  /// Receives and processes requests until the connection ends.
   func serve(_ thread: ServingThread) {
     guard let session = OpaquePointer(bitPattern: address.load(ordering: .acquiring)) else { return }
     var buffer = fuse_buf()
     while fuse_session_exited(session) == 0 {
       let count = fuse_session_receive_buf(session, &buffer)
       if count == -EINTR || count == -EAGAIN { continue }
-      // 0: unmounted. Anything else: the connection is of no use any more.
+      // Zero means that the file system was unmounted, and a negative value that the connection has failed.
       guard count > 0 else { break }
       thread.progress.wrappingAdd(1, ordering: .sequentiallyConsistent)
       thread.watch.noteRequest()
@@ -87,7 +87,7 @@ final class FUSESession: Sendable {
     fuse_session_exit(session)
     free(buffer.mem)
   }
-  /// Has the threads find nothing any more where they look for requests, and answers go nowhere.
+  /// Replaces the FUSE descriptor with /dev/null, so that threads receive no more requests and replies are discarded.
   func letGoOfDevice() {
     ending.withLock { _ in
       guard let session = OpaquePointer(bitPattern: address.load(ordering: .acquiring)) else { return }
@@ -100,13 +100,13 @@ final class FUSESession: Sendable {
       close(nothing)
     }
   }
-  /// Gives the connection back; no thread serves any more.
+  /// Destroys the session, after all threads have stopped serving.
   func end() {
     ending.withLock { _ in
       let bits = address.exchange(0, ordering: .acquiringAndReleasing)
       guard let session = OpaquePointer(bitPattern: bits) else { return }
-      // Sees by the device that the kernel has ended the connection, and then unmounts nothing. Without the device it
-      // would unmount whatever has been mounted there since.
+      // libfuse skips the unmount if the device shows that the connection has ended. Without the device, it would
+      // unmount whatever has since been mounted at the path.
       if !hasLetGo.load(ordering: .relaxed) { fuse_session_unmount(session) }
       fuse_session_destroy(session)
     }
@@ -118,10 +118,10 @@ final class FUSESession: Sendable {
   }
 }
 
-/// What libfuse says, kept instead of printed.
+/// Captures the log messages of libfuse for use in errors.
 final class FUSELog: Sendable {
   static let shared = FUSELog()
-  /// Held by whoever mounts.
+  /// Held while mounting, so that the messages belong to one mount.
   let one = Mutex<Void>(())
   private static let linesMax = 20
   private static let lineBytesMax = 512
@@ -142,7 +142,7 @@ final class FUSELog: Sendable {
       lines.append(line)
     }
   }
-  /// What was said since the last time, in one line.
+  /// Removes the captured messages and returns them as one line.
   func take() -> String {
     lines.withLock { lines in
       defer { lines = [] }

@@ -3,13 +3,13 @@ import BorealisFileSystem
 /// An open file of a mount.
 struct FileHandle: Sendable {
   let file: OpenFile
-  /// Where it is written in whole blocks.
+  /// The assembler, if the file is written in whole blocks.
   let blocks: BlockAssembler?
 }
 
 /// The open files of a mount, by the number that the kernel has for each.
 ///
-/// Numbers, not addresses: when the connection ends without the kernel's closing them, they are all here to be closed.
+/// Handles are indexes instead of pointers, so that the table can list the files left open when the connection ends.
 struct HandleTable: Sendable {
   private var files: [FileHandle?] = []
   private var free: [Int] = []
@@ -32,7 +32,6 @@ struct HandleTable: Sendable {
     free.append(Int(number) - 1)
     return file
   }
-  /// Removes all.
   mutating func removeAll() -> [FileHandle] {
     defer { self = HandleTable() }
     return files.compactMap { $0 }

@@ -6,21 +6,25 @@ import Synchronization
 final class LocalFile: Sendable {
   private struct State: Sendable {
     var attributes: FileAttributes
-    /// Where its extents begin in the space, by number; what is not there reads as zeros.
+    /// The offset of each extent in the scratch space, by extent number.
+    ///
+    /// Missing extents read as zeros.
     var extents: [UInt64: UInt64] = [:]
     var opens = 0
-    /// The kernel does not know it any more.
+    /// Whether the kernel has forgotten the inode.
     var isForgotten = false
-    /// Neither a name nor anybody who has it open or could open it.
+    /// Whether the file is unreachable and can be deleted.
     var isOver: Bool { attributes.links == 0 && opens == 0 && isForgotten }
   }
-  /// A part of a file that lies in one piece: 4 KiB, then as much as is before it, and from 1 MiB on 1 MiB.
+  /// A contiguous part of a file.
+  ///
+  /// The first extent has 4 KiB, and each later one is as large as all earlier ones together, up to 1 MiB.
   struct Extent: Equatable {
     let number: UInt64
     let begin: UInt64
     let size: UInt64
     var end: UInt64 { begin + size }
-    /// This and all before it, but for the first, are as great as what is before them.
+    /// The number of the last extent that is smaller than the maximum size.
     private static let lastDoubling = UInt64(
       ScratchSpace.extentMax.trailingZeroBitCount - ScratchSpace.extentMin.trailingZeroBitCount)
 
@@ -36,7 +40,7 @@ final class LocalFile: Sendable {
         begin = (number - Self.lastDoubling) * size
       }
     }
-    /// The one that an offset is in.
+    /// Creates the extent that contains `offset`.
     init(at offset: UInt64) {
       if offset < ScratchSpace.extentMin {
         self.init(0)
@@ -49,7 +53,7 @@ final class LocalFile: Sendable {
   }
   let inode: InodeNumber
   private let space: ScratchSpace
-  /// Held while data is read and written, too, so that no extent is taken away meanwhile.
+  /// Also held during I/O, so that no extent is freed while it is in use.
   private let state: Mutex<State>
 
   init(_ attributes: FileAttributes, on space: ScratchSpace) {
@@ -64,7 +68,7 @@ final class LocalFile: Sendable {
   }
 
   var attributes: FileAttributes { state.withLock { $0.attributes } }
-  /// Changes attributes, but for the size.
+  /// Changes attributes other than the size.
   func change(_ body: (inout FileAttributes) -> Void) {
     state.withLock { state in
       body(&state.attributes)
@@ -73,29 +77,29 @@ final class LocalFile: Sendable {
   }
   private static var now: Int64 { Int64(clamping: SystemClock.wallClock) }
 
-  // MARK: Who uses it
+  // MARK: References
 
   func opened() { state.withLock { $0.opens += 1 } }
-  /// Whether it is over.
+  /// Records a close, and returns whether the file can be deleted.
   func closed() -> Bool {
     state.withLock { state in
       state.opens -= 1
       return state.isOver
     }
   }
-  /// Whether it is over.
+  /// Records that the kernel has forgotten the inode, and returns whether the file can be deleted.
   func forgotten() -> Bool {
     state.withLock { state in
       state.isForgotten = true
       return state.isOver
     }
   }
-  /// The kernel is told of it.
+  /// Records that the inode is being reported to the kernel.
   func told() { state.withLock { $0.isForgotten = false } }
 
   // MARK: Data
 
-  /// Reads from `offset` on; how many bytes, fewer than asked for at the end of the file.
+  /// Reads from `offset`, and returns the byte count, which is short at the end of the file.
   func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(FileSystemError) -> Int {
     try state.withLock { state throws(FileSystemError) in
       guard offset < state.attributes.size else { return 0 }
@@ -116,9 +120,9 @@ final class LocalFile: Sendable {
       return count
     }
   }
-  /// Writes at `offset`; how many bytes: fewer where there was no room for the rest.
+  /// Writes at `offset`, and returns the byte count, which is short if space ran out.
   ///
-  /// - Throws: `.noSpace` where there was room for nothing; `.tooLarge`.
+  /// - Throws: `.noSpace` if nothing could be written, or `.tooLarge` beyond the maximum file size.
   func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(FileSystemError) -> Int {
     guard offset <= VolumeFileSystem.fileSizeMax - UInt64(bytes.count) else {
       throw FileSystemError(.tooLarge, operation: "write", inode: inode)
@@ -143,7 +147,9 @@ final class LocalFile: Sendable {
       return done
     }
   }
-  /// Writes within one extent; where that fails, what is behind the end of the file still reads as zeros.
+  /// Writes within one extent.
+  ///
+  /// After a failure, bytes beyond the end of the file still read as zeros.
   private func write(
     _ bytes: UnsafeRawBufferPointer, at offset: UInt64, _ extent: Extent, _ state: inout State
   ) throws(FileSystemError) {
@@ -154,14 +160,14 @@ final class LocalFile: Sendable {
       if known == nil {
         space.free(begin, extent.size)
       } else if unused < end {
-        // A disk that became full has taken the first part of it.
+        // Part of the data may have been written before the disk became full.
         try? space.clear(begin + unused - extent.begin, end - unused)
       }
       throw error
     }
     state.extents[extent.number] = begin
   }
-  /// Cuts or grows it.
+  /// Truncates or extends the file.
   func resize(to size: UInt64, onlyGrowing: Bool = false) throws(FileSystemError) {
     guard size <= VolumeFileSystem.fileSizeMax else {
       throw FileSystemError(.tooLarge, operation: "truncate", inode: inode)
@@ -187,7 +193,7 @@ final class LocalFile: Sendable {
     let size = state.attributes.size
     guard begin < min(end, size) else { return }
     let numbers = Extent(at: begin).number...Extent(at: min(end, size) - 1).number
-    // A long range may have next to nothing in it.
+    // Iterate over the smaller set, because a long range may be sparse.
     let known =
       numbers.count > state.extents.count
       ? state.extents.keys.filter(numbers.contains) : numbers.filter { state.extents[$0] != nil }
@@ -195,7 +201,7 @@ final class LocalFile: Sendable {
       guard let there = state.extents[number] else { continue }
       let extent = Extent(number)
       let (first, last) = (max(begin, extent.begin), min(end, extent.end))
-      // Behind the end of the file there is nothing to keep.
+      // Bytes beyond the end of the file need not be preserved.
       if first == extent.begin, last == extent.end || last >= size {
         state.extents[number] = nil
         space.free(there, extent.size)

@@ -2,19 +2,19 @@ import BorealisFileSystem
 import BorealisSystem
 import Synchronization
 
-/// The files of a mount that stay on this machine (`ScratchFiles`): which they are, and their names.
+/// The namespace of a mount's local files (`ScratchFiles`), which are not stored on the volume.
 ///
-/// Their directories are the volume's. Here stand only the names in these that it does not have; so they follow a
-/// directory that gets another name, and one that has some of them is not empty.
+/// Their directories are on the volume, and this type holds only the additional entries, by directory inode. Local
+/// files therefore move with a renamed directory, and make it nonempty.
 final class LocalFiles: Sendable {
-  /// What is in one directory.
+  /// The local entries of one directory.
   private struct Directory: Sendable {
     struct Entry: Sendable {
       let file: LocalFile
       let cookie: UInt64
     }
     var entries: [FileName: Entry] = [:]
-    /// In the order of their cookies; those that are gone are taken out now and then.
+    /// The names in cookie order, from which removed entries are purged lazily.
     var order: [(cookie: UInt64, name: FileName)] = []
 
     mutating func add(_ name: FileName, _ file: LocalFile, _ cookie: UInt64) {
@@ -26,7 +26,7 @@ final class LocalFiles: Sendable {
       if order.count > 2 * entries.count + 16 { order.removeAll { entries[$0.name]?.cookie != $0.cookie } }
       return entry.file
     }
-    /// The first place in `order` behind a cookie.
+    /// Returns the first index in `order` with a greater cookie.
     func index(after cookie: UInt64) -> Int {
       var (low, high) = (0, order.count)
       while low < high {
@@ -40,7 +40,7 @@ final class LocalFiles: Sendable {
     var places: NamedPlaces
     var directories: [InodeNumber: Directory] = [:]
     var files: [InodeNumber: LocalFile] = [:]
-    /// Numbers of inodes, and cookies.
+    /// The next inode number or cookie.
     var next = LocalFiles.first
     mutating func newNumber() -> UInt64 {
       next += 1
@@ -56,7 +56,7 @@ final class LocalFiles: Sendable {
       return file
     }
   }
-  /// The volume gives out no numbers from here on.
+  /// The first local number, which is above all inode numbers of the volume.
   private static let first: UInt64 = 1 << 62
   private let space: ScratchSpace
   private let places: [ScratchFiles.Place]
@@ -67,24 +67,26 @@ final class LocalFiles: Sendable {
     places = options.places
     state = Mutex(State(places: NamedPlaces(options.places.map(\.directory))))
   }
-  /// Whether an inode or an open file is one of these: they are opened under their own number.
+  /// Returns whether an inode or handle number is local.
+  ///
+  /// A local file's handle equals its inode number.
   static func owns(_ number: UInt64) -> Bool { number >= first }
 
   // MARK: Directories
 
-  /// A directory has been found, made or moved there.
+  /// Records a directory after a lookup, creation or rename.
   func found(_ name: FileName, in directory: InodeNumber, _ inode: InodeNumber) {
     state.withLock { $0.places.found(name, in: directory, inode) }
   }
   func removed(_ directory: InodeNumber) { state.withLock { $0.places.removed(directory) } }
-  /// Whether a file with that name in a directory is to stay here.
+  /// Returns whether a file with this name qualifies as local.
   func isIncluded(_ name: FileName, in directory: InodeNumber) -> Bool {
     state.withLock { $0.places.patterns(of: directory) }.contains { places[$0].isIncluded(name) }
   }
   func isEmpty(_ directory: InodeNumber) -> Bool { state.withLock { $0.directories[directory] == nil } }
-  /// Whether all files here would still be where such files are to be, if directories were moved to these names.
+  /// Returns whether all local files would still be in scratch directories after these renames.
   ///
-  /// Elsewhere people expect to find them again after a restart.
+  /// Files elsewhere are expected to survive a restart.
   func stay(after moves: [(name: FileName, directory: InodeNumber, inode: InodeNumber)]) -> Bool {
     state.withLock { state in
       guard !moves.isEmpty, !state.directories.isEmpty else { return true }
@@ -94,7 +96,7 @@ final class LocalFiles: Sendable {
     }
   }
 
-  /// Puts the entries here between those of the volume, `theirs`, that come after a cookie; about `limit`.
+  /// Merges up to `limit` local entries after `cookie` into the volume's entries, in cookie order.
   func merge(
     _ theirs: [DirectoryEntry], of directory: InodeNumber, after cookie: UInt64, limit: Int
   ) -> [DirectoryEntry] {
@@ -109,7 +111,7 @@ final class LocalFiles: Sendable {
       return found
     }
     guard let last = own.last?.cookie else { return theirs }
-    // There may be more of these before the rest of the others.
+    // If the limit was reached, more local entries may precede the volume's remaining ones.
     let those = own.count < limit ? theirs : theirs.filter { $0.cookie <= last }
     return (those + own).sorted { $0.cookie < $1.cookie }
   }
@@ -132,21 +134,21 @@ final class LocalFiles: Sendable {
       return file
     }
   }
-  /// Gives a file a name that is free.
+  /// Adds a hard link under a name that must be unused.
   func link(_ file: LocalFile, as name: FileName, in directory: InodeNumber) {
     state.withLock { $0.add(name, file, to: directory) }
     file.change { $0.links += 1 }
   }
-  /// Takes a name away; false where none of these has it.
+  /// Removes a name, or returns false if no local file has it.
   @discardableResult
   func unlink(_ name: FileName, in directory: InodeNumber) -> Bool {
     let file = state.withLock { $0.remove(name, from: directory) }
     guard let file else { return false }
-    // The kernel still has the inode, and forgets it next: until then it can be opened.
+    // The file can still be opened until the kernel forgets its inode.
     file.change { $0.links -= 1 }
     return true
   }
-  /// Gives what is here under one name the other one, and what was there before the first, or none.
+  /// Moves a local entry, and either unlinks the target or exchanges it with the source.
   func rename(
     _ name: FileName, in directory: InodeNumber, to newName: FileName, in newDirectory: InodeNumber, exchanges: Bool
   ) {
@@ -165,9 +167,9 @@ final class LocalFiles: Sendable {
     if let file = file(inode.value), file.forgotten() { remove(file) }
   }
   private func remove(_ file: LocalFile) { _ = state.withLock { $0.files.removeValue(forKey: file.inode) } }
-  /// Gives their room back: the mount has ended, whoever still holds it.
+  /// Frees the space of all files when the mount ends, even if the mount object is still retained.
   func removeAll() {
-    // Files that go make holes: not under the lock.
+    // Release the files outside the lock, because their deinitializers punch holes.
     _ = state.withLock { state in
       defer { (state.files, state.directories) = ([:], [:]) }
       return (state.files, state.directories)

@@ -1,7 +1,7 @@
 import BorealisFileSystem
 import Synchronization
 
-/// What was asked of a mount, counted by all its threads.
+/// Thread-safe request counters of a mount.
 final class MountCounters: Sendable {
   private let reads = Atomic<UInt64>(0)
   private let bytesRead = Atomic<UInt64>(0)
@@ -41,11 +41,9 @@ final class MountCounters: Sendable {
   }
 }
 
-/// Inodes that are gone, and that the kernel still has: the working directory of a process, or a file that somebody is
-/// about to open by a name that was just taken away.
+/// Tracks removed inodes that the kernel still references, such as a working directory or a file about to be opened.
 ///
-/// It asks for their attributes, opens files among them, and says when it has forgotten them; so there are never more
-/// than it has. Files are held open here, so that they can be opened until then.
+/// It keeps their attributes and holds files open until the kernel forgets them, which also bounds their number.
 final class RemovedInodes: Sendable {
   private struct Gone: Sendable {
     var attributes: FileAttributes
@@ -54,7 +52,7 @@ final class RemovedInodes: Sendable {
   private let gone = Mutex<[InodeNumber: Gone]>([:])
   private let count = Atomic<Int>(0)
 
-  /// Gives back the file that was held for the same inode before.
+  /// Records a removed inode, and returns any file that was held for it before, which the caller must close.
   func add(_ attributes: FileAttributes, held: OpenFile? = nil) -> OpenFile? {
     var attributes = attributes
     attributes.links = 0
@@ -67,7 +65,7 @@ final class RemovedInodes: Sendable {
   func attributes(_ inode: InodeNumber) -> FileAttributes? {
     count.load(ordering: .relaxed) == 0 ? nil : gone.withLock { $0[inode]?.attributes }
   }
-  /// Changes what is told of one; nil where it is not gone.
+  /// Changes and returns the attributes of a removed inode, or returns nil if it is not tracked.
   func change(_ inode: InodeNumber, _ body: (inout FileAttributes) -> Void) -> FileAttributes? {
     gone.withLock { gone in
       guard var attributes = gone[inode]?.attributes else { return nil }
@@ -76,16 +74,16 @@ final class RemovedInodes: Sendable {
       return attributes
     }
   }
-  /// Gives back what was held for it.
+  /// Forgets an inode, and returns the file that the caller must close.
   func forget(_ inode: InodeNumber) -> OpenFile? {
-    // The kernel forgets each inode that it has looked up some time; few of them are gone.
+    // Avoid the lock: the kernel eventually forgets every inode, and few of them are removed.
     guard count.load(ordering: .relaxed) > 0 else { return nil }
     return gone.withLock { gone in
       defer { count.store(gone.count, ordering: .relaxed) }
       return gone.removeValue(forKey: inode)?.held
     }
   }
-  /// Forgets all, and gives back what was held.
+  /// Forgets all inodes, and returns the files that the caller must close.
   func forgetAll() -> [OpenFile] {
     gone.withLock { gone in
       defer {

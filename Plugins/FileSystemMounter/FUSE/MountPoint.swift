@@ -3,18 +3,18 @@ import BorealisSystem
 import CBorealisFUSE
 import Synchronization
 
-/// The directory where something is, or shall be, mounted.
+/// A mount directory, with operations to inspect it, unmount it and remove stale mounts.
 struct MountPoint: Sendable {
   /// How the kernel names our mounts in /proc/self/mountinfo.
   static let type = "fuse.borealis"
-  /// A mount that answers nothing for so long is taken for one that is in use.
+  /// The probe timeout, after which an unresponsive mount is assumed to be in use.
   private static let answerMilliseconds: UInt64 = 2000
 
   /// The path, absolute, without symbolic links.
   let path: String
 
   init(_ path: String) throws(MountError) {
-    // A mount whose server died cannot be looked at, its parent can.
+    // The path of a stale mount cannot be resolved, but its parent's can.
     var text = path
     while text.count > 1, text.hasSuffix("/") { text.removeLast() }
     let cut = text.lastIndex(of: "/")
@@ -35,14 +35,14 @@ struct MountPoint: Sendable {
     return String(cString: found)
   }
 
-  // MARK: What is there
+  // MARK: Inspection
 
   /// One line of /proc/self/mountinfo.
   struct Entry: Hashable {
     let minor: Int
     let type: String
   }
-  /// What is mounted at exactly this path, on top where there are several.
+  /// The topmost mount at exactly this path.
   var entry: Entry? {
     var found: Entry?
     for line in TextFile.lines(of: "/proc/self/mountinfo") ?? [] {
@@ -85,7 +85,7 @@ struct MountPoint: Sendable {
   }
   private init(checked path: String) { self.path = path }
 
-  /// Takes away what a dead process left here, and makes sure that it is an empty directory.
+  /// Removes stale mounts, and checks that the path is an empty directory.
   func makeUsable() throws(MountError) {
     try removeDead()
     guard let folder = opendir(path) else {
@@ -99,11 +99,11 @@ struct MountPoint: Sendable {
       if !isDot { throw MountError(.unusableDirectory, path, "the directory is not empty") }
     }
   }
-  /// Takes away what a dead process left here.
+  /// Removes the mounts that dead processes have left at this path.
   ///
-  /// - Throws: where something else is mounted, a process serves it, or it cannot be taken away.
+  /// - Throws: An error if a mount is of another type, is still served, or cannot be removed.
   func removeDead() throws(MountError) {
-    // One mount may lie over another; each dead one of ours goes.
+    // Mounts can be stacked.
     while let entry {
       guard entry.type == MountPoint.type else {
         throw MountError(.unusableDirectory, path, "a file system is already mounted there (\(entry.type))")
@@ -128,18 +128,17 @@ struct MountPoint: Sendable {
       }
     }
   }
-  /// What the mount answers: 0, `ENOTCONN` or `ECONNABORTED` where nobody serves it any more, `EACCES` where that
-  /// cannot be known, nil where nothing comes.
+  /// Probes the mount with `statfs`, which the kernel never serves from a cache.
   ///
-  /// `statfs` is the call that the kernel answers from no cache. On a thread of its own: a server that hangs must not
-  /// hang us.
+  /// The result is 0 for an active mount, `ENOTCONN` or `ECONNABORTED` for a stale one, `EACCES` if this user cannot
+  /// check, and nil on a timeout. The probe runs on a separate thread, so that a hung server cannot block the caller.
   private var answer: Int32? {
     let shared = Shared()
     let path = path
     _ = WorkerThread {
       var numbers = borealis_statvfs()
       var code = statvfs(path, &numbers) == 0 ? 0 : errno
-      // Whom a mount does not admit, root included, the kernel tells nothing, but no error either: all numbers are 0.
+      // For a user without access to the mount, including root, the kernel returns zeros instead of an error.
       if code == 0, numbers.f_bsize == 0 { code = EACCES }
       shared.answer.withLock { $0 = code }
       shared.signal.raise()
@@ -154,29 +153,30 @@ struct MountPoint: Sendable {
 
   // MARK: Unmounting
 
-  /// Unmounts; 0, or an errno: EBUSY where files are open.
+  /// Unmounts, and returns 0 or an errno, which is EBUSY if files are open.
   func unmount() -> Int32 {
     if umount2(path, Int32(UMOUNT_NOFOLLOW)) == 0 { return 0 }
     let code = errno
     guard code == EPERM else { return code }
-    // fusermount3 says why in words only; files that are open are the one reason that passes.
+    // fusermount3 reports no error code. Assume open files, which are the only transient cause.
     return runHelper(["-u", "-q", "--", path]) ? 0 : EBUSY
   }
-  /// Takes the mount out of the directory tree, whatever is open in it; 0, or an errno.
+  /// Detaches the mount even if files are open, and returns 0 or an errno.
   func detach() -> Int32 {
     if umount2(path, Int32(MNT_DETACH | UMOUNT_NOFOLLOW)) == 0 { return 0 }
     let code = errno
     guard code == EPERM else { return code }
     return runHelper(["-u", "-z", "-q", "--", path]) ? 0 : EPERM
   }
-  /// Ends the kernel's connection, so that all calls under way and later ones fail, and detaches the mount.
+  /// Aborts the kernel's connection, so that current and later calls fail, and detaches the mount.
   ///
   /// - Parameters:
   ///   - minor: the minor number of the mount's device.
   ///   - isThere: whether it is mounted at this path still.
   /// - Returns: false where this user cannot, and nothing was done.
   func abort(minor: Int, isThere: Bool) -> Bool {
-    // Root: one call does both. The file of fusectl belongs to the user who mounted; not every container has it.
+    // Root can do both in one call. Other users need the fusectl file, which belongs to the user who mounted and is
+    // missing in some containers.
     if isThere, umount2(path, Int32(MNT_FORCE | MNT_DETACH | UMOUNT_NOFOLLOW)) == 0 { return true }
     let descriptor = open("/sys/fs/fuse/connections/\(minor)/abort", O_WRONLY | O_CLOEXEC)
     guard descriptor >= 0 else { return false }

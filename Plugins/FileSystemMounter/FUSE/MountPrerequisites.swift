@@ -1,7 +1,7 @@
 import BorealisFileSystem
 import BorealisSystem
 
-/// What a machine must have, and what to tell people where it has not.
+/// Checks that this machine and user can mount, and explains how to fix what is missing.
 enum MountPrerequisites {
   static let device = "/dev/fuse"
   static let helper = "fusermount3"
@@ -41,7 +41,7 @@ enum MountPrerequisites {
   private static var allowsUsersToAllowOthers: Bool {
     (TextFile.lines(of: configuration) ?? []).contains { $0.trimmed == "user_allow_other" }
   }
-  /// Where the program is that mounts for ordinary users.
+  /// The path of the program that mounts for unprivileged users.
   static var helperPath: String? {
     let folders = (getenv("PATH").map { String(cString: $0) } ?? "").split(separator: ":").map(String.init)
     return (folders + ["/usr/bin", "/bin", "/usr/local/bin"]).map { "\($0)/\(helper)" }
@@ -51,7 +51,7 @@ enum MountPrerequisites {
 
 /// Small text files of the system.
 enum TextFile {
-  /// Bytes read at most: far more than any that is read here has.
+  /// The read limit, which is far above the size of any expected file.
   private static let bytesMax = 4 << 20
 
   static func text(of path: String) -> String? {
@@ -72,7 +72,7 @@ enum TextFile {
 }
 
 extension Substring {
-  /// Without blanks at both ends.
+  /// The text without leading and trailing whitespace.
   var trimmed: Substring {
     var rest = self
     while rest.first?.isWhitespace == true { rest.removeFirst() }

@@ -1,13 +1,13 @@
 import BorealisFileSystem
 
-/// Knows directories by patterns of their paths, from the names under which the kernel has found them.
+/// Matches directories against path patterns incrementally, as the kernel looks up their names.
 struct NamedPlaces: Sendable {
-  /// How much of a pattern leads to a directory.
+  /// A pattern's index and the number of its components that a directory has matched.
   private struct Step: Equatable, Sendable {
     var pattern: Int
     var names: Int
   }
-  /// A directory on the way to one that a pattern names, or such a one.
+  /// A directory that matches a pattern or a prefix of one.
   private struct Directory: Sendable {
     var parent: InodeNumber
     var name: FileName
@@ -18,13 +18,13 @@ struct NamedPlaces: Sendable {
   private let patterns: [[FileName]]
   private var directories: [InodeNumber: Directory] = [:]
 
-  /// Names from the top; `*` is any name, and `**` at the end whatever is below, too.
+  /// Creates a matcher for paths from the root, where `*` matches any name and a final `**` a whole subtree.
   init(_ patterns: [[FileName]]) {
     self.patterns = patterns
     let steps = patterns.indices.map { Step(pattern: $0, names: 0) }
     directories[.root] = Directory(parent: .root, name: "", steps: steps)
   }
-  /// A directory has been found, made or moved there.
+  /// Records a directory after a lookup, creation or rename.
   mutating func found(_ name: FileName, in directory: InodeNumber, _ inode: InodeNumber) {
     let steps = (directories[directory]?.steps ?? []).compactMap { step -> Step? in
       let names = patterns[step.pattern]
@@ -36,7 +36,7 @@ struct NamedPlaces: Sendable {
     let old = directories[inode]
     directories[inode] = steps.isEmpty ? nil : Directory(parent: directory, name: name, steps: steps)
     guard let old, old.steps != steps else { return }
-    // The kernel knows the names below it, and does not ask for them again.
+    // Match the descendants again, because the kernel has cached their names and will not look them up.
     for (below, known) in directories where known.parent == inode && below != .root {
       found(known.name, in: inode, below)
     }
@@ -53,7 +53,7 @@ struct NamedPlaces: Sendable {
     }
     return names.reversed()
   }
-  /// The patterns that a directory fits, by number.
+  /// Returns the indexes of the patterns that a directory matches.
   func patterns(of directory: InodeNumber) -> [Int] {
     (directories[directory]?.steps ?? []).compactMap { step in
       let names = patterns[step.pattern]

@@ -1,15 +1,15 @@
 import BorealisSystem
 import Synchronization
 
-/// Requests that no thread waits with: whoever learns that a change is durable answers them.
+/// Holds requests that wait for durability without occupying a thread, and ensures that each gets one reply.
 final class PendingRequests: Sendable {
   private struct Entry: Sendable {
     let ticket: UInt64
     let request: FUSERequest
     let caller: Int32
-    /// Bytes that it has written; nil for one that only syncs.
+    /// The byte count of a synchronous write, or nil for a sync.
     let written: Int?
-    /// Times that the watcher has seen it.
+    /// The number of watcher checks for which the request has been pending.
     var looks = 0
   }
   private struct State: Sendable {
@@ -22,7 +22,7 @@ final class PendingRequests: Sendable {
   private let state = Mutex(State())
   private let isEmpty = ThreadSignal()
 
-  /// Enters a request; its ticket ends it.
+  /// Registers a request, and returns the ticket to pass to `end`.
   func add(_ request: FUSERequest, written: Int? = nil) -> UInt64 {
     let caller = request.caller
     return state.withLock { state in
@@ -31,7 +31,7 @@ final class PendingRequests: Sendable {
       return state.tickets
     }
   }
-  /// Has a request answered; does nothing where its caller was let go.
+  /// Replies to a request unless it was already interrupted.
   func end(_ ticket: UInt64, _ answer: (FUSERequest) -> Void) {
     let found = state.withLock { state -> FUSERequest? in
       guard let i = state.entries.firstIndex(where: { $0.ticket == ticket }) else { return nil }
@@ -42,7 +42,9 @@ final class PendingRequests: Sendable {
     answer(found)
     endAnswer()
   }
-  /// Somebody answers a request that is not entered here; `endAnswer` follows.
+  /// Delays `waitUntilEmpty` during the reply to an unregistered request.
+  ///
+  /// The caller must then call `endAnswer`.
   func beginAnswer() { state.withLock { $0.answering += 1 } }
   func endAnswer() {
     let isLast = state.withLock { state in
@@ -51,9 +53,10 @@ final class PendingRequests: Sendable {
     }
     if isLast { isEmpty.raise() }
   }
-  /// Answers those whose callers are being killed, of those that the watcher has seen often enough.
+  /// Interrupts the requests of killed callers that have been pending for the given number of checks.
   ///
-  /// With EINTR; a write has happened, and is told so, or the kernel would not know how long the file is.
+  /// A sync fails with EINTR. A write was already applied and reports its count, or the kernel would have the wrong
+  /// file size.
   func letGo(after looks: Int, _ caching: KernelCaching) {
     let old = state.withLock { state in
       for i in state.entries.indices { state.entries[i].looks += 1 }

@@ -4,22 +4,22 @@ import BorealisSystem
 import CBorealisFUSE
 import Synchronization
 
-/// Room on a disk of this machine, given out in extents of one file that has no name.
+/// Allocates extents of local disk space from one unlinked file.
 ///
-/// So nothing is left of it when the process ends, whatever ends it, and there is one descriptor however many files use
-/// it. What was given back is a hole: it reads as zeros, and the disk has its blocks again.
+/// Nothing remains after the process ends or crashes, and all local files share one descriptor. Freed extents become
+/// holes, which read as zeros and use no disk space.
 final class ScratchSpace: Sendable {
   /// Bytes of the smallest extent.
   static let extentMin: UInt64 = 4096
-  /// Bytes of the greatest.
+  /// Bytes of the largest extent.
   static let extentMax: UInt64 = 1 << 20
 
   private struct State: Sendable {
-    /// Extents that were given back, by size.
+    /// The offsets of freed extents, by size.
     var free: [UInt64: [UInt64]] = [:]
-    /// Where the file was never used.
+    /// The offset from which the file has never been allocated.
     var end: UInt64 = 0
-    /// Bytes given out.
+    /// The number of allocated bytes.
     var used: UInt64 = 0
   }
   private let descriptor: Int32
@@ -48,11 +48,11 @@ final class ScratchSpace: Sendable {
   /// Bytes that are in use.
   var used: UInt64 { state.withLock { $0.used } }
 
-  /// Gives out an extent, which reads as zeros.
+  /// Allocates an extent that reads as zeros, and returns its offset.
   ///
   /// - Throws: `.noSpace`.
   func allocate(_ size: UInt64) throws(FileSystemError) -> UInt64 {
-    // Small files may always grow: whoever makes room needs some.
+    // Small files may grow even when space is low, because operations that free space need them.
     if size == Self.extentMax, refusesGrowth?() == true {
       throw FileSystemError(
         .noSpace, operation: "write", detail: "the local disk has no free space for temporary files")
@@ -69,16 +69,15 @@ final class ScratchSpace: Sendable {
       return state.end
     }
   }
-  /// Takes an extent back.
   func free(_ begin: UInt64, _ size: UInt64) {
-    // Where it cannot be made zeros, nobody may get it again.
+    // An extent that cannot be zeroed must not be reused.
     let isClear = (try? clear(begin, size)) != nil
     state.withLock { state in
       state.used -= size
       if isClear { state.free[size, default: []].append(begin) }
     }
   }
-  /// Makes bytes zeros.
+  /// Makes a range read as zeros.
   func clear(_ begin: UInt64, _ count: UInt64) throws(FileSystemError) {
     guard let cipher else { return try punch(begin..<(begin + count)) }
     try cipher.clear(begin..<(begin + count), punch: punch, put: write)
@@ -107,7 +106,7 @@ final class ScratchSpace: Sendable {
       if count < 0, errno == EINTR { continue }
       guard count >= 0 else { throw failure("read") }
       if count == 0 {
-        // Behind the last byte that anybody has written.
+        // Bytes beyond the end of the file read as zeros.
         UnsafeMutableRawBufferPointer(rebasing: buffer[done...]).initializeMemory(as: UInt8.self, repeating: 0)
         return
       }
