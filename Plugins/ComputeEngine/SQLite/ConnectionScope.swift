@@ -1,37 +1,37 @@
 import BorealisCore
 import BorealisVolume
 
-/// What a connection means to do, told before a statement runs.
+/// The kind of access that a connection declares before it runs a statement.
 public enum SQLiteIntent: Int32, Sendable {
-  /// Not told, as by any program that knows nothing of volumes: reads at VDL, waits for VDL at COMMIT.
+  /// The default for programs that are unaware of volumes, which read at the VDL and wait for durability in COMMIT.
   case undeclared = 0
-  /// Reads only: at VDL.
+  /// The connection only reads, at the VDL.
   case read = 1
-  /// Will write: reads the head under the file's write lock, and COMMIT does not wait.
+  /// The connection reads the latest version under the file's write lock, and COMMIT does not wait for durability.
   ///
-  /// Whoever says so must not give anything out, neither that the commit is done nor what was read, before
-  /// `SQLiteVFS.waitUntilDurable` has returned for what the file control `owed` says.
+  /// The caller must not acknowledge the commit or expose any result until `SQLiteVFS.waitUntilDurable` has returned
+  /// for the LSN from the file control `owed`.
   case write = 2
 }
 
-/// What belongs to one connection, over all the files that it has attached.
+/// The snapshot and commit state that all attached databases of one connection share.
 ///
 /// SQLite calls on behalf of one connection from one thread at a time: no lock is needed.
 final class ConnectionScope: @unchecked Sendable {
-  // @unchecked: SQLite holds the connection's mutex whenever it calls, and nobody else has the object.
+  // @unchecked: only its connection uses the object, and calls on a connection are serialized.
 
   var intent = SQLiteIntent.undeclared
-  /// Whoever runs the statement under way waits for `owed` itself, so that COMMIT need not; all others are told when
-  /// all is durable.
+  /// Whether the caller waits for `owed` itself, so that COMMIT can return before the transaction is durable.
   ///
-  /// A session says so for one call of SQLite only: what comes by its `handle` in between is of somebody who knows
-  /// nothing of it.
+  /// A session sets this for one SQLite call only, because code that uses its raw `handle` does not wait.
   var isOwedWaitedFor = false
   /// How long a declared writer waits for the write lock.
   var lockTimeoutMilliseconds: UInt64 = 5000
-  /// What must be durable before results are given out.
+  /// The LSN that must be durable before results are returned.
   var owed = LSN.zero
-  /// The statement under way has submitted a transaction; it may fail all the same (`INSERT OR FAIL`).
+  /// Whether the current statement has submitted a transaction.
+  ///
+  /// The statement may still fail (`INSERT OR FAIL`).
   var hasSubmitted = false
   /// Why the last call failed.
   var lastError: (any Error)?
@@ -44,7 +44,7 @@ final class ConnectionScope: @unchecked Sendable {
   private var sharers = 0
   private let registry: SnapshotRegistry
   private let origin: PageOrigin
-  /// The last snapshot of all, for a reader: the same one is used again while nothing new has come.
+  /// On a reader, the latest snapshot, which connections share until the VDL advances.
   private let shared: SharedSnapshot?
 
   init(_ origin: PageOrigin, _ registry: SnapshotRegistry, _ shared: SharedSnapshot?) {
@@ -55,10 +55,10 @@ final class ConnectionScope: @unchecked Sendable {
   func add(_ handle: DatabaseHandle) { handles.append(handle) }
   func remove(_ handle: DatabaseHandle) { handles.removeAll { $0 === handle } }
 
-  /// The moment that this connection sees: all its files at the same one, from the first lock to the last unlock.
+  /// Returns the snapshot that all files of the connection share, from the first lock to the last unlock.
   ///
-  /// Files that are locked for writing stay as they are: while no others are locked, a later moment is theirs too, and
-  /// is taken. At the old one, a connection that waits for another file's writer would never see what that commits.
+  /// If all locked files are write-locked, they cannot change, so the snapshot is safely advanced. Otherwise a
+  /// connection that waits for another file's writer would never see that writer's commit.
   func enter() -> Snapshot {
     sharers += 1
     let old = snapshot
@@ -71,7 +71,7 @@ final class ConnectionScope: @unchecked Sendable {
     }
     return new
   }
-  /// Takes a later moment where that changes nothing: a long commit would else outlast its own read point.
+  /// Advances the snapshot if that has no visible effect, so that a long commit does not outlast its read point.
   func renewSnapshot() {
     _ = enter()
     leave()
@@ -83,7 +83,7 @@ final class ConnectionScope: @unchecked Sendable {
     if shared == nil { registry.close(last) }
   }
 
-  /// Has the file with the most staged pages in memory spill them, where all together have `bytes` or more.
+  /// Spills the file with the most staged pages in memory if all files together use at least `bytes`.
   func makeRoom(within bytes: Int) throws(VolumeError) {
     guard handles.reduce(0, { $0 + $1.staging.bytes }) >= bytes else { return }
     try handles.max { $0.staging.bytes < $1.staging.bytes }?.staging.spill()
@@ -91,9 +91,9 @@ final class ConnectionScope: @unchecked Sendable {
 
   // MARK: Commits of several files
 
-  /// Whether a file that takes part in the commit under way is yet to come.
+  /// Whether a prepared file has not yet reached the second phase of the current commit.
   var isCommitIncomplete: Bool { handles.contains { $0.isPrepared && !$0.isFinal } }
-  /// The commit under way cannot be completed: SQLite believes it done in the files that came first.
+  /// Abandons the current commit, and invalidates the files in which SQLite already considers it complete.
   func abandonCommit() {
     for handle in handles where handle.isFinal { handle.abandon() }
   }

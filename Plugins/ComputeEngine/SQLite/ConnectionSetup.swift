@@ -1,17 +1,17 @@
 import CBorealisSQLite
 
-/// The pragmas that a connection to a volume gets before its program does.
+/// Applies the pragmas that a connection to a volume needs before the application uses it.
 enum ConnectionSetup {
   /// Sets up a connection that was just opened, where its main database is on a volume.
   static func opened(_ connection: OpaquePointer) {
     guard handle(of: "main", connection) != nil else { return }
-    // Debian's library overwrites each page that becomes free with zeros, so that DROP TABLE would write as much as the
-    // table has. On a log that protects nothing: the records before are there still. Attached databases follow.
+    // Debian's library zeroes every freed page, so DROP TABLE would rewrite the whole table. That protects nothing,
+    // because the earlier log records remain. Attached databases inherit this setting.
     if sqlite3_compileoption_used("SECURE_DELETE") != 0 {
       sqlite3_exec(connection, "PRAGMA secure_delete = FAST", nil, nil, nil)
     }
     boundJournals(connection)
-    // A file that is no database is told of by the first statement: an error left here would fail the opening.
+    // Clear any error, which would fail the open. The first statement reports a file that is not a database.
     sqlite3_exec(connection, "", nil, nil, nil)
   }
 

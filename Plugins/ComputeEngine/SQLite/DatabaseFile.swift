@@ -3,15 +3,17 @@ import BorealisFileSystem
 import BorealisSystem
 import Synchronization
 
-/// A database file as all connections of a writer share it: who may write, and what it was at each LSN in use.
+/// The write lock and recent versions of a database file, which all connections of the writer share.
 final class DatabaseFile: Sendable {
-  /// The file as one commit left it, or one step of its upkeep.
+  /// The state of the file after a commit or an `Upkeep` step.
   struct Version: Sendable {
     var lsn: LSN
-    /// The last commit: a step of upkeep moves pages, and changes none.
+    /// The LSN of the last commit.
+    ///
+    /// An `Upkeep` step does not advance it, because it only moves pages.
     var changed: LSN
     var view: FileLayout
-    /// Bytes 24...39 of the first page: what SQLite looks at to see whether others have written.
+    /// Bytes 24...39 of the header, with which SQLite detects changes by other connections.
     var stamp: Stamp?
   }
   /// Sixteen bytes of the database header.
@@ -31,32 +33,34 @@ final class DatabaseFile: Sendable {
   }
   /// A commit that is being submitted.
   private struct Submission: Sendable {
-    /// Its LSN, which nobody knows yet, is above this.
+    /// An exclusive lower bound on the commit's LSN, which is not assigned yet.
     var floor: LSN
-    /// Readers wait for its end until then.
+    /// The time until which readers wait for the submission.
     var deadline: Instant
   }
   private struct State: Sendable {
-    /// The handle that may write; 0: nobody.
+    /// The handle that holds the write lock, or 0.
     var owner: UInt64 = 0
     var queue: [Waiter] = []
     /// Oldest first; never empty.
     var versions: [Version]
     var handles = 0
-    /// Threads of upkeep, which may outlast the handles.
+    /// The number of `Upkeep` threads, which may outlive the handles.
     var upkeeps = 0
     var submission: Submission?
     /// Pages on the freelist, as far as that is known.
     var freePages: UInt32 = 0
   }
-  /// To submit a commit takes microseconds where the volume has room.
+  /// The time that readers wait for a submission, which takes microseconds without backpressure.
   private static let submissionMilliseconds: UInt64 = 1
-  /// A step of upkeep takes milliseconds, and is waited for so long also by those who would wait for no transaction.
+  /// The minimum lock timeout while `Upkeep` holds the lock, even without a busy timeout.
+  ///
+  /// A step takes milliseconds.
   private static let upkeepMilliseconds: UInt64 = 5000
 
   /// The file, held open.
   let file: OpenFile
-  /// Valid for as long as nobody but SQLite changes the file.
+  /// A lease that stays valid while only SQLite changes the file.
   let lease: EngineLease
   let upkeep: Upkeep
   private let state: Mutex<State>
@@ -67,11 +71,11 @@ final class DatabaseFile: Sendable {
     state = Mutex(State(versions: [Version(lsn: lsn, changed: lsn, view: view, stamp: nil)]))
   }
 
-  // MARK: Who writes
+  // MARK: Write lock
 
-  /// Becomes the one writer, where no other connection is.
+  /// Acquires the write lock unless another connection holds it.
   func tryAcquire(_ handle: UInt64) -> Bool { acquire(handle, timeoutMilliseconds: 0) }
-  /// Becomes the one writer, in the order of asking; false where the time was over before.
+  /// Acquires the write lock in FIFO order, or returns false on a timeout.
   func acquire(_ handle: UInt64, timeoutMilliseconds: UInt64) -> Bool {
     var timeout = timeoutMilliseconds
     var isOwner = false
@@ -95,7 +99,7 @@ final class DatabaseFile: Sendable {
       return false
     }
   }
-  /// Lets the next one write.
+  /// Releases the write lock and passes it to the first waiter.
   func release(_ handle: UInt64) {
     let next: ThreadSignal? = state.withLock { state in
       guard state.owner == handle else { return nil }
@@ -109,17 +113,17 @@ final class DatabaseFile: Sendable {
     }
     next?.raise()
   }
-  /// Whether somebody may write.
+  /// Whether the write lock is held.
   var isReserved: Bool { state.withLock { $0.owner != 0 } }
 
   // MARK: Versions
 
-  /// The file as the last commit left it.
+  /// The latest version, which may not be durable yet.
   var head: Version { state.withLock { state in state.versions[state.versions.count - 1] } }
-  /// The file as it was at a snapshot; before its first version it was empty.
+  /// Returns the version that a snapshot sees, which is empty before the first version.
   ///
-  /// A commit that is being submitted may belong to the snapshot: its end is waited for. But where the volume has no
-  /// room, that takes until the transactions of others are durable, and the volume itself is asked instead.
+  /// A commit that is being submitted may belong to the snapshot, so this waits for it briefly. Under backpressure a
+  /// submission lasts until other transactions are durable, so the layout is then read from the volume instead.
   func version(at snapshot: Snapshot) throws(FileSystemError) -> Version {
     let lsn = snapshot.lsn
     while true {
@@ -136,17 +140,19 @@ final class DatabaseFile: Sendable {
       }
     }
   }
-  /// A commit is about to be submitted, and will have an LSN above `floor`; ends with `endCommit`.
+  /// Announces a submission whose LSN will be above `floor`.
+  ///
+  /// The caller must then call `endCommit`.
   func beginCommit(above floor: LSN, at now: Instant) {
     let deadline = now.advanced(byMilliseconds: DatabaseFile.submissionMilliseconds)
     state.withLock { $0.submission = Submission(floor: floor, deadline: deadline) }
   }
-  /// The commit was entered, or has failed.
+  /// Wakes readers after the commit was recorded or has failed.
   func endCommit() {
     state.withLock { $0.submission = nil }
     turn.raise()
   }
-  /// Enters a commit; versions that no snapshot from `lowest` on can see are forgotten.
+  /// Records a version, and drops those that no snapshot at or above `lowest` can see.
   func committed(_ version: Version, lowest: LSN) {
     state.withLock { state in
       state.versions.append(version)
@@ -157,7 +163,7 @@ final class DatabaseFile: Sendable {
     }
   }
 
-  /// Notes what the header says of the freelist, unless a commit has told.
+  /// Records the header's free page count, unless a commit has already supplied it.
   func noteFreePages(_ count: UInt32) {
     state.withLock { if $0.versions.last?.stamp == nil { $0.freePages = count } }
   }
@@ -169,17 +175,16 @@ final class DatabaseFile: Sendable {
 
   // MARK: Users
 
-  /// Who uses a file.
   enum User { case handle, upkeep }
 
   func opened(by user: User) { state.withLock { if user == .handle { $0.handles += 1 } else { $0.upkeeps += 1 } } }
-  /// Whether nobody uses it any more.
+  /// Drops a reference, and returns whether it was the last one.
   func closed(by user: User) -> Bool {
     state.withLock { state in
       if user == .handle { state.handles -= 1 } else { state.upkeeps -= 1 }
       return state.handles + state.upkeeps == 0
     }
   }
-  /// Whether only its upkeep still has it, and somebody has changed the file since.
+  /// Whether no handle has the file open and it was changed outside SQLite.
   var isOutdated: Bool { state.withLock { $0.handles == 0 } && !lease.isValid }
 }

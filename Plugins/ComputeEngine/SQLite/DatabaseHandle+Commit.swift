@@ -5,7 +5,7 @@ import CBorealisSQLite
 
 // How a transaction becomes one mini-transaction.
 extension DatabaseHandle {
-  /// The first phase of SQLite's commit: a file that has something staged makes the others wait for it.
+  /// Handles the first commit phase, in which a file with staged changes registers as a participant.
   func prepare() {
     if holdsWriteLock, !staging.isEmpty { isPrepared = true }
   }
@@ -39,23 +39,25 @@ extension DatabaseHandle {
     scope.hasSubmitted = true
     guard !scope.isOwedWaitedFor else { return SQLITE_OK }
     do { try vfs.waitUntilDurable(lsn) } catch { return fail(error, .durability) }
-    // All that was read or written before is older.
+    // The durable LSN covers everything that the connection has read or written.
     scope.owed = .zero
     return SQLITE_OK
   }
-  /// The commit that this file has waited for is over: now it is unlocked as SQLite has asked before.
+  /// Ends a postponed commit, and performs any unlock that SQLite requested in the meantime.
   func completePostponed() {
     guard case .postponed(let wanted) = writing else { return }
     writing = .final
     if wanted < level { _ = unlock(to: wanted) } else { writing = .staging }
   }
-  /// The commit that this file has waited for does not come.
+  /// Invalidates the handle, because its postponed commit will never be submitted.
   func abandon() {
     isBroken = true
     completePostponed()
   }
 
-  /// Writes the pages of a large transaction to where nobody sees them yet; nil for a small one.
+  /// Writes a large transaction's pages without making them visible.
+  ///
+  /// Returns nil for a small transaction.
   func prepareLarge(in files: VolumeFileSystem) throws(FileSystemError) -> PreparedPages? {
     guard staging.isLarge, let file else { return nil }
     var change = LargeChange(size: size, changed: staging.changed(oldSize: view.size, newSize: size)) {
@@ -80,7 +82,7 @@ extension DatabaseHandle {
       staging.write(to: object, oldSize: old, newSize: new, into: &transaction)
     }
   }
-  /// The mini-transaction was applied: what was staged is the file now.
+  /// Publishes the staged changes as the file's new version, after the mini-transaction was applied.
   func committed(at lsn: LSN, _ attributes: FileAttributes, lowest: LSN) {
     guard let file else { return }
     var (stamp, databasePageSize): (DatabaseFile.Stamp?, Int?) = (file.head.stamp, nil)
@@ -93,7 +95,7 @@ extension DatabaseHandle {
         ))
       databasePageSize = first[17] == 1 ? 65536 : Int(first[16]) << 8
     } else if staging.contains(0) {
-      // It is in the temporary file: readers find it in the volume.
+      // The header page was spilled, so readers must read it from the volume.
       stamp = nil
     }
     let (isLarge, isShorter) = (staging.isLarge, attributes.size < view.size)

@@ -4,9 +4,9 @@ import BorealisVolume
 import BorealisVolumeHost
 import CBorealisSQLite
 
-// SQLite's five locks, on snapshots.
+// Implements SQLite's five lock levels with snapshots and one write lock.
 extension DatabaseHandle {
-  /// SQLite asks for a lock; its result code.
+  /// Raises the lock level, and returns a SQLite result code.
   func lock(to wanted: Int32) -> Int32 {
     guard !isBroken else {
       return fail(
@@ -30,15 +30,16 @@ extension DatabaseHandle {
     return SQLITE_OK
   }
 
-  /// Takes a snapshot; who has declared to write takes the write lock first, and sees the head.
+  /// Takes a snapshot.
+  ///
+  /// A declared writer first acquires the write lock, and sees the latest version.
   private func share() throws -> Int32 {
-    // SQLite may have all that it needs in its own cache, and never notice.
+    // Check explicitly, because SQLite may serve the whole transaction from its own cache.
     if case .writer(let volume) = vfs.origin, volume.isFenced { throw VolumeError(.fenced, operation: "lock") }
     if vfs.origin.hasEnded { throw VolumeError(.closed, operation: "lock") }
     if let file, scope.intent == .write, !isTentative {
       guard waitForWriteLock(of: file) else { return SQLITE_BUSY }
-      // Another file of this transaction was read at an earlier moment: what was moved between the two would be seen
-      // twice.
+      // If another file was read at an earlier LSN, data that moved between the two files could be seen twice.
       if scope.handles.contains(where: { $0 !== self && $0.level > Level.none && $0.moment ?? .max < file.head.changed }
       ) {
         file.release(number)
@@ -52,7 +53,7 @@ extension DatabaseHandle {
       stamp = nil
       scope.owed = max(scope.owed, head.changed)
     } else {
-      // What this transaction writes it sees at its head, perhaps above VDL: all else must not be older.
+      // Write-locked files are read at their latest version, possibly above the VDL. The snapshot must not be older.
       if scope.owed > .zero, scope.handles.contains(where: \.holdsWriteLock) { try vfs.waitUntilDurable(scope.owed) }
       let now = scope.enter()
       snapshot = now
@@ -77,7 +78,7 @@ extension DatabaseHandle {
   private func waitForWriteLock(of file: DatabaseFile) -> Bool {
     scope.activity.waiting(for: .writeLock) { file.acquire(number, timeoutMilliseconds: scope.lockTimeoutMilliseconds) }
   }
-  /// Becomes the file's one writer, as long as nothing was committed since the snapshot.
+  /// Acquires the write lock, provided that nothing was committed since the snapshot.
   private func reserve() throws -> Int32 {
     guard let file else { return SQLITE_READONLY }
     if scope.intent == .write {
@@ -88,9 +89,9 @@ extension DatabaseHandle {
     let head = file.head
     guard let moment, head.changed <= moment else {
       file.release(number)
-      // A snapshot that shows the head can be had once that is durable, which it never is where the volume was taken.
+      // A retry can see the latest version only once it is durable. The wait fails if the writer was fenced.
       try vfs.waitUntilDurable(head.changed)
-      // SQLITE_BUSY_SNAPSHOT: SQLite makes SQLITE_BUSY of it where nothing was read yet, and begins anew.
+      // This is SQLITE_BUSY_SNAPSHOT. If nothing was read yet, SQLite treats it as SQLITE_BUSY and retries.
       return SQLITE_BUSY | 2 << 8
     }
     self.moment = nil
@@ -101,7 +102,9 @@ extension DatabaseHandle {
     return SQLITE_OK
   }
 
-  /// SQLite lets go of a lock: down to SHARED the transaction is over, down to NONE the snapshot too.
+  /// Lowers the lock level.
+  ///
+  /// SHARED ends the write transaction, and NONE also releases the snapshot.
   func unlock(to wanted: Int32) -> Int32 {
     if case .postponed = writing {
       writing = .postponed(level: wanted)
@@ -117,7 +120,7 @@ extension DatabaseHandle {
     scope.leave()
     return SQLITE_OK
   }
-  /// Throws away what is staged and lets go of the write lock; what is seen stays what it is.
+  /// Discards staged changes and releases the write lock, while keeping the same committed version visible.
   private func endTransaction() {
     isPrepared = false
     staging.removeAll()

@@ -5,11 +5,11 @@ import BorealisVolumeHost
 import CBorealisSQLite
 import Synchronization
 
-/// A database file opened by one connection: what SQLite's `sqlite3_file` stands for.
+/// The implementation of `sqlite3_file` for a database that one connection has opened.
 ///
-/// SQLite's locks are kept by these means: SHARED is a snapshot, RESERVED the one write lock of the file, PENDING and
-/// EXCLUSIVE nothing more, since a writer takes nothing away from readers. What is written goes to `staging` and from
-/// there, all at once, to the volume (`+Commit`).
+/// SHARED is implemented as a snapshot, and RESERVED as the file's write lock. PENDING and EXCLUSIVE add nothing,
+/// because a writer never blocks readers. Writes collect in `staging` and reach the volume atomically (`+Commit`). The
+/// *head* of a file is its latest version, which may not be durable yet.
 ///
 /// ## States
 ///
@@ -40,7 +40,7 @@ import Synchronization
 /// Only `unlock` clears `isPrepared`. A file is `isBroken` for good when SQLite was told that its commit is done, and
 /// the last file then fails or gives up. From then on it refuses every lock.
 final class DatabaseHandle: @unchecked Sendable {
-  // @unchecked: SQLite holds the connection's mutex whenever it calls, and nobody else has the object.
+  // @unchecked: only its connection uses the object, and calls on a connection are serialized.
 
   private static let numbers = Atomic<UInt64>(1)
   /// Numbers of SQLite's locks.
@@ -55,35 +55,37 @@ final class DatabaseHandle: @unchecked Sendable {
     case no
     /// It has the write lock, and SQLite may write.
     case staging
-    /// The second phase of the commit has come, and waits for other files. SQLite has unlocked to `level` meanwhile.
+    /// The second commit phase is waiting for other files.
+    ///
+    /// SQLite has requested an unlock to `level`.
     case postponed(level: Int32)
-    /// The second phase of the commit has come, and waits for nobody.
+    /// The second commit phase has begun and is not waiting for other files.
     case final
   }
   /// Where SQLite keeps the file's rollback journal.
   enum Journal {
     /// In its own memory, however large it grows.
     case inMemory
-    /// The pragma that changes that is running, and is let through.
+    /// The `journal_mode` pragma of `ConnectionSetup` is running, and must not be intercepted.
     case changing
     /// In a `JournalFile`.
     case bounded
   }
-  /// Tells this handle from all others, as the holder of a write lock.
+  /// The unique number that identifies this handle as the holder of a write lock.
   let number = DatabaseHandle.numbers.wrappingAdd(1, ordering: .relaxed).newValue
   let vfs: SQLiteVFS
   let path: String
-  /// nil for an instance that only reads.
+  /// The shared file state, or nil on a read-only instance.
   let file: DatabaseFile?
   /// What the files of the connection share; the handle has one of its own until SQLite names the connection.
   var scope: ConnectionScope
   let pageSize: Int
 
-  /// The address of the connection, when SQLite has told it.
+  /// The address of the connection, or 0 until SQLite has supplied it.
   var connection: UInt = 0
   var level = Level.none
   var snapshot: Snapshot?
-  /// What is seen of the file: up to this LSN; nil: the head, with the write lock held.
+  /// The LSN at which the file is read, or nil to read the head under the write lock.
   var moment: LSN?
   var view = FileLayout.empty
   var stamp: DatabaseFile.Stamp?
@@ -98,7 +100,7 @@ final class DatabaseHandle: @unchecked Sendable {
   var writing = Writing.no
   /// Whether the first phase of a commit has found something staged, so that the other files wait for this one.
   var isPrepared = false
-  /// SQLite believes a commit done that was not: its cache is wrong, so that nothing may be done any more.
+  /// Whether SQLite's page cache is invalid after a failed commit or scan, so that all locks must be refused.
   var isBroken = false
 
   var needsBoundedJournal: Bool { journal == .inMemory && (file != nil || isTentative) }
@@ -116,7 +118,7 @@ final class DatabaseHandle: @unchecked Sendable {
     locator = PageLocator(pageSize: vfs.pageSize)
     scope.add(self)
   }
-  /// SQLite has said whose file this is.
+  /// Moves the handle to its connection's scope, once SQLite has identified the connection.
   func join(_ other: ConnectionScope) {
     guard other !== scope, level == Level.none else { return }
     scope.remove(self)
@@ -129,7 +131,7 @@ final class DatabaseHandle: @unchecked Sendable {
     vfs.closed(self)
   }
 
-  /// Remembers an error and gives SQLite's code for it.
+  /// Records an error and returns its SQLite result code.
   func fail(_ error: any Error, _ operation: SQLiteErrorCode.Operation) -> Int32 {
     scope.lastError = error
     return SQLiteErrorCode.code(for: error, operation)
@@ -140,7 +142,7 @@ final class DatabaseHandle: @unchecked Sendable {
   /// The size that the connection sees.
   var size: UInt64 { staging.size ?? view.size }
 
-  /// Runs `body` with a `view`, also without a lock: SQLite reads the header so when it opens the file.
+  /// Runs `body` with a valid `view` even without a lock, which SQLite does not take to read the header on open.
   private func withView<T>(_ body: () throws -> T) throws -> T {
     guard level == Level.none else { return try body() }
     let now = scope.enter()
@@ -156,7 +158,7 @@ final class DatabaseHandle: @unchecked Sendable {
     if level == Level.none, let file { return file.head.view.size }
     return try withView { size }
   }
-  /// Fills `buffer` from `offset` on; how many bytes the file had.
+  /// Fills `buffer` from `offset`, and returns the number of bytes that lie within the file.
   func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws -> Int {
     if buffer.count == DatabaseFile.Stamp.count, offset == UInt64(DatabaseFile.Stamp.offset), !holdsWriteLock,
       level >= Level.shared, let stamp
@@ -208,7 +210,7 @@ final class DatabaseHandle: @unchecked Sendable {
     defer { whole.deallocate() }
     try body(whole)
   }
-  /// A page as it is without what this transaction has staged.
+  /// Reads a page, ignoring this transaction's staged writes.
   private func readBase(_ page: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     let (start, end) = (page * UInt64(pageSize), (page + 1) * UInt64(pageSize))
     let end0 = min(view.size, staging.kept)
@@ -257,16 +259,16 @@ final class DatabaseHandle: @unchecked Sendable {
     let end = offset + UInt64(bytes.count)
     if end > size { staging.size = end }
   }
-  /// A database that was in WAL mode elsewhere is copied in by SQLite's backup: here it is in no such mode.
+  /// Clears WAL mode in a header that SQLite's backup API copies from another database.
   ///
-  /// The change counter goes up with it, so that the connection that wrote this does not take its cache to be the file.
+  /// It also increments the change counter, so that the writing connection invalidates its cache.
   private static func leaveWAL(_ header: UnsafeMutableRawBufferPointer) {
     guard header.count >= 100, header[18] == 2 || header[19] == 2 else { return }
     header[18] = 1
     header[19] = 1
     let counter = UInt32(bigEndian: header.loadUnaligned(fromByteOffset: 24, as: UInt32.self)) &+ 1
     header.storeBytes(of: counter.bigEndian, toByteOffset: 24, as: UInt32.self)
-    // The size in the header counts as long as it was written for this counter.
+    // The size in the header is valid only if this field matches the change counter.
     header.storeBytes(of: counter.bigEndian, toByteOffset: 92, as: UInt32.self)
   }
   private func addStaged(_ page: UInt64, isWhole: Bool) throws(VolumeError) -> UnsafeMutableRawBufferPointer {
@@ -277,15 +279,14 @@ final class DatabaseHandle: @unchecked Sendable {
           + "transaction")
     }
     if staging.isAtEndOfSlab {
-      // A large transaction goes on with one slab: to take and free many, over and over, would scatter the heap.
+      // A large transaction reuses one slab, because repeatedly allocating and freeing many would fragment the heap.
       if staging.isLarge { try staging.spill() } else { try scope.makeRoom(within: vfs.options.memoryBytesMax) }
     }
     return try staging.add(page) { target throws(VolumeError) in
       if !isWhole { try readPart(page, 0, target) }
     }
   }
-  /// SQLite is about to write the whole file anew, as VACUUM does: one that does not fit is refused before it is
-  /// copied.
+  /// Rejects a rewrite of the whole file, as by VACUUM, in advance if it would exceed the transaction limit.
   func overwrite(bytes: Int64) throws(VolumeError) {
     let most = vfs.options.transactionBytesMax
     guard bytes > most else { return }

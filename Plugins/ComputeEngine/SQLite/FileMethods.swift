@@ -2,19 +2,19 @@ import BorealisCore
 import CBorealisSQLite
 import BorealisSystem
 
-/// File controls of ours, for any program: `sqlite3_file_control(db, "main", number, &value)`.
+/// The VFS's custom opcodes for `sqlite3_file_control(db, "main", number, &value)`.
 public enum SQLiteFileControl {
-  /// `Int32`, in: a `SQLiteIntent`.
+  /// Sets the connection's `SQLiteIntent` from an `Int32`.
   public static let intent: Int32 = 0x0B0A_0001
-  /// `UInt64`, out: the LSN that must be durable before results are given out; then it is forgotten.
+  /// Returns and resets the LSN that must be durable before results are exposed, as a `UInt64`.
   public static let owed: Int32 = 0x0B0A_0002
-  /// `UInt64`, in: milliseconds that a declared writer waits for the write lock.
+  /// Sets a declared writer's timeout for the write lock from a `UInt64`, in milliseconds.
   public static let lockTimeout: Int32 = 0x0B0A_0003
 }
 
 /// The functions that SQLite calls for a database file.
 enum FileMethods {
-  // Written once, before anybody sees it, and only read from then on.
+  // The method table, which is immutable after initialization.
   nonisolated(unsafe) static let table: UnsafeMutablePointer<sqlite3_io_methods> = {
     let table = UnsafeMutablePointer<sqlite3_io_methods>.allocate(capacity: 1)
     table.initialize(to: sqlite3_io_methods())
@@ -37,7 +37,7 @@ enum FileMethods {
       return SQLITE_OK
     }
     table.pointee.xFileControl = { file, operation, argument in control(file, operation, argument) }
-    // A new database takes this as its page size; one that exists is read in pages of its own.
+    // A new database adopts the sector size as its page size. An existing one keeps its own.
     table.pointee.xSectorSize = { file in
       guard let handle = handle(file), (try? handle.fileSize()) == 0 else { return 512 }
       return Int32(handle.pageSize)
@@ -48,7 +48,7 @@ enum FileMethods {
     return table
   }()
 
-  /// What a file stands for; nil where it is no database of a volume.
+  /// Returns the handle of `file`, or nil if it is not a database on a volume.
   static func handle(_ file: UnsafeMutablePointer<sqlite3_file>?) -> DatabaseHandle? {
     guard file?.pointee.pMethods == UnsafePointer(table) else { return nil }
     return file?.withMemoryRebound(to: borealis_sqlite_file.self, capacity: 1) { file in
@@ -84,8 +84,7 @@ enum FileMethods {
     let code = perform(file, .read) { handle in
       let target = UnsafeMutableRawBufferPointer(start: buffer, count: Int(count))
       isShort = try handle.read(at: UInt64(offset), into: target) < Int(count)
-      // A database that was last used in WAL mode elsewhere, and closed, has everything in its file: only the mark is
-      // in the way.
+      // A cleanly closed WAL database is complete without its WAL, so it is safe to mask the header's WAL flags.
       if offset <= 18, offset + Int64(count) >= 20 {
         for place in 18...19 where target[place - Int(offset)] == 2 { target[place - Int(offset)] = 1 }
       }
@@ -113,8 +112,8 @@ enum FileMethods {
       }
       return SQLITE_OK
     case SQLITE_FCNTL_SYNC:
-      // The name of the journal by which local files are committed together. SQLite would not hear if the volume then
-      // failed.
+      // The argument names a super-journal for a commit with local files. SQLite would ignore a later failure of the
+      // volume, so reject the commit now.
       if argument != nil { return SQLITE_IOERR }
       handle.prepare()
       return SQLITE_OK
@@ -149,12 +148,12 @@ enum FileMethods {
     default: return SQLITE_NOTFOUND
     }
   }
-  /// Pragmas that are ours.
+  /// Handles the pragmas that this VFS adds or overrides.
   ///
-  /// `journal_mode`: the journal is private and does not outlast a crash, and a WAL there cannot be. `locking_mode`:
-  /// whoever has a database for itself counts its changes once, and others, who read all the same, would take what they
-  /// have for what there is. `busy_timeout`: a declared writer waits in line here; SQLite's own way would have it wait
-  /// as long again at each of its tries.
+  /// - `journal_mode` is fixed, because the journal is private and temporary, and WAL mode is unsupported.
+  /// - `locking_mode` is fixed. In exclusive mode SQLite increments the change counter only once, so concurrent readers
+  ///   would use stale caches.
+  /// - `busy_timeout` sets the timeout of the lock queue. SQLite's busy handler would repeat that wait on each retry.
   private static func pragma(
     _ handle: DatabaseHandle, _ arguments: UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>
   ) -> Int32 {
@@ -180,7 +179,7 @@ enum FileMethods {
       return SQLITE_OK
     }
     guard strcasecmp(name, "journal_mode") == 0, handle.journal != .changing else { return SQLITE_NOTFOUND }
-    // As SQLite does for a mode that a database cannot have: it answers with the one that it keeps.
+    // Return the unchanged mode, as SQLite does for an unsupported one.
     arguments[0] = borealis_sqlite_text("memory")
     return SQLITE_OK
   }

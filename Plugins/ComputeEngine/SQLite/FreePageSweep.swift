@@ -3,37 +3,38 @@ import BorealisFileSystem
 import BorealisVolume
 import BorealisVolumeHost
 
-/// Gives the free pages of a settled database back to the volume, one trunk of its freelist at a time.
+/// Discards the free pages of a database without shadow pages, one freelist trunk at a time.
 ///
-/// A page is given back only under the database's write lock, and only if the chain from the header leads to its trunk
-/// in that very state: a trunk that was used and freed again may still look like one, and name pages that are in use.
+/// A page is discarded only under the write lock, and only if its trunk is reachable from the header in that same
+/// version. A former trunk may still look valid, but list pages that are in use.
 struct FreePageSweep {
-  /// What a step has done.
   enum Outcome {
-    /// It has given pages back with this mini-transaction, or none.
+    /// More steps remain.
+    ///
+    /// The LSN is that of the mini-transaction that discarded pages, if any.
     case stepped(LSN?)
-    /// Nothing is left, or the list is malformed: nothing of such a list is believed.
+    /// The sweep is complete, or has stopped because the freelist is malformed.
     case ended
   }
   private let volume: Volume
   private let files: VolumeFileSystem
-  /// Trunks whose leaves were given back, with their LSNs then.
+  /// The trunks whose leaves were discarded, with their page LSNs at that time.
   private var swept: [UInt32: LSN] = [:]
-  /// The trunks that are left, the next one last, as the commit at `plannedAt` has left the list.
+  /// A stack of the remaining trunks, which is valid for the commit at `plannedAt`.
   private var plan: [UInt32] = []
   private var plannedAt: LSN?
-  /// Trunks of the whole list.
+  /// The number of trunks in the freelist.
   private var trunks = 0
-  /// Whether an earlier writer may have done a part.
+  /// Whether an earlier writer may already have discarded some pages.
   private var isResuming = true
 
   init(_ volume: Volume, _ files: VolumeFileSystem) { (self.volume, self.files) = (volume, files) }
 
-  /// Reads the header's account of the free pages; nil where the file is no database.
+  /// Reads the freelist fields of the header, or returns nil if the file is not a database.
   func freelist(of head: DatabaseFile.Version) throws(VolumeError) -> Freelist? {
     try Freelist(size: head.view.size, reader(head))
   }
-  /// Begins a sweep, and reads the trunks into the cache without the write lock: nobody should wait for that.
+  /// Begins a sweep, and loads the trunks into the cache without the write lock, so that writers are not delayed.
   mutating func begin(_ head: DatabaseFile.Version) throws(VolumeError) {
     (plan, plannedAt) = ([], nil)
     guard let list = try freelist(of: head) else { return }
@@ -48,7 +49,8 @@ struct FreePageSweep {
     var budget = 1
     if plannedAt != head.changed {
       guard let found = try walk(list, read) else { return end() }
-      // After each commit of others the whole chain is read again. Steps grow with it, so that the work stays linear.
+      // Each concurrent commit forces another walk of the chain. Steps grow with its length to keep the total work
+      // linear.
       if plannedAt != nil { budget += trunks / 512 }
       (plan, plannedAt) = (found, head.changed)
     }
@@ -64,7 +66,7 @@ struct FreePageSweep {
     guard !done.isEmpty else { return end() }
     let lsn = try files.discard(pages, file.lease)
     for (number, lsn) in done { swept[number] = lsn }
-    // The first trunk changes with nearly every commit: a sweep that waited for it to stand still would never end.
+    // End with the current plan, because nearly every commit changes the first trunk again.
     if plan.isEmpty { return end() }
     return .stepped(lsn)
   }
@@ -73,8 +75,7 @@ struct FreePageSweep {
     return .ended
   }
 
-  /// The trunks that have changed since their leaves were given back, the first one first; nil where the list does not
-  /// add up.
+  /// Returns the trunks that have changed since they were swept, in chain order, or nil if the list is inconsistent.
   private mutating func walk(_ list: Freelist, _ read: Freelist.Read) throws(VolumeError) -> [UInt32]? {
     var (found, kept): ([UInt32], [UInt32: LSN]) = ([], [:])
     var (next, pages, count) = (list.first, 0, 0)
@@ -87,9 +88,9 @@ struct FreePageSweep {
     (swept, trunks) = (kept, count)
     return found
   }
-  /// Whether an earlier writer seems to have given these pages back.
+  /// Samples three pages to estimate whether an earlier writer has discarded these ranges.
   ///
-  /// A mistake costs space, or some discards.
+  /// A wrong result only wastes space or repeats discards.
   private func areGone(_ pages: [Range<UInt64>], _ head: DatabaseFile.Version) throws(VolumeError) -> Bool {
     guard let first = pages.first, let last = pages.last else { return true }
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: volume.pageSize, alignment: 16)

@@ -4,11 +4,11 @@ import BorealisVolume
 /// The list of a database's free pages, as SQLite's file format has it: a chain of trunk pages, each of which names
 /// leaves.
 ///
-/// SQLite never looks at what a leaf holds.
+/// SQLite ignores the contents of leaf pages.
 struct Freelist {
-  /// Reads bytes of the file, and gives the LSN of the last change of their pages.
+  /// Reads bytes of the file, and returns the highest LSN of their pages.
   typealias Read = (_ offset: UInt64, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
-  /// The head of a trunk page.
+  /// The header of a trunk page.
   struct Link {
     /// The next trunk; 0 at the end.
     var next: UInt32
@@ -21,11 +21,11 @@ struct Freelist {
   let pageSize: Int
   /// The first trunk; 0 where nothing is free.
   let first: UInt32
-  /// Trunks and leaves.
+  /// The number of free pages, including trunks.
   let count: UInt32
   private let pageCount: UInt64
 
-  /// Reads the header of a file of `size` bytes; nil where that is no database.
+  /// Reads the header of a file of `size` bytes, or returns nil if it is not a database.
   init?(size: UInt64, _ read: Read) throws(VolumeError) {
     guard size >= UInt64(Freelist.headerBytes) else { return nil }
     let header = try Freelist.bytes(at: 0, count: Freelist.headerBytes, read).bytes
@@ -38,14 +38,14 @@ struct Freelist {
     pageCount = size / UInt64(pageSize)
   }
 
-  /// Reads the head of a trunk; nil where it is malformed.
+  /// Reads the header of a trunk, or returns nil if it is malformed.
   func link(_ page: UInt32, _ read: Read) throws(VolumeError) -> Link? {
     guard isInside(page) else { return nil }
     let (bytes, lsn) = try Freelist.bytes(at: offset(of: page), count: 8, read)
     let count = Int(Freelist.number(bytes, at: 4))
     return count <= pageSize / 4 - 2 ? Link(next: Freelist.number(bytes, at: 0), leaves: count, lsn: lsn) : nil
   }
-  /// The pages of the volume that hold nothing but leaves of a trunk; nil where it is malformed.
+  /// Returns the volume pages that contain only leaves of `trunk`, or nil if the trunk is malformed.
   func leafPages(
     of trunk: UInt32, _ link: Link, volumePageSize size: Int, _ read: Read
   ) throws(VolumeError) -> [Range<UInt64>]? {

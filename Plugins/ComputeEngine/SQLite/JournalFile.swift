@@ -1,14 +1,14 @@
 import BorealisVolume
 import CBorealisSQLite
 
-/// A rollback journal or a statement's journal: private, in memory while it is small, else in a temporary file.
+/// A private rollback or statement journal, which spills from memory to a temporary file.
 ///
-/// It serves ROLLBACK and savepoints alone. After a crash nobody needs it, since the volume has nothing to undo.
+/// It serves only ROLLBACK and savepoints. Crash recovery does not need it, because the volume has nothing to undo.
 final class JournalFile {
   /// Bytes of memory that a journal may take.
   ///
-  /// The databases of a connection share 4 MiB. SQLite does not say whose a statement's journal is, and each of eleven
-  /// databases may have one.
+  /// The databases of a connection share 4 MiB. A statement journal has a fixed limit, because SQLite does not identify
+  /// its database, and each of eleven databases may have one.
   private var memoryMax: Int { scope.map { (4 << 20) / max(1, $0.handles.count) } ?? 512 << 10 }
 
   /// The bytes from `spilled` on.
@@ -16,10 +16,10 @@ final class JournalFile {
   /// Bytes that are in `file`.
   private var spilled: UInt64 = 0
   private var file: TemporaryFile?
-  /// Hears why a call has failed.
+  /// The scope in which errors are recorded.
   private let scope: ConnectionScope?
 
-  /// - Parameter bytes: what a small transaction needs.
+  /// Creates a journal with an initial capacity of `bytes`, which should suffice for a small transaction.
   init(scope: ConnectionScope?, expecting bytes: Int) {
     self.scope = scope
     tail.reserveCapacity(bytes)
@@ -46,7 +46,7 @@ final class JournalFile {
     spilled = size
     tail.removeAll(keepingCapacity: true)
   }
-  /// Fills `buffer`, with zeros beyond the end; whether the journal had all of it.
+  /// Fills `buffer`, with zeros beyond the end, and returns false for a short read.
   private func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> Bool {
     let count = offset < size ? Int(min(UInt64(buffer.count), size - offset)) : 0
     let before = offset < spilled ? Int(min(UInt64(count), spilled - offset)) : 0
@@ -67,9 +67,9 @@ final class JournalFile {
     spilled = min(spilled, end)
   }
 
-  // MARK: What SQLite calls
+  // MARK: SQLite callbacks
 
-  /// Makes `file` stand for this journal, until SQLite closes it.
+  /// Binds `file` to this journal, and retains the journal until SQLite closes it.
   func open(as file: UnsafeMutablePointer<sqlite3_file>) {
     file.withMemoryRebound(to: borealis_sqlite_file.self, capacity: 1) { file in
       file.pointee.object = Unmanaged.passRetained(self).toOpaque()
@@ -92,7 +92,7 @@ final class JournalFile {
     }
   }
 
-  // Written once, before anybody sees it, and only read from then on.
+  // The method table, which is immutable after initialization.
   nonisolated(unsafe) private static let methods: UnsafeMutablePointer<sqlite3_io_methods> = {
     let table = UnsafeMutablePointer<sqlite3_io_methods>.allocate(capacity: 1)
     table.initialize(to: sqlite3_io_methods())

@@ -26,7 +26,9 @@ public final class SQLiteConnection: Sendable {
     try await self.init(vfs, path, busyTimeoutMilliseconds: busyTimeoutMilliseconds, account: nil)
   }
   typealias InterruptFlag = Guarded<Bool>
-  /// The same, with an account for its CPU time; `setUp` receives the session and the flag that `interrupt` sets.
+  /// Opens a database with CPU time accounting.
+  ///
+  /// `setUp` receives the session and the flag that `interrupt` sets.
   init(
     _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64, account: ThreadAccount?,
     isTentative: Bool = false, setUp: @escaping @Sendable (SQLiteSession, InterruptFlag) -> Void = { _, _ in }
@@ -65,7 +67,7 @@ public final class SQLiteConnection: Sendable {
     try await queue.perform(
       closed: SQLiteConnection.closed, cancelled: SQLiteConnection.cancelled, interruption(), body)
   }
-  /// Ends what runs here for a task that is cancelled.
+  /// Returns the handler that interrupts the running statement when its task is cancelled.
   private func interruption() -> Interruption {
     Interruption(intervalMilliseconds: 5) { [running] in running.interrupt() }
   }
@@ -126,7 +128,7 @@ public final class SQLiteConnection: Sendable {
       throw SQLiteError(code: SQLITE_ERROR, message: "\(error)")
     }
   }
-  /// Runs a statement that gives its rows as they are asked for.
+  /// Runs a statement that produces its rows on demand.
   ///
   /// - Parameter finished: called once, on the connection's thread and before the last answer, with whether a
   ///   transaction is open then, and whether the statement failed.
@@ -149,9 +151,9 @@ public final class SQLiteConnection: Sendable {
   }
 }
 
-/// What can end a statement from another thread, as long as its connection is open.
+/// Lets another thread interrupt a statement safely while its connection is open.
 private final class RunningStatement: Sendable {
-  /// SQLite's handle as a number; 0: it is not open.
+  /// The address of SQLite's handle, or 0 if it is not open.
   private let handle = Mutex<UInt>(0)
   /// Ends a wait for a model, which SQLite's own flag does not.
   let isInterrupted = Guarded(false)
@@ -160,7 +162,7 @@ private final class RunningStatement: Sendable {
   func end() { handle.withLock { $0 = 0 } }
   func interrupt() {
     isInterrupted.withLock { $0 = true }
-    // Within the lock: it must not be closed meanwhile.
+    // The lock prevents the connection from being closed during the call.
     handle.withLock { if let open = OpaquePointer(bitPattern: $0) { sqlite3_interrupt(open) } }
   }
 }

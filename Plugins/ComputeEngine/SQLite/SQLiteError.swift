@@ -44,21 +44,21 @@ public struct SQLiteError: Error, Sendable, CustomStringConvertible {
     return text
   }
 
-  /// What the volume said, for people; of a transaction that was too large only the limit, since what to do stands
-  /// there too.
+  /// The volume's error as a message.
+  ///
+  /// For an oversized transaction it is only the detail, which includes the advice.
   package var cause: String? {
     volumeError.map { $0.code == .tooLarge && !$0.detail.isEmpty ? $0.detail : "\($0)" }
   }
 
-  /// The same, where statements of the same text have been committed before the one that failed: to run all again would
-  /// repeat them.
+  /// Marks the outcome as unknown if earlier statements of the same text were committed, which a retry would repeat.
   func after(_ hasCommitted: Bool) -> SQLiteError {
     guard hasCommitted, !isOutcomeUnknown else { return self }
     return SQLiteError(
       code: extendedCode, message: message + "; the preceding statements were committed", sql: sql,
       isOutcomeUnknown: true, volumeError: volumeError)
   }
-  /// The volume's error in what the VFS met with.
+  /// Extracts the volume's error from an error of the VFS.
   static func volumeError(in error: (any Error)?) -> VolumeError? {
     (error as? VolumeError) ?? (error as? FileSystemError)?.volumeError
   }

@@ -4,7 +4,7 @@ import CBorealisSQLite
 
 /// The one place where errors of the volume become result codes of SQLite.
 enum SQLiteErrorCode {
-  /// What SQLite wanted.
+  /// The VFS operation that failed.
   enum Operation {
     case open, read, write, truncate, size, lock, commit, durability
   }
@@ -24,7 +24,7 @@ enum SQLiteErrorCode {
     if let error = error as? VolumeError, error.isFull || error.code == .tooLarge { return SQLITE_FULL }
     return ioError(operation)
   }
-  /// `SQLITE_IOERR` with what was done: SQLite gives the transaction up, and reads nothing of it again.
+  /// Returns the operation's extended `SQLITE_IOERR` code, on which SQLite aborts the transaction and drops its pages.
   private static func ioError(_ operation: Operation) -> Int32 {
     let detail: Int32 =
       switch operation {

@@ -1,11 +1,11 @@
 import CBorealisSQLite
 
-/// SQL functions that later versions of SQLite have, for statements that those write.
+/// Backports the SQL functions that occur in dumps from newer versions of SQLite.
 enum SQLiteFunctions {
-  /// The first version with `unistr`, in whose dumps texts with control characters are written with it.
+  /// The first version with `unistr`, which its dumps use for text with control characters.
   private static let versionOfUnistr: Int32 = 3_050_000
 
-  /// Adds what the library of this machine lacks.
+  /// Registers the functions that the installed library lacks.
   static func add(to connection: OpaquePointer) {
     guard sqlite3_libversion_number() < versionOfUnistr else { return }
     sqlite3_create_function_v2(
@@ -20,8 +20,7 @@ enum SQLiteFunctions {
       }, nil, nil, nil)
   }
 
-  /// A text with `\XXXX`, `\uXXXX`, `\+XXXXXX`, `\UXXXXXXXX` and `\\` taken for what they stand for; nil where an
-  /// escape is none.
+  /// Decodes `\XXXX`, `\uXXXX`, `\+XXXXXX`, `\UXXXXXXXX` and `\\`, or returns nil for an invalid escape.
   static func unescaped(_ text: String) -> String? {
     var out = String.UnicodeScalarView()
     var rest = text.unicodeScalars[...]

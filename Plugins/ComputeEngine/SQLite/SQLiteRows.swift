@@ -1,6 +1,6 @@
 import BorealisComputeEngine
 
-/// The rows of a statement, as they come.
+/// An asynchronous sequence of a statement's rows.
 public struct SQLiteRows: AsyncSequence, Sendable {
   /// A row.
   public typealias Element = SQLiteRow
@@ -14,7 +14,7 @@ public struct SQLiteRows: AsyncSequence, Sendable {
   public func makeAsyncIterator() -> Iterator {
     Iterator(feed: connection.feed(sql, parameters: parameters))
   }
-  /// The rows of one run.
+  /// An iterator over the rows of one execution.
   public struct Iterator: AsyncIteratorProtocol {
     private let feed: RowFeed<SQLiteRow, SQLiteError>
     private var rows: ArraySlice<SQLiteRow> = []

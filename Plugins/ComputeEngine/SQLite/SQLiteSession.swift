@@ -4,23 +4,22 @@ import BorealisSystem
 import BorealisVolume
 import CBorealisSQLite
 
-/// A connection to a database on a volume, for one thread at a time: every call blocks.
+/// A blocking connection to a database on a volume, for use by one thread at a time.
 ///
-/// Statements say beforehand whether they write. So a writer waits for its turn in line, lets the next one go on as
-/// soon as its transaction is submitted, and only then waits until it is durable: many sessions share the flushes of
-/// the storage. Nothing is returned before it is durable: neither that a transaction is committed nor what was read.
-/// `SQLiteConnection` is the same for tasks.
+/// Each statement declares in advance whether it writes. A writer queues for the write lock, releases it once its
+/// transaction is submitted, and then waits for durability, so that sessions share storage flushes. Neither a commit
+/// nor a query returns before its data is durable. `SQLiteConnection` is the asynchronous equivalent.
 public final class SQLiteSession {
   /// What a transaction may do.
   public enum TransactionKind: Sendable {
-    /// Reads, all at one moment.
+    /// The transaction reads from one snapshot.
     case read
-    /// Reads and writes; waits for its turn first.
+    /// The transaction acquires the write lock first, and can read and write.
     case write
   }
   private static let statementsMax = 64
 
-  /// SQLite's own handle, for what is not here; to be used on the session's thread.
+  /// The raw SQLite handle, which must be used only on the session's thread.
   public let handle: OpaquePointer
   /// The VFS of the database; nil for a local file.
   public let vfs: SQLiteVFS?
@@ -29,30 +28,29 @@ public final class SQLiteSession {
   var models: ModelFunctions?
   private var statements: [String: SQLiteStatement] = [:]
   private var order: [String] = []
-  /// The transaction under way was begun by `transaction` and only reads.
+  /// Whether `transaction` began the current transaction as read-only.
   private var isReading = false
-  /// `transaction` runs a body, whose result is given out when all is durable.
+  /// Whether `transaction` is running a body, whose result is withheld until it is durable.
   private var isInBody = false
-  /// The transaction of that body has begun, and the body has not ended it itself.
+  /// Whether that body's transaction has begun, and the body has not ended it explicitly.
   private var isBegun = false
-  /// SQLite has rolled that transaction back, as it does after some errors; what the body does now would be committed
-  /// by itself.
+  /// Whether SQLite has rolled that transaction back after an error, so that further statements would autocommit.
   private var isRolledBack: Bool { isBegun && isAutocommit }
-  /// The transaction under way has a statement that writes, so that all databases are seen at their heads.
+  /// Whether the current transaction has a writing statement, and so reads the latest version of each database.
   private var isWriting = false
   /// Receives the slow and the failed statements; only a session that has a log is visible to Performance Insights.
   var log: StatementLog? { didSet { log?.trace(handle) } }
 
-  /// Opens a database on a volume; the writer makes it where there is none.
+  /// Opens a database on a volume, and creates it on the writer if it does not exist.
   ///
-  /// - Parameter busyTimeoutMilliseconds: how long a transaction waits for its turn to write.
-  /// - Throws: `SQLITE_CANTOPEN` where there is no such database (reader), or its path is no file.
+  /// - Parameter busyTimeoutMilliseconds: The time that a transaction waits for the write lock.
+  /// - Throws: `SQLITE_CANTOPEN` if the database does not exist on a reader, or if the path is not a file.
   public convenience init(
     _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64 = 5000
   ) throws(SQLiteError) {
     try self.init(path, vfs: vfs, busyTimeoutMilliseconds)
   }
-  /// Opens a database on the local file system, with the same interface: what a test or a benchmark compares with.
+  /// Opens a database on the local file system, as a baseline for tests and benchmarks.
   public convenience init(localFile path: String, busyTimeoutMilliseconds: UInt64 = 5000) throws(SQLiteError) {
     try self.init(path, vfs: nil, busyTimeoutMilliseconds)
   }
@@ -72,7 +70,7 @@ public final class SQLiteSession {
     }
     sqlite3_extended_result_codes(opened, 1)
     SQLiteFunctions.add(to: opened)
-    // On a volume the VFS waits, in line; SQLite's own way is to sleep and try again.
+    // On a volume, the VFS queues writers instead of using SQLite's sleep-and-retry handler.
     if vfs == nil { sqlite3_busy_timeout(opened, Int32(clamping: timeout)) }
     handle = opened
     self.vfs = vfs
@@ -91,9 +89,10 @@ public final class SQLiteSession {
 
   // MARK: Statements
 
-  /// Runs statements and throws rows away; the parameters are those of the first one.
+  /// Runs statements and discards their rows, binding the parameters to the first statement.
   ///
-  /// - Returns: rows changed by the last one. - Throws: SQLite's error; what came before the one that failed is done.
+  /// - Returns: The number of rows that the last statement changed.
+  /// - Throws: SQLite's error. The statements before the failed one have been executed.
   @discardableResult
   public func execute(_ sql: String, _ parameters: any SQLiteConvertible...) throws(SQLiteError) -> Int {
     try execute(sql, parameters: parameters.map(\.sqlValue))
@@ -104,9 +103,9 @@ public final class SQLiteSession {
     try run(sql, parameters) { _ in true }
     return Int(sqlite3_changes64(handle))
   }
-  /// Runs statements of a script, of which each comes once.
+  /// Runs statements without caching their prepared forms.
   func executeOnce(_ sql: String) throws(SQLiteError) { try run(sql, [], isKept: false) { _ in true } }
-  /// Runs one statement and gives all its rows.
+  /// Runs one statement and returns all of its rows.
   public func query(_ sql: String, _ parameters: any SQLiteConvertible...) throws(SQLiteError) -> [SQLiteRow] {
     try query(sql, parameters: parameters.map(\.sqlValue))
   }
@@ -119,9 +118,10 @@ public final class SQLiteSession {
     }
     return rows
   }
-  /// Runs a statement that only reads, row by row, until `body` says false.
+  /// Passes each row of a read-only statement to `body`, until that returns false.
   ///
-  /// - Throws: `SQLITE_MISUSE` for a statement that writes: its rows must wait until it is durable (`query`).
+  /// - Throws: `SQLITE_MISUSE` for a statement that writes. Use `query`, which withholds the rows until they are
+  ///   durable.
   public func forEachRow(
     _ sql: String, parameters: [SQLiteValue] = [], _ body: (SQLiteRow) -> Bool
   ) throws(SQLiteError) {
@@ -135,9 +135,9 @@ public final class SQLiteSession {
     }
   }
 
-  /// The columns that a statement will give, and whether it only reads; runs nothing.
+  /// Returns a statement's columns and whether it is read-only, without running it.
   public func describe(_ sql: String) throws(SQLiteError) -> (columns: [String], isReadOnly: Bool) {
-    // Not the one that is kept: until it runs again it has the columns of its last run.
+    // Bypass the statement cache, whose entries have the columns of their last execution.
     let prepared = try prepare(sql)
     return (prepared.columns, prepared.isReadOnly)
   }
@@ -172,7 +172,9 @@ public final class SQLiteSession {
       volumeError: SQLiteError.volumeError(in: cause))
     return (failure, nil, rest)
   }
-  /// - Parameter isStreaming: `body` gives rows out as they come.
+  /// Runs and logs statements.
+  ///
+  /// `isStreaming` means that `body` exposes each row to the client immediately.
   private func run(
     _ sql: String, _ parameters: [SQLiteValue], isStreaming: Bool = false, isKept: Bool = true,
     _ body: (() -> SQLiteRow) -> Bool
@@ -208,7 +210,7 @@ public final class SQLiteSession {
       let isWhole = isFirst && after.allSatisfy(\.isWhitespace)
       do throws(SQLiteError) {
         if isStreaming, !prepared.isReadOnly {
-          // Behind one that reads: what it tells is given out when it is durable.
+          // A writing statement can follow a streamed one. Buffer its rows until they are durable.
           var rows: [SQLiteRow] = []
           try run(prepared, isFirst ? parameters : []) { row in
             rows.append(row())
@@ -256,8 +258,8 @@ public final class SQLiteSession {
         sql: statement.sql)
     }
     declare(statement)
-    // What is done through `handle` itself is declared by nobody, be it the COMMIT of a transaction that was begun
-    // here: it has to wait until that is durable.
+    // Calls through the raw `handle` declare no intent. They must wait for durability, even when they commit a
+    // transaction that began here.
     defer {
       scope?.intent = .undeclared
       scope?.isOwedWaitedFor = false
@@ -265,7 +267,7 @@ public final class SQLiteSession {
     let bound = statement.bind(parameters)
     guard bound == SQLITE_OK else { throw error(bound, statement.sql) }
     var code = statement.step()
-    // Rows that are read may be given out one by one. The first step has locked all files: no more will be owed.
+    // Wait once before streaming rows. The first step has locked all files, so `owed` cannot increase.
     if code == SQLITE_ROW, statement.isReadOnly, !isInBody {
       do throws(SQLiteError) { try settle(statement.sql) } catch {
         statement.reset()
@@ -277,9 +279,9 @@ public final class SQLiteSession {
     let failure = code == SQLITE_DONE ? nil : error(code, statement.sql)
     let ended = statement.reset()
     let refusal = failure ?? (ended == SQLITE_OK ? nil : error(ended, statement.sql))
-    // With a COMMIT or ROLLBACK of its own.
+    // The body has ended the transaction with an explicit COMMIT or ROLLBACK.
     if isRolledBack, refusal == nil { isBegun = false }
-    // An error can tell of what others have written, too.
+    // Wait even after a failure, because an error can reveal data that is not durable yet.
     if isAutocommit || !isInBody { try settle(statement.sql) }
     if refusal == nil { boundNewJournals() }
     if let refusal { throw refusal }
@@ -290,10 +292,11 @@ public final class SQLiteSession {
     scope.intent = .read
     ConnectionSetup.boundJournals(handle)
   }
-  /// Has `report` told once a second how far a long statement is, on the thread that runs it; it must not use the
-  /// session.
+  /// Sets a callback that receives a long statement's progress once per second.
+  ///
+  /// It runs on the statement's thread, and must not use the session.
   package func onProgress(_ report: ((String) -> Void)?) { scope?.progress.report = report }
-  /// Tells the VFS what is coming.
+  /// Declares the statement's intent to the VFS.
   private func declare(_ statement: SQLiteStatement) {
     guard let scope else { return }
     scope.lastError = nil
@@ -303,7 +306,7 @@ public final class SQLiteSession {
     scope.intent = isWriting ? .write : .read
     scope.isOwedWaitedFor = statement.mayCommit
   }
-  /// Waits until what was committed or read from a head is durable.
+  /// Waits until everything that the session has committed or read is durable.
   private func settle(_ sql: String) throws(SQLiteError) {
     guard let scope, let vfs, scope.owed > .zero else { return }
     let (owed, isCommitted) = (scope.owed, scope.hasSubmitted)
@@ -321,11 +324,11 @@ public final class SQLiteSession {
         sql: sql, isOutcomeUnknown: isCommitted, volumeError: error)
     }
   }
-  /// What the volume has said when a call by `handle` failed last.
+  /// The volume's error message for the last failed call through `handle`.
   package var lastCause: String? { error(SQLITE_FULL, "").cause }
   private func error(_ code: Int32, _ sql: String) -> SQLiteError {
     let cause = SQLiteError.volumeError(in: scope?.lastError)
-    // Waiting for somebody else's commit may end so, too.
+    // Waiting for another connection's commit can fail in the same way, so check that this one has submitted.
     let isUnknown = scope?.hasSubmitted == true && cause?.outcome == .unknown && code & 0xFF == SQLITE_IOERR
     return SQLiteError(
       code: code, message: String(cString: sqlite3_errmsg(handle)), sql: sql, isOutcomeUnknown: isUnknown,
@@ -334,16 +337,17 @@ public final class SQLiteSession {
 
   // MARK: Transactions
 
-  /// Whether no transaction is under way.
+  /// Whether no transaction is in progress.
   public var isAutocommit: Bool { sqlite3_get_autocommit(handle) != 0 }
   /// The row id of the last row inserted.
   public var lastInsertRowID: Int64 { sqlite3_last_insert_rowid(handle) }
 
-  /// Runs `body` as one transaction: all of it is committed, or, where it throws, nothing.
+  /// Runs `body` in a transaction, which is rolled back if `body` throws.
   ///
-  /// Within a transaction it is a savepoint of that. The result is returned when the transaction is durable.
-  /// - Throws: what `body` throws; `SQLITE_BUSY` where its turn did not come in time; where `isOutcomeUnknown`, it may
-  ///   have been committed.
+  /// A nested call uses a savepoint. The outermost call returns when the transaction is durable.
+  ///
+  /// - Throws: The error of `body`, or `SQLITE_BUSY` on a lock timeout. If `isOutcomeUnknown` is set, the transaction
+  ///   may have been committed.
   public func transaction<T>(_ kind: TransactionKind = .write, _ body: () throws -> T) throws -> T {
     noteCommitByHandle()
     if isRolledBack { throw rolledBack("BEGIN") }
@@ -362,20 +366,20 @@ public final class SQLiteSession {
       result = try body()
       noteCommitByHandle()
       if isRolledBack { throw rolledBack("COMMIT") }
-      // Who has committed by `handle` may have read what others have submitted.
+      // A body that committed through `handle` may still have read data that is not durable yet.
       if isAutocommit { try settle("COMMIT") } else { try execute("COMMIT") }
     } catch {
       let owed = scope?.owed ?? .zero
       scope?.owed = .zero
       if !isAutocommit { _ = try? execute("ROLLBACK") }
-      // What the error says may come of what others have written.
+      // The error may depend on other transactions' writes, which must be durable before it is thrown.
       scope?.owed = owed
       try settle("ROLLBACK")
       throw error
     }
     return result
   }
-  /// A body may commit its transaction by `handle`: that was no rollback.
+  /// Prevents a commit through the raw `handle` from being mistaken for a rollback.
   private func noteCommitByHandle() { if isRolledBack, scope?.hasSubmitted == true { isBegun = false } }
   private func rolledBack(_ sql: String) -> SQLiteError {
     SQLiteError(

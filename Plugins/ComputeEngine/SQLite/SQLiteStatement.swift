@@ -5,21 +5,25 @@ import CBorealisSQLite
 final class SQLiteStatement {
   let sql: String
   let isReadOnly: Bool
-  /// Whether it may end a transaction: COMMIT and RELEASE, which count as reading, give no columns.
+  /// Whether it may commit.
+  ///
+  /// SQLite classifies COMMIT and RELEASE as read-only, but they have no columns.
   let mayCommit: Bool
   private let handle: OpaquePointer
   private let connection: OpaquePointer
   private var names: (preparation: Int32, columns: [String]) = (-1, [])
   private var preparationWithoutScan: Int32?
 
-  /// Prepares the first statement of `sql`, and gives what follows; nil where there are only space and comments.
+  /// Prepares the first statement of `sql`, and returns the remaining text.
+  ///
+  /// The statement is nil on an error, or if there are only whitespace and comments.
   static func prepare(
     _ connection: OpaquePointer, _ sql: Substring
   ) -> (code: Int32, statement: SQLiteStatement?, rest: Substring) {
     var handle: OpaquePointer?
     var used = 0
     let text = String(sql)
-    // With its end, which spares SQLite a copy.
+    // Including the terminator saves SQLite a copy.
     let size = Int32(text.utf8.count + 1)
     let code = text.withCString { start -> Int32 in
       var tail: UnsafePointer<CChar>?
@@ -41,7 +45,7 @@ final class SQLiteStatement {
   }
   deinit { sqlite3_finalize(handle) }
 
-  /// The names of the columns as of the last step: where the schema has changed, that prepares the statement anew.
+  /// The column names as of the last step, which prepares the statement again after a schema change.
   var columns: [String] {
     let preparation = sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0)
     if names.preparation != preparation {
@@ -52,10 +56,10 @@ final class SQLiteStatement {
     }
     return names.columns
   }
-  /// Where the value of each of SQLite's parameters stands among those given.
+  /// The index of the supplied value for each of SQLite's parameters.
   ///
-  /// That of `$2` is the second one, as in PostgreSQL. SQLite itself takes `$2` for a name, and numbers names as they
-  /// come.
+  /// `$2` takes the second value, as in PostgreSQL. SQLite itself treats `$2` as a name, and numbers names in order of
+  /// appearance.
   private lazy var places: [Int] = (0..<sqlite3_bind_parameter_count(handle)).map { i in
     guard let name = sqlite3_bind_parameter_name(handle, i + 1), name[0] == 36,
       let number = Int(String(cString: name + 1)),
@@ -98,7 +102,7 @@ final class SQLiteStatement {
   func resetInstructionCount() { sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 1) }
 
   func step() -> Int32 { sqlite3_step(handle) }
-  /// Ends the statement: what it held is let go of.
+  /// Resets the statement, and releases its locks and bindings.
   @discardableResult func reset() -> Int32 {
     let code = sqlite3_reset(handle)
     sqlite3_clear_bindings(handle)

@@ -1,6 +1,6 @@
 import CBorealisSQLite
 
-// For programs that name the VFS in a URI, since they have no other way.
+// Support for programs that can select a VFS only through a URI.
 extension SQLiteVFS {
   /// Returns the URI that opens a database through this VFS, such as `file:/orders.db?vfs=borealis-1`.
   ///
@@ -25,7 +25,7 @@ extension SQLiteVFS {
   /// Debian's library does. Others do if a `SQLiteVFS` is created before anything else uses SQLite.
   public static let readsURIs: Bool = {
     var handle: OpaquePointer?
-    // Without URIs this names a local file, which is not there and is not made.
+    // Without URI support, this names a nonexistent local file, which is not created.
     let code = sqlite3_open_v2("file:/borealis.probe/none?mode=memory", &handle, SQLITE_OPEN_READWRITE, nil)
     sqlite3_close_v2(handle)
     return code == SQLITE_OK

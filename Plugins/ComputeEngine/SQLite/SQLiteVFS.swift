@@ -54,7 +54,7 @@ public final class SQLiteVFS: Sendable {
   let pageSize: Int
   let fileSystem: VolumeFileSystem?
   private let files = Mutex<[InodeNumber: DatabaseFile]>([:])
-  /// What is known of the free pages of large databases, so that they are not looked through at each opening.
+  /// The maintenance state of large databases, retained so that their freelists are not scanned on every open.
   private let upkeeps = Mutex<[InodeNumber: Upkeep]>([:])
   private let scopes = Mutex<[UInt: ScopeEntry]>([:])
   private let registry = SnapshotRegistry()
@@ -118,7 +118,7 @@ public final class SQLiteVFS: Sendable {
   // MARK: Connections
 
   func makeScope() -> ConnectionScope { ConnectionScope(origin, registry, shared) }
-  /// A file belongs to a connection: all files of one share what they see and when they commit.
+  /// Adds a handle to its connection's scope, whose files share a snapshot and commit together.
   func join(_ handle: DatabaseHandle, connection: UInt) {
     guard handle.connection == 0 else { return }
     handle.connection = connection
@@ -128,13 +128,13 @@ public final class SQLiteVFS: Sendable {
     }
     handle.join(scope)
   }
-  /// The connections that have used a file here, and are still open.
+  /// The number of open connections that use this VFS.
   var connections: Int { scopes.withLock { $0.count } }
   /// The connections that are running a statement and publish it.
   var activeSessions: [ActiveSession] {
     scopes.withLock { $0.values.map(\.scope.activity) }.compactMap(\.session)
   }
-  /// What belongs to a connection; nil where it has no file here.
+  /// Returns a connection's scope, or nil if it has no file in this VFS.
   func scope(of connection: OpaquePointer) -> ConnectionScope? {
     scopes.withLock { $0[UInt(bitPattern: connection)]?.scope }
   }
@@ -161,13 +161,13 @@ public final class SQLiteVFS: Sendable {
       throw FileSystemError(.isDirectory, operation: "open", path: path)
     }
     while true {
-      // What snapshots show from now on: the name, and whatever was written to the file before. Not what others write
-      // elsewhere, which may wait for a write quorum.
+      // Make the file's name and earlier writes visible to snapshots. Sync only this file, because writes to others may
+      // be waiting for a write quorum.
       if files.withLock({ $0[open.inode]?.isOutdated ?? true }) { try fileSystem.sync(open, .data) }
       if let file = try databaseFile(open, fileSystem) { return DatabaseHandle(self, path: path, file: file) }
     }
   }
-  /// The file as all its connections share it; nil where nobody has it open, and its last change is not durable yet.
+  /// Returns the file's shared state, or nil if the file is not open yet and its last change is not durable.
   private func databaseFile(_ open: OpenFile, _ fileSystem: VolumeFileSystem) throws(FileSystemError) -> DatabaseFile? {
     try files.withLock { files throws(FileSystemError) -> DatabaseFile? in
       if let file = files[open.inode], !file.isOutdated {
@@ -180,7 +180,7 @@ public final class SQLiteVFS: Sendable {
       let file = DatabaseFile(open, view: attributes.layout, lsn: .zero, upkeep: known ?? Upkeep())
       files[open.inode] = file
       file.opened(by: .handle)
-      // An earlier writer may have left work.
+      // An earlier writer may have left shadow pages to merge or free pages to discard.
       if attributes.isUnsettled || known == nil && attributes.size >= UInt64(clamping: options.freeBytesKept) {
         upkeeps.withLock { $0[open.inode] = file.upkeep }
         file.upkeep.request(for: file, after: origin.current, self)
@@ -199,8 +199,8 @@ public final class SQLiteVFS: Sendable {
   }
   /// Ends one use of a file.
   func release(_ file: DatabaseFile, by user: DatabaseFile.User) {
-    // Durability is not waited for: this may be a thread of Swift's pool, and who opens the file anew waits.
-    // The file itself is let go of behind the lock, since that may write its times.
+    // Do not wait for durability, because this may run on Swift's cooperative pool. The next open waits instead. The
+    // file is released outside the lock, because closing it may write its timestamps.
     let last = files.withLock { files in
       file.closed(by: user) && files[file.file.inode] === file ? files.removeValue(forKey: file.file.inode) : nil
     }
@@ -231,13 +231,12 @@ public final class SQLiteVFS: Sendable {
 
   /// Transactions submitted so far.
   var commits: UInt64 { submissions.load(ordering: .relaxed) }
-  /// Nanoseconds that they took, added up: submitting, and waiting until they were durable.
+  /// The total time spent submitting transactions and waiting for their durability.
   var commitNanoseconds: UInt64 { commitTime.load(ordering: .relaxed) }
-  /// A part of a commit is over that began at `start`.
   func addCommitTime(since start: Instant) {
     commitTime.wrappingAdd(SystemClock.now.nanoseconds(since: start), ordering: .relaxed)
   }
-  /// Has `hook` called after each submission, before anybody is told that it is durable.
+  /// Sets a hook that is called after each submission, before the commit is acknowledged.
   func onSubmit(_ hook: @escaping @Sendable () -> Void) { submitHook.current = hook }
 
   /// Submits what these files of one connection have staged: one mini-transaction makes all of it visible.
@@ -268,7 +267,7 @@ public final class SQLiteVFS: Sendable {
     submissions.wrappingAdd(1, ordering: .relaxed)
     defer {
       if let hook = submitHook.current {
-        // Else it would be sent only when somebody waits for it, which may be never now.
+        // The records are sent only once there is a waiter, and the hook may prevent any other wait.
         volume.whenDurable(lsn) { _ in }
         hook()
       }
@@ -280,20 +279,22 @@ public final class SQLiteVFS: Sendable {
     }
     return lsn
   }
-  /// Takes a step towards settling a file, whose write lock the caller holds; nil where it is settled.
+  /// Merges some of a file's shadow pages, or returns nil if no work remains.
+  ///
+  /// The caller must hold the write lock.
   func settleStep(_ file: DatabaseFile) throws(FileSystemError) -> LSN? {
     guard let lsn = try fileSystem?.settleStep(file.lease) else { return nil }
     try enterStep(of: file, at: lsn)
     return lsn
   }
-  /// Tells a file where its pages are after a step of settling.
+  /// Publishes a file's layout after a merge step.
   ///
-  /// No snapshot has to wait for that: the layout before the step stays right until the next commit.
+  /// Snapshots need not wait for this, because the previous layout stays valid until the next commit.
   func enterStep(of file: DatabaseFile, at lsn: LSN) throws(FileSystemError) {
     guard let fileSystem else { return }
     var version = file.head
     (version.lsn, version.view) = (lsn, try fileSystem.attributes(of: file.file).layout)
-    // In this order: a snapshot that the registry does not have yet is not below `floor`.
+    // Read `floor` before the registry, so that any snapshot that is not registered yet is at or above it.
     let floor = origin.current
     file.committed(version, lowest: min(registry.lowest ?? .max, floor))
   }

@@ -5,7 +5,7 @@ import BorealisVolume
 import BorealisVolumeHost
 import Synchronization
 
-/// The volume that an instance shows: the one writer's, a reader's, or pages that stand still.
+/// The source of an instance's pages: the writer, a reader, or an immutable page space.
 enum PageOrigin: Sendable {
   case writer(Volume)
   case reader(VolumeReaderHost)
@@ -18,7 +18,7 @@ enum PageOrigin: Sendable {
     case .still(let space): space
     }
   }
-  /// Whether it answers nobody any more: what is in its cache will never change.
+  /// Whether the source has stopped, so that its cache is no longer updated.
   var hasEnded: Bool {
     switch self {
     case .writer(let volume): volume.hasEnded
@@ -26,7 +26,7 @@ enum PageOrigin: Sendable {
     case .still: false
     }
   }
-  /// Where a new snapshot would be.
+  /// The LSN that a new snapshot would have.
   var current: LSN {
     switch self {
     case .writer(let volume): volume.vdl
@@ -36,18 +36,18 @@ enum PageOrigin: Sendable {
   }
 }
 
-/// The volume at one moment, held readable for as long as this object lives.
+/// A consistent view of the volume, which holds its read point open for the lifetime of this object.
 ///
-/// A page is read at the head first, where it is mostly in the cache: as long as its last change is not above the
-/// moment wanted, it is that version. Only else storage is asked for an older one.
+/// A read first tries the latest version of a page, which is usually cached. It requests an older version from storage
+/// unless the page's LSN shows that it has not changed since the requested LSN.
 final class Snapshot: Sendable {
   /// How long a reader that has lost its stream is waited for.
   private static let patienceMilliseconds: UInt64 = 5000
 
-  /// The moment that is held.
+  /// The read point.
   let lsn: LSN
   private let origin: PageOrigin
-  /// What files were found to be, for an instance that does not write itself.
+  /// The cached file layouts by path, for read-only instances.
   private let files = Mutex<[String: FileLayout]>([:])
 
   init(_ origin: PageOrigin) {
@@ -67,11 +67,13 @@ final class Snapshot: Sendable {
     }
   }
 
-  /// Reads a page as it was at `moment`, which is at or above `lsn`; nil: the head, where nobody else changes it.
+  /// Reads a page at `moment`, which must be at least `lsn`.
+  ///
+  /// With nil it reads the latest version, which requires the write lock.
   func read(_ page: PageID, at moment: LSN?, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     let last =
       if let moment, case .writer(let volume) = origin, moment == lsn {
-        // The last change may be of a commit that waits for a write quorum, and be too great for the cache.
+        // The latest version may belong to a commit that is too large for the cache and still awaits a write quorum.
         try volume.read(page, atOrAfter: moment, into: buffer)
       } else {
         try origin.space.read(page, into: buffer)
@@ -79,7 +81,7 @@ final class Snapshot: Sendable {
     guard let moment, last > moment || last == .zero else { return }
     switch origin {
     case .writer(let volume):
-      // A commit of this connection that is not durable yet: only durable versions can be asked for.
+      // Storage serves only durable versions, so wait for this connection's own commit.
       if moment > lsn, moment > volume.vdl { try volume.waitUntilDurable(moment) }
       _ = try volume.read(page, at: moment, into: buffer)
     case .reader(let reader): try read(page, from: reader, into: buffer)
@@ -95,14 +97,14 @@ final class Snapshot: Sendable {
         _ = try reader.read(page, at: lsn, into: buffer)
         return
       } catch {
-        // The reader is attaching anew: its read point is still held.
+        // The reader is reattaching, and still holds its read point.
         guard error.code == .unavailable, SystemClock.now < deadline else { throw error }
         _ = reader.waitUntilApplied(.max, timeoutMilliseconds: 5)
       }
     }
   }
 
-  /// What the file at a path was at this moment; nil where there was none.
+  /// Returns the layout of the file at `path` in this snapshot, or nil if there is none.
   func file(at path: String) throws(FileSystemError) -> FileLayout? {
     if let known = files.withLock({ $0[path] }) { return known }
     let found: FileLayout
@@ -119,7 +121,7 @@ final class Snapshot: Sendable {
     files.withLock { $0[path] = found }
     return found
   }
-  /// What a file that was there at this moment was then.
+  /// Returns the layout of a file that exists in this snapshot.
   func file(_ inode: InodeNumber) throws(FileSystemError) -> FileLayout {
     let attributes = try fileSystem().attributes(of: inode)
     return attributes.layout
@@ -129,7 +131,7 @@ final class Snapshot: Sendable {
   }
 }
 
-/// The pages of a snapshot, for looking at its directories.
+/// Exposes a snapshot as a page space, so that its directories can be read.
 private final class SnapshotSpace: PageSpace {
   let pageSize: Int
   private let snapshot: Snapshot
@@ -144,14 +146,14 @@ private final class SnapshotSpace: PageSpace {
   func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? { nil }
 }
 
-/// The snapshots that a writer's connections hold: which versions of a file somebody may still want.
+/// Tracks the snapshots of the writer's connections, which determine the file versions to retain.
 final class SnapshotRegistry: Sendable {
   private struct State {
     var held: [(lsn: LSN, count: Int)] = []
   }
   private let state = Mutex(State())
 
-  /// Makes a snapshot and enters it, in one step.
+  /// Creates and registers a snapshot atomically.
   func open(_ origin: PageOrigin) -> Snapshot {
     state.withLock { state in
       let snapshot = Snapshot(origin)

@@ -4,7 +4,7 @@ import BorealisVolume
 
 /// The pages that a transaction has written, private until it commits: in memory, or in a temporary file.
 ///
-/// Pages of the volume, whatever the page size of the database is. Used by one connection at a time.
+/// Pages have the volume's page size, regardless of the database's. Only one connection uses an instance.
 final class Staging {
   /// Bytes that are allocated together.
   private static let slabBytes = 1 << 20
@@ -13,17 +13,21 @@ final class Staging {
   private let pagesPerSlab: Int
   private var slabs: [UnsafeMutableRawPointer] = []
   private var places: [UInt64: Int] = [:]
-  /// The page in each place; nil where it was cut off.
+  /// The page number in each slot, or nil if the page was truncated.
   private var pages: [UInt64?] = []
-  /// Where pages go that memory has no room for, each at its place in the database file.
+  /// The spill file, which stores each page at its offset in the database file.
   private var file: TemporaryFile?
-  /// The pages in `file`; of one that is in memory too, that version is newer.
+  /// The pages in `file`.
+  ///
+  /// If a page is also in memory, that version is newer.
   private var spilled = PageSet()
   /// Pages that are staged, in memory or not.
   private(set) var count = 0
-  /// The file's size as the transaction sees it; nil: as it was.
+  /// The file size that the transaction sees, or nil if it is unchanged.
   var size: UInt64?
-  /// Bytes of the file below which what is not staged is as it was: beyond, it was cut off, and reads as zeros.
+  /// The smallest size to which the transaction has truncated the file.
+  ///
+  /// Unstaged bytes beyond it read as zeros.
   private(set) var kept = UInt64.max
 
   init(pageSize: Int) {
@@ -44,7 +48,7 @@ final class Staging {
   }
   /// Whether the transaction has changed nothing.
   var isEmpty: Bool { count == 0 && size == nil }
-  /// Whether it has outgrown memory, and so one mini-transaction.
+  /// Whether the transaction has spilled, and so needs more than one mini-transaction.
   var isLarge: Bool { file != nil }
   /// Whether the next page needs another slab, or a `spill`.
   var isAtEndOfSlab: Bool { pages.count % pagesPerSlab == 0 }
@@ -62,7 +66,9 @@ final class Staging {
     try file.read(at: page * UInt64(pageSize), into: buffer)
     return true
   }
-  /// Moves all pages from memory to the temporary file, and keeps one slab; where that fails, they stay.
+  /// Moves all pages to the temporary file, and keeps one slab.
+  ///
+  /// On failure, the pages stay in memory.
   func spill() throws(VolumeError) {
     if file == nil { file = try TemporaryFile() }
     var place = 0
@@ -79,14 +85,14 @@ final class Staging {
     places.removeAll(keepingCapacity: true)
     pages.removeAll(keepingCapacity: true)
   }
-  /// The pages that differ from a file of `oldSize` bytes: those staged, and those that were cut off and are zeros now.
+  /// Returns the pages that are staged, or were zeroed by truncating and then extending the file.
   func changed(oldSize: UInt64, newSize: UInt64) -> PageSet {
     var all = spilled
     for case let page? in pages { all.insert(page) }
     for page in emptied(oldSize: oldSize, newSize: newSize) { all.insert(page) }
     return all
   }
-  /// The pages where the file was cut off and has grown again.
+  /// Returns the pages that were zeroed by truncating and then extending the file.
   private func emptied(oldSize: UInt64, newSize: UInt64) -> Range<UInt64> {
     guard kept < min(oldSize, newSize) else { return 0..<0 }
     let size = UInt64(pageSize)
@@ -96,13 +102,13 @@ final class Staging {
   func find(_ page: UInt64) -> UnsafeMutableRawBufferPointer? { places[page].map { pointer($0) } }
   /// Stages a page that is not in memory, with the bytes that `fill` gives it.
   ///
-  /// While `fill` runs, and where it throws, the page is what it was.
+  /// The previous contents remain visible while `fill` runs, and if it throws.
   func add(
     _ page: UInt64, fill: (UnsafeMutableRawBufferPointer) throws(VolumeError) -> Void
   ) throws(VolumeError) -> UnsafeMutableRawBufferPointer {
     let place = pages.count
     if place == slabs.count * pagesPerSlab {
-      // Slabs have malloc's own alignment: with that of a page, the heap grew with each spill.
+      // Use malloc's default alignment, because page alignment makes the heap grow with each spill.
       slabs.append(.allocate(byteCount: pagesPerSlab * pageSize, alignment: 16))
     }
     let target = pointer(place)
@@ -112,7 +118,9 @@ final class Staging {
     places[page] = place
     return target
   }
-  /// The file ends at `size`: what was staged beyond is forgotten; the page that holds the end is the caller's to cut.
+  /// Drops the staged pages beyond `size`.
+  ///
+  /// The caller must zero the remainder of a partial last page.
   func truncate(to size: UInt64) {
     self.size = size
     kept = min(kept, size)

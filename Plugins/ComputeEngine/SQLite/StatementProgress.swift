@@ -1,13 +1,13 @@
 import BorealisCore
 import BorealisSystem
 
-/// How far a connection has come with a statement that takes long, counted as SQLite reads and writes pages.
+/// Reports the progress of a long statement, based on the pages that SQLite reads and writes.
 struct StatementProgress {
-  /// Bytes between two looks at the clock.
+  /// The number of bytes between two readings of the clock.
   private static let lookBytes: UInt64 = 1 << 20
   private static let intervalMilliseconds: UInt64 = 1000
 
-  /// Hears a sentence about it once a second, on the thread that runs the statement.
+  /// Receives a progress message once per second, on the statement's thread.
   var report: ((String) -> Void)?
   private var (read, written): (UInt64, UInt64) = (0, 0)
   private var due: Instant?

@@ -2,11 +2,11 @@ import BorealisSystem
 import BorealisVolume
 import CBorealisSQLite
 
-/// A file without a name on the instance's own disk, where SQLite keeps its other temporary files.
+/// An unnamed local file in SQLite's temporary directory.
 ///
-/// It goes with this object, and with the process.
+/// It is deleted when this object is released or the process ends.
 final class TemporaryFile {
-  /// Bytes of one call: SQLite's own files take no more than a page of a database may have.
+  /// The maximum size of one I/O call, because SQLite's default VFS accepts at most the largest page size.
   private static let partBytes = 1 << 16
 
   private let file: UnsafeMutablePointer<sqlite3_file>

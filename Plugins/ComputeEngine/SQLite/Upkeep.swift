@@ -5,17 +5,16 @@ import BorealisVolume
 import BorealisVolumeHost
 import Synchronization
 
-/// Does for one database what its commits leave to be done, on a thread that ends with the work: it settles the file
-/// after a large commit, and gives free pages back to the volume.
+/// Maintains a database in the background: it merges shadow pages after a large commit, and discards free pages.
 ///
-/// Each step holds the database's write lock and changes nothing that SQLite sees. Work that is not done when the last
-/// connection closes is finished; what a crash or a failure leaves is found when the database is opened next.
+/// Each step holds the write lock and changes nothing that SQLite sees. The thread runs until its work is done, even
+/// after the last connection closes. Work left by a crash or an error resumes when the database is next opened.
 final class Upkeep: Sendable {
   private struct State {
     var isRunning = false
-    /// A commit has asked for more since the thread has looked.
+    /// Whether work was requested since the thread last checked.
     var isWanted = false
-    /// Readers of the state before the last commit that has asked.
+    /// The grace period for readers whose snapshots precede the requesting commit.
     var grace: ReaderGrace?
     /// The fewest free pages that the database has had since the last sweep.
     var leastFree: UInt32 = 0
@@ -34,7 +33,7 @@ final class Upkeep: Sendable {
   /// Bytes of a page of the database; 0 where that is not known yet.
   var pageSize: Int { state.withLock { $0.pageSize } }
 
-  /// Hears of a commit that has left so many pages free; whether they are worth a sweep.
+  /// Records the number of free pages, and returns whether it has grown enough for a sweep.
   func isSweepDue(free: UInt32, pageSize: Int?, keeping bytes: Int) -> Bool {
     state.withLock { state in
       state.pageSize = pageSize ?? state.pageSize
@@ -42,12 +41,12 @@ final class Upkeep: Sendable {
       return free > state.leastFree && Int(free - state.leastFree) * state.pageSize >= bytes
     }
   }
-  /// Has the file looked after, once those have ended who read before `lsn`.
+  /// Schedules maintenance for when the readers with snapshots before `lsn` have finished.
   func request(for file: DatabaseFile, after lsn: LSN, _ vfs: SQLiteVFS) {
     guard let files = vfs.fileSystem, case .writer(let volume) = vfs.origin else { return }
     let isRunning = state.withLock { state in
       defer { (state.isRunning, state.isWanted) = (true, true) }
-      // A stream of commits must not put the work off for ever.
+      // Keep an existing grace period, so that continuous commits cannot postpone the work indefinitely.
       state.grace = state.grace ?? files.grace(after: lsn)
       return state.isRunning
     }
@@ -82,7 +81,7 @@ final class Upkeep: Sendable {
       }
     }
   }
-  /// Whether a commit has asked since the last call; else the thread is about to end.
+  /// Consumes a pending request, or marks the thread as stopped and returns false.
   private func takeRequest() -> Bool {
     state.withLock { state in
       defer { state.isWanted = false }
@@ -92,7 +91,7 @@ final class Upkeep: Sendable {
     }
   }
 
-  /// Runs `body` under the write lock when no old reader is in the way, and waits until what it wrote is durable.
+  /// Runs `body` under the write lock after the grace period, and waits until its changes are durable.
   private func step(
     _ file: DatabaseFile, _ volume: Volume, _ files: VolumeFileSystem, _ vfs: () -> SQLiteVFS?,
     _ body: (SQLiteVFS) throws -> LSN?
@@ -104,7 +103,7 @@ final class Upkeep: Sendable {
       if !isGraceOver(files) {
         pause.wait(milliseconds: Upkeep.pauseMilliseconds)
       } else if file.acquire(Upkeep.owner, timeoutMilliseconds: 20 * Upkeep.pauseMilliseconds) {
-        // The transaction that was waited for may have been a large one.
+        // The previous lock holder may have committed a large transaction, which starts a new grace period.
         if isGraceOver(files) { break }
         file.release(Upkeep.owner)
       }
@@ -116,7 +115,7 @@ final class Upkeep: Sendable {
     }()
     if let lsn { try volume.waitUntilDurable(lsn) }
     guard vfs()?.commits != commits else { return }
-    // Others are at work: they get three quarters of the time.
+    // Other connections are committing, so leave them three quarters of the time.
     let now = SystemClock.now
     _ = pause.wait(until: now.advanced(byNanoseconds: min(3 * now.nanoseconds(since: start), 100_000_000)))
   }

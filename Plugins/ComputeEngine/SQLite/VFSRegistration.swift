@@ -2,19 +2,19 @@ import BorealisCore
 import CBorealisSQLite
 import BorealisSystem
 
-/// A VFS as the SQLite library knows it.
+/// Registers a `SQLiteVFS` with the SQLite library, and implements its `sqlite3_vfs` callbacks.
 final class VFSRegistration: @unchecked Sendable {
   // @unchecked: the structure is written here once, before SQLite knows it, and then belongs to SQLite.
 
   private let vfs: UnsafeMutablePointer<sqlite3_vfs>
-  /// Databases take this many bytes of path, the longest that a file system here makes sense of.
+  /// The maximum length of a database path in bytes, which matches the file system's limit.
   private static let pathMax: Int32 = 4096
 
   init(_ owner: SQLiteVFS, name: String) {
-    // Never given back: a connection may look at it for as long as the process runs.
+    // This is never freed, because a connection may refer to it until the process ends.
     vfs = .allocate(capacity: 1)
     vfs.initialize(to: sqlite3_vfs())
-    // Programs that know nothing of us name the VFS in a URI. Too late where SQLite is in use: `readsURIs` tells.
+    // Third-party code selects the VFS by URI. This call fails if SQLite is already in use; see `readsURIs`.
     _ = borealis_sqlite_enable_uris()
     sqlite3_initialize()
     _ = VFSRegistration.setsUpConnections
@@ -24,7 +24,7 @@ final class VFSRegistration: @unchecked Sendable {
     vfs.pointee.mxPathname = VFSRegistration.pathMax
     vfs.pointee.zName = UnsafePointer(borealis_sqlite_text(name))
     vfs.pointee.pAppData = Unmanaged.passUnretained(owner).toOpaque()
-    // Clock, randomness and sleep are the library's own; they look at no VFS.
+    // The default implementations can be reused, because they ignore their VFS argument.
     vfs.pointee.xDlOpen = base.pointee.xDlOpen
     vfs.pointee.xDlError = base.pointee.xDlError
     vfs.pointee.xDlSym = base.pointee.xDlSym
@@ -41,22 +41,20 @@ final class VFSRegistration: @unchecked Sendable {
     let code = sqlite3_vfs_register(vfs, 0)
     precondition(code == SQLITE_OK, "SQLite cannot register a VFS: \(code)")
   }
-  /// Whether new connections get their `ConnectionSetup`; arranged once.
-  ///
-  /// That goes also for connections that are not made here, such as GRDB's.
+  /// Installs `ConnectionSetup` once for all new connections, including those of libraries such as GRDB.
   private static let setsUpConnections: Bool = {
     borealis_sqlite_on_open { connection, _, _ in
       if let connection { ConnectionSetup.opened(connection) }
       return SQLITE_OK
     } == SQLITE_OK
   }()
-  /// SQLite forgets it: no connection can be opened with it any more.
+  /// Unregisters the VFS, so that no new connection can use it.
   func end() { sqlite3_vfs_unregister(vfs) }
 
   private static func owner(_ vfs: UnsafeMutablePointer<sqlite3_vfs>?) -> SQLiteVFS? {
     vfs?.pointee.pAppData.map { Unmanaged<SQLiteVFS>.fromOpaque($0).takeUnretainedValue() }
   }
-  /// Whether SQLite means a journal of its own, which the volume never holds.
+  /// Returns whether the path names a journal or WAL, which the volume never holds.
   private static func isJournal(_ name: UnsafePointer<CChar>) -> Bool {
     let path = UnsafeBufferPointer(start: name, count: strlen(name))
     return ends(path, "-journal") || ends(path, "-wal")
@@ -68,10 +66,11 @@ final class VFSRegistration: @unchecked Sendable {
   ) -> Int32 {
     guard let owner = owner(vfs), let file else { return SQLITE_MISUSE }
     file.pointee.pMethods = nil
-    // By it SQLite commits several local files together. It is not on the volume, and after a crash nobody would look
-    // for it elsewhere.
+    // A super-journal coordinates a commit of several local files. It cannot be on the volume, and crash recovery would
+    // not find it elsewhere.
     if flags & SQLITE_OPEN_SUPER_JOURNAL != 0 { return SQLITE_CANTOPEN }
-    // SQLite's own temporary files cannot be encrypted, so sorts and temporary tables then use the journals' kind.
+    // SQLite's own temporary files cannot be encrypted, so with encryption, sorts and temporary tables use
+    // `JournalFile`.
     let isProtected = (flags & SQLITE_OPEN_MAIN_DB == 0 || name == nil) && ProcessKeys.protectsTemporaryFiles
     if flags & (SQLITE_OPEN_MAIN_JOURNAL | SQLITE_OPEN_SUBJOURNAL) != 0 || isProtected {
       let database = flags & SQLITE_OPEN_MAIN_JOURNAL != 0 ? name.flatMap { sqlite3_database_file_object($0) } : nil
@@ -80,7 +79,7 @@ final class VFSRegistration: @unchecked Sendable {
       return SQLITE_OK
     }
     guard flags & SQLITE_OPEN_MAIN_DB != 0, let name else {
-      // Temporary files are private: in a local file that has no name.
+      // Temporary data is private, so it goes to an unnamed local file.
       guard let base = sqlite3_vfs_find(nil) else { return SQLITE_ERROR }
       let kinds = SQLITE_OPEN_TEMP_DB | SQLITE_OPEN_TRANSIENT_DB | SQLITE_OPEN_TEMP_JOURNAL
       let kind = flags & kinds != 0 ? flags & kinds : SQLITE_OPEN_TEMP_JOURNAL
@@ -92,7 +91,7 @@ final class VFSRegistration: @unchecked Sendable {
     }
     do {
       let handle = try owner.open(String(cString: name), flags: flags)
-      // "In memory" makes SQLite commit several databases without a journal that names them all.
+      // SQLITE_OPEN_MEMORY makes SQLite commit several databases without a super-journal.
       var given = flags | SQLITE_OPEN_MEMORY
       handle.isTentative = sqlite3_uri_boolean(name, "tentative", 0) != 0
       if owner.isReadOnly, !handle.isTentative {
@@ -121,7 +120,7 @@ final class VFSRegistration: @unchecked Sendable {
   ) -> Int32 {
     guard let owner = owner(vfs), let name else { return SQLITE_MISUSE }
     result?.pointee = 0
-    // Called for each transaction: is there a hot journal, a WAL? Never.
+    // SQLite checks for a hot journal and a WAL in each transaction. Neither ever exists.
     if isJournal(name) { return SQLITE_OK }
     do { result?.pointee = try owner.exists(String(cString: name)) ? 1 : 0 } catch {
       return SQLiteErrorCode.code(for: error, .read)

@@ -49,7 +49,7 @@ extension ComputeEngine where Self == SQLiteEngine {
 }
 
 extension SQLiteEngine {
-  /// The database files as an instance with `storage` has them; blocks.
+  /// Creates the VFS for `storage` and checks the database, blocking the calling thread.
   func open(_ storage: EngineStorage, for instance: InstanceIdentifier) throws(EngineError) -> SQLiteVFS {
     do {
       switch storage {
@@ -57,14 +57,14 @@ extension SQLiteEngine {
         let files =
           try VolumeFileSystem.exists(on: volume)
           ? try VolumeFileSystem.mount(volume) : try VolumeFileSystem.format(on: volume)
-        // Somebody has changed the engine's name: an empty database would be made beside the data.
+        // If the cluster's engine setting was changed, do not create an empty database beside the existing data.
         if (try? files.attributes(at: path)) == nil, (try? files.attributes(at: "/pgdata"))?.type == .directory {
           throw EngineError(
             .unusableStorage, instance,
             "the volume contains a PostgreSQL database; start this cluster with the postgresql engine")
         }
         let vfs = try SQLiteVFS(writer: files)
-        // Readers need the file's name; opening also proves that it is a database.
+        // Create the file, which readers cannot do, and verify that it is a database.
         let session = try SQLiteSession(vfs, path)
         _ = try session.query("SELECT count(*) FROM sqlite_schema")
         session.close()
@@ -72,7 +72,7 @@ extension SQLiteEngine {
         return vfs
       case .reader(let reader, _):
         let vfs = SQLiteVFS(reader: reader)
-        // The first pages come now, and not with the first connection.
+        // Load the schema pages before the first client connects.
         let session = try SQLiteSession(vfs, path)
         _ = try session.query("SELECT count(*) FROM sqlite_schema")
         session.close()

@@ -4,10 +4,10 @@ import BorealisVolume
 import CBorealisSQLite
 import Synchronization
 
-/// A connection to an instance of SQLite; `InstanceConnection` keeps its books.
+/// A connection to a SQLite instance, whose lifecycle and statistics `InstanceConnection` manages.
 final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, ConfinableConnection {
   typealias Session = SQLiteSession
-  /// A statement that has not begun yet takes no notice of an interruption, so each `close` interrupts anew.
+  /// Makes each `close` interrupt again, because an interrupt does not affect a statement that has not started.
   static let keepsClosedThread = true
 
   private let owner: SQLiteEngineInstance
@@ -48,7 +48,7 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
     }
   }
   func takeProgress() -> String? { progress.withLock { $0.take() } }
-  /// Nobody waits for the statement of a closed connection, and it may hold the lock for those who write.
+  /// Interrupts the statement of a closed connection, whose result is unneeded and which may hold the write lock.
   func interrupt(_ thread: SQLiteConnection) { thread.interrupt() }
   func end(_ thread: SQLiteConnection) { thread.close() }
 
@@ -73,7 +73,7 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
     }
     do { return try outcome.get().0 } catch let error as SQLiteError {
       let isEnded = owner.isTerminated
-      // A reader is given the new writer's stream, and its connections go on.
+      // A reader's connections stay open, because the reader will be attached to the new writer's stream.
       if isEnded || error.isFenced && owner.role == .writer { close() }
       throw SQLError(error, instance, isEnded: isEnded)
     }
@@ -88,7 +88,7 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
       return try await run(nil, isQuery: false) { session in
         for (done, sql) in batch.enumerated() {
           do throws(SQLiteError) {
-            // One that comes again and again is worth keeping.
+            // Cache the prepared statement only if it repeats.
             if done > 0, batch[done - 1] == sql { try session.execute(sql) } else { try session.executeOnce(sql) }
           } catch {
             return (done, SQLError(error, name, isEnded: owner.isTerminated))
@@ -141,7 +141,7 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
   }
 }
 
-/// A session as transactions of any engine see it.
+/// Adapts a `SQLiteSession` to the engine-independent `SQLSession` protocol.
 struct EngineSession: SQLSession {
   let session: SQLiteSession
   let instance: InstanceIdentifier
@@ -178,7 +178,7 @@ extension SQLError {
       }
     var message = error.message
     if error.isFenced, !error.isOutcomeUnknown {
-      // SQLite blames the disk, and the volume's advice is for whoever has opened it, not for a client.
+      // SQLite's message reports a disk error, and the volume's advice is meant for operators instead of clients.
       message = "the transaction was aborted because another instance has become the writer; retry the transaction"
     } else if error.volumeError?.code == .closed {
       message = "the instance has stopped, or has changed its role or its writer; connect again"

@@ -6,7 +6,7 @@ import BorealisVolumeHost
 
 /// An instance of SQLite on a cluster's volume, in this process.
 public final class SQLiteEngineInstance: EngineInstance {
-  /// What an instance works on; replaced as a whole by `attach`.
+  /// The instance's storage and the objects built on it, which `attach` replaces together.
   struct Attachment: EngineAttachment {
     let storage: EngineStorage
     let vfs: SQLiteVFS
@@ -34,16 +34,16 @@ public final class SQLiteEngineInstance: EngineInstance {
   }
   deinit { terminate() }
 
-  /// What it does now.
+  /// The instance's current role.
   public var role: InstanceRole { state.withLock { $0.attachment?.storage.role ?? .reader } }
-  /// nil: it is in this process.
+  /// Always nil, because the instance runs in this process.
   public var address: EngineAddress? { nil }
-  /// The database files as this instance has them now; nil when it has ended.
+  /// The instance's current VFS, or nil after termination.
   ///
-  /// For what opens databases by itself, such as GRDB. It belongs to the role that the instance has now: after a
-  /// failover ask again.
+  /// Use it with libraries that open databases themselves, such as GRDB. It is tied to the current role, so get it
+  /// again after a failover.
   public var vfs: SQLiteVFS? { state.withLock { $0.isTerminated ? nil : $0.attachment?.vfs } }
-  /// What it has done.
+  /// The instance's current statistics.
   public var statistics: EngineStatistics {
     state.withLock { state in
       var all = state.statistics
@@ -56,7 +56,7 @@ public final class SQLiteEngineInstance: EngineInstance {
     }
   }
 
-  /// The VDL that it shows.
+  /// The VDL at which new transactions read.
   public var position: LSN? {
     switch state.withLock({ $0.attachment?.storage }) {
     case .writer(let volume): volume.vdl
@@ -64,7 +64,7 @@ public final class SQLiteEngineInstance: EngineInstance {
     case nil: nil
     }
   }
-  /// Waits until it shows everything up to `lsn`; whether it does.
+  /// Waits until everything up to `lsn` is visible, and returns false on a timeout or termination.
   public func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     while let position, position < lsn {
@@ -74,9 +74,9 @@ public final class SQLiteEngineInstance: EngineInstance {
     return true
   }
 
-  // MARK: Life
+  // MARK: Lifecycle
 
-  /// Runs a statement of its own, on a connection of its own, and looks whether the volume was taken.
+  /// Checks that the instance is not fenced and can run a statement on a dedicated connection.
   public func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError) {
     let (attachment, isTerminated, isIsolated) = state.withLock { ($0.attachment, $0.isTerminated, $0.isIsolated) }
     guard let attachment, !isTerminated else { throw state.ended }
@@ -87,7 +87,7 @@ public final class SQLiteEngineInstance: EngineInstance {
         try? await Task.sleep(for: .milliseconds(timeoutMilliseconds))
         return false
       }
-      // No page is read: storage that is out of reach is no fault of the instance.
+      // The probe reads no page, because unreachable storage is not a failure of the instance.
       return (try? await probe.rows("SELECT 1")) != nil
     }
     if state.isTerminated { throw state.ended }
@@ -96,7 +96,7 @@ public final class SQLiteEngineInstance: EngineInstance {
     }
   }
 
-  /// Goes on with other storage.
+  /// Switches to `storage` and closes the previous storage.
   public func attach(_ storage: EngineStorage) async throws(EngineError) {
     let (engine, identifier) = (engine, identifier)
     let opened: Result<SQLiteVFS, EngineError> = await onThread {
@@ -135,33 +135,33 @@ public final class SQLiteEngineInstance: EngineInstance {
     old?.storage.close()
   }
 
-  /// Takes the limit of connections of a size outside of its bounds, at once.
+  /// Immediately applies the connection limit of a capacity that is outside the instance's bounds.
   public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }
-  /// Takes their limit of connections at once.
+  /// Sets the capacity bounds, and immediately applies their connection limit.
   public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { state.withLock { $0.bounds = bounds } }
-  /// The processor time of the connections of `connect`, and the 2 MB that SQLite lets each keep in memory.
+  /// Returns the CPU time of the connections from `connect`, and counts SQLite's 2 MB cache for each.
   public func measure() async -> EngineUsage {
     EngineUsage(
       processorNanoseconds: threads.nanoseconds,
       memoryBytes: state.withLock { UInt64($0.statistics.connections) } * 2_048_000)
   }
-  /// Whether somebody has opened a database on `vfs` by itself, as GRDB does.
+  /// Returns whether a client, such as GRDB, has opened a database directly on `vfs`.
   public func hasOtherClients() async -> Bool {
     guard let vfs else { return false }
-    // One is that of health checks.
+    // The additional connection is for health checks.
     return vfs.connections > state.withLock { $0.statistics.connections } + 1
   }
 
-  /// Lets no transaction begin, and waits for those under way.
+  /// Rejects new transactions, and waits for those in progress.
   public func drain(timeoutMilliseconds: UInt64) async -> Bool {
     await state.drain(until: SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds))
   }
-  /// Ends the instance when its transactions have ended, after a second at the latest.
+  /// Terminates the instance after waiting up to one second for its transactions.
   public func stop() async {
     _ = await drain(timeoutMilliseconds: 1000)
     terminate()
   }
-  /// Ends the instance at once: what was not acknowledged is not.
+  /// Terminates the instance immediately, without acknowledging pending commits.
   public func terminate() {
     let storage = state.withLock { state in
       defer { state.isTerminated = true }
@@ -170,7 +170,7 @@ public final class SQLiteEngineInstance: EngineInstance {
     storage?.close()
     onEnd.take()?()
   }
-  /// Plays a fault.
+  /// Injects a fault for testing.
   public func inject(_ fault: EngineFault) {
     let vfs: SQLiteVFS? = state.withLock { state in
       state.inject(fault)
@@ -178,12 +178,12 @@ public final class SQLiteEngineInstance: EngineInstance {
     }
     if let vfs { arm(vfs) }
   }
-  /// Ends when the next transaction was submitted, and nobody was told that it is durable.
+  /// Arranges termination after the next transaction is submitted and before it is acknowledged.
   private func arm(_ vfs: SQLiteVFS) { vfs.onSubmit { [weak self] in self?.terminate() } }
 
   // MARK: Connections
 
-  /// A new connection.
+  /// Opens a connection.
   public func connect() async throws(SQLError) -> any SQLConnection { try await connect(isTentative: false) }
   private func connect(isTentative: Bool) async throws(SQLError) -> any SQLConnection {
     try state.admitConnection()
@@ -194,8 +194,7 @@ public final class SQLiteEngineInstance: EngineInstance {
 
   /// How long a statement waits for a reader that does not follow its new writer yet.
   private static let followMilliseconds: UInt64 = 10_000
-  /// Waits while this is a reader whose writer was replaced, and that was given no other yet: it would read nothing
-  /// from storage.
+  /// Waits while this reader is fenced and not yet attached to the new writer, because its storage reads would fail.
   func waitWhileFenced() async {
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.followMilliseconds)
     while case .reader(let reader, _)? = state.attachment?.storage, reader.isFenced, SystemClock.now < deadline {

@@ -28,7 +28,7 @@ final class ModelFunctions {
   private enum Mode {
     /// An unknown answer is fetched at once.
     case calling
-    /// An unknown answer is noted, until there are as many as `batches` hold; it is NULL or else an empty value.
+    /// Calls without a result are collected until they fill `batches`, and return NULL or an empty value.
     case gathering(batches: Int, usesNull: Bool)
     /// An unknown answer ends the statement, because that holds the write lock.
     case refusing

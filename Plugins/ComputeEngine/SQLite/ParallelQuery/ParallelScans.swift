@@ -41,7 +41,7 @@ final class ParallelScans {
       mode == .force || mode == .on && handle.view.size >= TableScan.bytesMin,
       sqlite3_txn_state(connection, nil) != SQLITE_TXN_WRITE
     else { return try run(statement, body) }
-    // A short statement that is used often is examined too, because it then skips all this if it has no scan.
+    // A frequent short statement is occasionally examined too, so that it can skip these checks if it has no scan.
     if mode == .on, statement.runCount % 256 != 8, let rows = rowsIfShort(statement, with: run) {
       for row in rows { _ = body { row } }
       return
