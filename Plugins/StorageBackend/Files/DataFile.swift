@@ -10,7 +10,7 @@ import Synchronization
 /// failed fsync for the same reason (see Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC
 /// 2020). The only safe response is to reopen the file and recover from the contents of the device.
 final class DataFile: Sendable {
-  /// Steps in which reserved space of the log is written with zeros.
+  /// The number of bytes that are zero-filled at a time.
   private static let zeroStep = 1 << 20
 
   let file: StorageFile
@@ -30,7 +30,7 @@ final class DataFile: Sendable {
   private let hasFailed = Atomic(false)
   /// Serializes changes of the file size, so that `reserve` cannot zero a concurrent write beyond the old end.
   private let growth = Mutex(())
-  /// At or below the file's end: writes up to here need not take `growth`.
+  /// A lower bound on the file size, up to which writes need not take `growth`.
   ///
   /// Relaxed: it guards no other memory.
   private let settledEnd: Atomic<UInt64>
@@ -74,7 +74,7 @@ final class DataFile: Sendable {
     if !overflow && end <= limit {
       return try calling("read") { () throws(SystemFailure) in try descriptor.read(at: offset, into: buffer) }
     }
-    // Beyond what the system can address there are zeros.
+    // Bytes beyond the maximum file offset read as zeros.
     buffer.initializeMemory(as: UInt8.self, repeating: 0)
     if offset >= limit { return }
     try calling("read") { () throws(SystemFailure) in
@@ -83,7 +83,7 @@ final class DataFile: Sendable {
   }
 
   func readIfReady(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
-    // tmpfs refuses reads that must not wait, though it has no device to wait for.
+    // tmpfs rejects nonblocking reads, although it never waits for a device.
     if isInMemory { return (try? read(at: offset, into: buffer)) != nil }
     guard let position = Int64(exactly: offset) else { return false }
     return descriptor.readCached(at: position, into: buffer)
@@ -131,7 +131,7 @@ final class DataFile: Sendable {
       throw directWriteFailed(error)
     }
   }
-  /// Remembers how a direct write failed.
+  /// Converts the error of a direct write, and disables further writes if data may be lost.
   func directWriteFailed(_ failure: SystemFailure) -> StorageBackendError {
     // A lack of space loses no data. Any other error counts as a failed flush.
     if failure.code != .noSpace { rememberFailure(failure) }
@@ -157,9 +157,9 @@ final class DataFile: Sendable {
     let change = changes.load(ordering: .acquiring)
     return change <= flushed.load(ordering: .acquiring) ? nil : change
   }
-  /// Changes up to here are durable.
+  /// Records that the changes up to `change` are durable.
   func flushed(_ change: UInt64) { flushed.max(change, ordering: .acquiringAndReleasing) }
-  /// Remembers how a flush failed.
+  /// Converts the error of a flush, and disables further writes.
   func flushFailed(_ failure: SystemFailure) -> StorageBackendError {
     rememberFailure(failure)
     // This is always an I/O error, because a flush that failed for lack of space has also lost its pages.
@@ -220,7 +220,7 @@ final class DataFile: Sendable {
       if offset >= end { return }
       written.withLock { $0.remove(offset..<end) }
       if try descriptor.punchHole(from: offset, length: end - offset) { return }
-      // No holes on this file system: keep the promise of zeros, without giving space back.
+      // The file system cannot punch holes, but the range must still read as zeros.
       try descriptor.writeZeros(from: offset, to: end, step: DataFile.zeroStep) { () throws(SystemFailure) in }
     }
   }
@@ -255,7 +255,7 @@ final class DataFile: Sendable {
     }
   }
 
-  /// Flushes, and remembers a failure for ever.
+  /// Flushes the file, and records a failure permanently.
   private func flushData(_ descriptor: Descriptor) throws(SystemFailure) {
     if flush == .unsafeNever { return }
     do throws(SystemFailure) { try descriptor.flushData() } catch {

@@ -33,7 +33,7 @@ extension Descriptor {
   func deviceFile(in directory: Descriptor) -> Descriptor? {
     let found: Descriptor? =
       switch borealis_ext4_has_journal(number) {
-      // For writing, so that it can be renewed.
+      // Renewing the file requires write access.
       case 1: try? directory.entry("lock", flags: O_RDWR)
       case 0 where borealis_is_linux(6, 5) == 1: try? directory.top()
       default: nil
@@ -45,7 +45,7 @@ extension Descriptor {
     return nil
   }
 
-  /// Of a directory and those above it, the highest one of the same device that can be opened.
+  /// Opens the highest accessible ancestor of this directory on the same device.
   private func top() throws(SystemFailure) -> Descriptor {
     var top = try entry(".")
     while let above = try? top.entry("..") {

@@ -17,7 +17,7 @@ final class DirectWrites: @unchecked Sendable {
   ///
   /// Coalescing soon reads them record by record.
   private static let fetchLength: UInt64 = 256 << 10
-  /// The page cache is emptied in steps of this, before the first write into each.
+  /// The size of the ranges that are evicted from the page cache before the first write to each.
   private static let emptiedLength: UInt64 = 1 << 20
 
   /// The longest write of a commit; longer ones use `writeLarge`.
@@ -46,7 +46,7 @@ final class DirectWrites: @unchecked Sendable {
   ///
   /// The lock also protects `buffer`.
   private let turn = Mutex<Range<UInt64>>(0..<0)
-  /// Where the range begins whose pages were taken out of the page cache last.
+  /// The start of the range that was last evicted from the page cache.
   ///
   /// Relaxed: it guards nothing.
   private let emptied: Atomic<UInt64> = Atomic(.max)
@@ -141,9 +141,9 @@ final class DirectWrites: @unchecked Sendable {
   func isAligned(_ offset: UInt64, _ length: Int) -> Bool {
     (offset | UInt64(length)) % DirectWrites.sector == 0 && !isRefused.load(ordering: .relaxed)
   }
-  /// Whether a failure says that the device asks for larger sectors, or that it cannot be done here at all.
+  /// Returns whether the error means that direct writes are unsupported or need a larger alignment.
   ///
-  /// Nothing was written then, and it is not tried again.
+  /// In that case nothing was written, and direct writes are disabled.
   func refuses(_ failure: SystemFailure) -> Bool {
     guard failure.number == EINVAL || failure.number == EOPNOTSUPP else { return false }
     isRefused.store(true, ordering: .relaxed)
@@ -160,7 +160,7 @@ final class DirectWrites: @unchecked Sendable {
         descriptor.number, off_t(start), off_t(DirectWrites.emptiedLength), Int32(POSIX_FADV_DONTNEED))
     #endif
   }
-  /// A piece was written through a queue, or with `writeLarge`.
+  /// Records a queued or large write, so that it is read back into the page cache.
   func note(_ offset: UInt64, _ length: Int) {
     turn.withLock { recent in note(offset, UInt64(length), in: &recent) }
   }

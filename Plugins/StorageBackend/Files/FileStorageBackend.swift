@@ -37,7 +37,7 @@ public final class FileStorageBackend: StorageBackend {
         try Descriptor.open(directory, flags: O_RDONLY | O_DIRECTORY)
       }
       opened.append(place)
-      // A directory that must be there and has lost its files is a mount point without its disk, or an empty disk.
+      // If a required directory lacks its files, its disk is unmounted or empty, so they must not be created.
       let flags = O_RDWR | (options.creation == .createIfMissing ? O_CREAT : 0)
       let lockPath = "\(directory)/lock"
       let lock = try step(lockPath) { () throws(SystemFailure) in

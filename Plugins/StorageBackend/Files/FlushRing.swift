@@ -7,7 +7,9 @@ import CBorealisFlushRing
 ///
 /// The owner must ensure that only one thread uses it at a time.
 final class FlushRing: @unchecked Sendable {
-  /// Requests that are handed over at once; more than that are handed over in turns.
+  /// The size of the submission queue.
+  ///
+  /// Additional requests are submitted in further batches.
   private static let entries: UInt32 = 128
   /// The tag of the wake-up request.
   ///
@@ -24,9 +26,9 @@ final class FlushRing: @unchecked Sendable {
   /// Flights that wait for the device's flush.
   private var written: [LogFlight] = []
 
-  /// Makes a ring; nil where the system has none or does not allow it.
+  /// Creates a ring, or returns nil if io_uring is unavailable.
   ///
-  /// - Parameter isShared: whether other threads than the one that makes it will use it, in turn.
+  /// - Parameter isShared: Whether threads other than the creating one will use it, one at a time.
   init?(isShared: Bool) {
     var made: OpaquePointer?
     guard borealis_flush_ring_make(FlushRing.entries, isShared ? 1 : 0, &made) == 0, let made else { return nil }
@@ -53,7 +55,7 @@ final class FlushRing: @unchecked Sendable {
     isBellArmed = true
   }
 
-  /// Blocks until `least` requests have ended, and takes all that have.
+  /// Waits for `least` completions, and processes all that are available.
   func take(least: Int) {
     enter(least: UInt32(least))
     var (tag, result) = (UInt64(0), Int32(0))
@@ -86,7 +88,7 @@ final class FlushRing: @unchecked Sendable {
     for case .over(let lane) in lanes { lane.goOn() }
   }
 
-  /// Hands a flight's next request over; the request holds the flight.
+  /// Queues the next request of a log write, and retains the write until it completes.
   private func submit(_ flight: LogFlight) {
     count += 1
     let tag = UInt64(UInt(bitPattern: Unmanaged.passRetained(flight).toOpaque()))

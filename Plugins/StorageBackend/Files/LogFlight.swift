@@ -64,7 +64,7 @@ final class LogFlight: @unchecked Sendable {
   /// Whether the current request needs a device flush to become durable.
   var wantsFlush: Bool { trip?.wantsFlush ?? false }
 
-  /// What follows when a request has ended.
+  /// The next action after a request has completed.
   enum Landing {
     /// `request` must be submitted next.
     case again
@@ -99,7 +99,7 @@ final class LogFlight: @unchecked Sendable {
     return .again
   }
 
-  /// Flushes the device: of this flight and of all others whose writes are done.
+  /// Flushes the device, which makes this write and all other completed writes durable.
   func flushDevice() -> SystemFailure? {
     guard let device = trip?.direct.device else {
       preconditionFailure("a device flush was requested, but the device is unknown")
@@ -107,7 +107,7 @@ final class LogFlight: @unchecked Sendable {
     do throws(SystemFailure) { try device.flushData() } catch { return error }
     return nil
   }
-  /// The device was flushed after the write had ended.
+  /// Completes the write with the result of the device flush.
   func flushed(_ failure: SystemFailure?) -> Landing {
     guard let trip else { preconditionFailure("a device flush completed for a write that has already finished") }
     return end(trip, failure.map { trip.file.flushFailed($0) })

@@ -22,7 +22,7 @@ struct SystemFailure: Error {
   var detail: String { "\(String(cString: strerror(number))), errno \(number)" }
 }
 
-/// Repeats a call that a signal interrupted; throws what it failed with.
+/// Retries a system call after EINTR, and throws any other error.
 @discardableResult
 func retrying<Count: FixedWidthInteger>(_ call: () -> Count) throws(SystemFailure) -> Count {
   while true {
@@ -72,7 +72,7 @@ struct Descriptor: Sendable {
     guard fstatvfs(number, &system) == 0, system.f_blocks > 0 else { return nil }
     return UInt64(system.f_bavail) * UInt64(system.f_frsize)
   }
-  /// The number of the device that the file is on, and the file's own there.
+  /// Returns the file's device and inode numbers.
   func identity() throws(SystemFailure) -> (device: UInt64, inode: UInt64) {
     var status = stat()
     try retrying { fstat(number, &status) }
@@ -80,7 +80,7 @@ struct Descriptor: Sendable {
   }
   /// The alignment that direct I/O requires, or 0 if writes are not known to bypass the page cache.
   var directAlignment: UInt64 { UInt64(borealis_direct_alignment(number)) }
-  /// The runs of written blocks; none where the file system does not tell.
+  /// Returns the ranges of written blocks, which are empty if the file system does not report them.
   func writtenBlocks() -> ByteRanges {
     var (found, start) = (ByteRanges(), Int64(0))
     while case let end = borealis_next_written(number, &start), end > start {
@@ -105,7 +105,7 @@ struct Descriptor: Sendable {
   }
   /// Whether the file lives in memory, so that no read of it waits for a device.
   var isInMemory: Bool { borealis_is_in_memory(number) == 1 }
-  /// Fills `buffer` from the page cache; false where that has not all of it.
+  /// Fills `buffer` from the page cache, or returns false if some of the data is not cached.
   ///
   /// A short count does not show the end of the file: Linux 5.9 and 5.10 also return 0 where they would have to wait.
   func readCached(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
@@ -118,7 +118,7 @@ struct Descriptor: Sendable {
       let piece = UnsafeRawBufferPointer(rebasing: rest)
       let position = offset + UInt64(rest.startIndex)
       let count = try retrying { pwrite(number, piece.baseAddress, piece.count, off_t(position)) }
-      // A write of something that wrote nothing would be repeated for ever.
+      // A write that makes no progress would loop forever.
       if count == 0 { throw SystemFailure(number: EIO) }
       rest = rest.dropFirst(count)
     }
@@ -153,7 +153,7 @@ struct Descriptor: Sendable {
       }
     }
   }
-  /// Gives a range back; false when the file system cannot.
+  /// Deallocates a range, or returns false if the file system does not support that.
   func punchHole(from start: UInt64, length: UInt64) throws(SystemFailure) -> Bool {
     do throws(SystemFailure) {
       try retrying { borealis_punch_hole(number, Int64(start), Int64(length)) }
@@ -180,7 +180,7 @@ struct Descriptor: Sendable {
     do throws(SystemFailure) {
       try retrying { fsync(number) }
     } catch {
-      // Some file systems have nothing to flush for a directory and say so.
+      // Some file systems have nothing to flush for a directory, and return EINVAL.
       if error.number != EINVAL { throw error }
     }
   }
@@ -205,11 +205,11 @@ struct Descriptor: Sendable {
   func unlock() { _ = flock(number, LOCK_UN) }
 }
 
-/// Makes a directory and those above it that are missing, each made durable in the one above.
+/// Creates a directory and its missing ancestors, and flushes the parent of each.
 func makeDirectory(_ path: String) throws(SystemFailure) {
   var missing: [String] = []
   var current = path
-  // Upwards to the first one that exists or can be made ...
+  // Ascend to the first directory that exists or can be created.
   while true {
     do throws(SystemFailure) {
       try retrying { mkdir(current, 0o700) }
@@ -223,7 +223,6 @@ func makeDirectory(_ path: String) throws(SystemFailure) {
       current = above
     }
   }
-  // ... and down again.
   for path in missing.reversed() {
     do throws(SystemFailure) {
       try retrying { mkdir(path, 0o700) }

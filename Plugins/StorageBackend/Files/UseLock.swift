@@ -10,9 +10,11 @@ final class UseLock: Sendable {
   private let isEnded = Atomic(false)
   private let isEmpty = ThreadSignal()
 
-  /// False when ended; when true, `leave` must follow.
+  /// Returns false after `end`.
+  ///
+  /// Otherwise the caller must call `leave`.
   func enter() -> Bool {
-    // Sequentially consistent: of a call that comes in and the end, one sees the other.
+    // Sequential consistency ensures that either this call sees the flag or `end` sees the count.
     count.wrappingAdd(1, ordering: .sequentiallyConsistent)
     if !isEnded.load(ordering: .sequentiallyConsistent) { return true }
     leave()
@@ -25,7 +27,9 @@ final class UseLock: Sendable {
       isEmpty.raise()
     }
   }
-  /// Runs `body` once, alone; does nothing the second time.
+  /// Rejects new calls, waits for current ones and runs `body`.
+  ///
+  /// Later calls do nothing.
   func end(_ body: () -> Void) {
     if isEnded.exchange(true, ordering: .sequentiallyConsistent) { return }
     while count.load(ordering: .sequentiallyConsistent) > 0 { isEmpty.wait() }

@@ -10,7 +10,7 @@
   final class BlockCache: Sendable {
     /// Bytes of a block; an object holds a whole number of them.
     static let blockBytes: UInt64 = 64 << 10
-    /// Blocks that are fetched before they are asked for, at most.
+    /// The maximum number of read-ahead blocks.
     private static let aheadMax: UInt64 = 15
 
     fileprivate struct Key: Hashable {
@@ -26,7 +26,7 @@
       let bytes: UnsafeMutableRawPointer
       /// The file offsets whose bytes are valid.
       var known = ByteRanges()
-      /// It has bytes that Ceph has not been sent yet, and has to stay.
+      /// Whether the block has writes that were not sent to Ceph, which prevents its eviction.
       var isUnsent = false
       var wasUsed = false
       /// Its position in the ring.
@@ -42,7 +42,7 @@
       deinit { munmap(bytes, Int(blockBytes)) }
 
       var range: Range<UInt64> { key.index * blockBytes..<(key.index + 1) * blockBytes }
-      /// Copies its part of `wanted` into `buffer`, which stands for all of that.
+      /// Copies this block's part of `wanted` into `buffer`, which corresponds to the whole range.
       func copy(_ wanted: Range<UInt64>, into buffer: UnsafeMutableRawBufferPointer) {
         let part = wanted.clamped(to: range)
         buffer.baseAddress?.advanced(by: Int(part.lowerBound - wanted.lowerBound))
@@ -64,7 +64,7 @@
       var unsent: [StorageFile: [Block]] = [:]
     }
     private let state = Guarded(State())
-    /// Blocks that are kept; those that are unsent may be more.
+    /// The maximum number of blocks, which unsent blocks may exceed.
     private let capacity: Int
 
     init(capacity: ByteCount) { self.capacity = max(1, Int(clamping: capacity.value / Self.blockBytes)) }
@@ -73,7 +73,7 @@
       range.lowerBound / blockBytes...(range.upperBound - 1) / blockBytes
     }
 
-    /// Fills `buffer`, which is not empty, if all of its bytes are here; else false, with anything in it.
+    /// Fills a nonempty `buffer` from the cache, or returns false and leaves its contents undefined.
     func readIfKnown(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
       let wanted = offset..<offset + UInt64(buffer.count)
       return state.withLock { state in
@@ -129,7 +129,9 @@
       return ahead.map { block(Key(file: key.file, index: $0), &state) }
     }
 
-    /// Takes in a write that is not empty; one that is unsent stays until `markSent`.
+    /// Caches a nonempty write.
+    ///
+    /// Unsent blocks are pinned until `markSent`.
     func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer, isUnsent: Bool) {
       guard let source = bytes.baseAddress else { return }
       let written = offset..<offset + UInt64(bytes.count)
@@ -144,7 +146,7 @@
       }
     }
 
-    /// Ceph has all writes of the file.
+    /// Unpins a file's blocks after Ceph has acknowledged all of its writes.
     func markSent(_ file: StorageFile) {
       state.withLock { state in
         for block in state.unsent.removeValue(forKey: file) ?? [] { block.isUnsent = false }
@@ -164,10 +166,9 @@
       }
     }
 
-    /// Gives all memory back.
     func removeAll() { state.withLock { $0 = State() } }
 
-    /// The block of a key, which is made where there is none.
+    /// Returns the block for `key`, and allocates it if necessary.
     private func block(_ key: Key, _ state: inout State) -> Block {
       if let found = state.blocks[key] { return found }
       // After two turns of the hand only unsent blocks are left.

@@ -3,14 +3,16 @@
   import BorealisStorageBackend
   import BorealisSystem
 
-  /// The object that says of each of a node's files which object is its last one.
+  /// The Ceph object that records the index of the last object of each of a node's files.
   ///
   /// A file's size is that of all objects before the last one, as if they were full, and that of the last one. So only
   /// a write that begins another object costs a change of the header.
   final class NodeHeader: Sendable {
     private let objects: RADOSObjects
     private let name: String
-    /// By the number of the file; held while the object is written.
+    /// The last indexes by file number.
+    ///
+    /// The lock is held while the header is written.
     private let lasts: Guarded<[UInt64]>
 
     /// The header's name, which is also where the node's lock is.
@@ -42,7 +44,7 @@
 
     func last(of file: StorageFile) -> UInt64 { lasts.withLock { $0[Int(file.rawValue)] } }
 
-    /// Notes another last object; durable on return.
+    /// Durably records the index of a file's last object.
     func setLast(_ index: UInt64, of file: StorageFile) throws(RADOSFailure) {
       try lasts.withLock { lasts throws(RADOSFailure) in
         var new = lasts

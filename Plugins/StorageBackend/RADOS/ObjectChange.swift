@@ -24,7 +24,7 @@
       rados_write_op_write_full(operation, text, text.utf8.count)
       return self
     }
-    /// Cuts the object or extends it with zeros, and makes it where it is missing.
+    /// Truncates or zero-extends the object, and creates it if it is missing.
     func resize(to size: UInt64) -> ObjectChange {
       rados_write_op_create(operation, LIBRADOS_CREATE_IDEMPOTENT, nil)
       rados_write_op_truncate(operation, size)
@@ -32,8 +32,8 @@
     }
     /// Frees a range of an object of `size` bytes, and leaves that size as it is.
     func zero(_ range: Range<UInt64>, ofSize size: UInt64) -> ObjectChange {
-      // Ceph cuts an object whose end is zeroed, and to extend it again in the same change crashes the disks' daemons
-      // of an erasure-coded pool. So the last byte is written instead.
+      // Ceph truncates an object whose end is zeroed, and extending it again in the same operation crashes the OSDs of
+      // an erasure-coded pool. The last byte is therefore written instead.
       let end = min(range.upperBound, size - 1)
       if end > range.lowerBound { rados_write_op_zero(operation, range.lowerBound, end - range.lowerBound) }
       if range.upperBound == size { rados_write_op_write(operation, [0], 1, size - 1) }
@@ -44,17 +44,17 @@
       isRemoval = true
       return self
     }
-    /// Has the change fail with ENOENT where the object is missing.
+    /// Makes the change fail with ENOENT if the object is missing.
     func ifPresent() -> ObjectChange {
       rados_write_op_assert_exists(operation)
       return self
     }
-    /// Has the change fail with EEXIST where the object is there.
+    /// Makes the change fail with EEXIST if the object exists.
     func ifMissing() -> ObjectChange {
       rados_write_op_create(operation, LIBRADOS_CREATE_EXCLUSIVE, nil)
       return self
     }
-    /// Has the change fail with `mismatch` unless the object begins with `bytes`.
+    /// Makes the change fail with `mismatch` unless the object begins with `bytes`.
     func ifBeginning(with bytes: [UInt8]) -> ObjectChange {
       rados_write_op_cmpext(operation, bytes.map { CChar(truncatingIfNeeded: $0) }, bytes.count, 0, nil)
       return self

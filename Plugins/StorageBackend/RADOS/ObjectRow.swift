@@ -29,7 +29,7 @@
       /// All later changes are rejected.
       var failure: RADOSFailure?
     }
-    /// Held throughout a change; reads do without.
+    /// Held throughout a change, but not by reads.
     private let state: Guarded<State>
     /// The file's size: stored with release after the cache has the bytes below it, and loaded with acquire.
     private let end: Atomic<UInt64>
@@ -117,7 +117,7 @@
             cache.write(file, at: piece.start, part, isUnsent: true)
             if state.gatheredBytes >= Self.gatheredMax { try send(&state) }
           } else {
-            // What was gathered is older, and may overlap.
+            // Send the buffered writes first, because they are older and may overlap.
             if state.gathered[piece.object] != nil { try send(&state) }
             let change = ObjectChange().write(part, at: piece.inner.lowerBound)
             try lengthen(piece.object, to: piece.inner.upperBound, by: change, &state) {
@@ -133,7 +133,7 @@
     func reserve(upTo wanted: UInt64) throws(RADOSFailure) {
       try checkEnd(wanted)
       try changing { state throws(RADOSFailure) in
-        // One object after the other: where the pool fills up in between, the file ends where the reservation does.
+        // Extend the objects in order, so that the file ends with the reserved space if the pool fills up.
         for piece in Self.pieces(min(size, wanted)..<wanted) {
           let length = piece.inner.upperBound
           try lengthen(piece.object, to: length, by: ObjectChange().resize(to: length), &state)
@@ -205,7 +205,7 @@
       return found
     }
 
-    /// Makes a change after which an object has `length` bytes, more than before; `then` runs before readers see them.
+    /// Applies a change that extends an object to `length`, and runs `then` before readers see the new size.
     private func lengthen(
       _ object: UInt64, to length: UInt64, by change: ObjectChange, _ state: inout State, then: () -> Void = {}
     ) throws(RADOSFailure) {

@@ -3,18 +3,18 @@
   import BorealisSystem
   import Foundation
 
-  /// How much the pools of a Ceph cluster can still take, as `ceph df` says.
+  /// Caches the total and free space of Ceph's pools, as reported by `ceph df`.
   ///
-  /// The figures come from Ceph's manager; in a cluster without one nothing is known.
+  /// The values are unavailable if the cluster has no Ceph manager.
   final class PoolRoom: Sendable {
     /// Bytes before the pool's own copies or parity are counted.
     typealias Room = (total: ByteCount, free: ByteCount)
     private struct State: Sendable {
       var pools: [String: Room] = [:]
-      /// When the monitors may be asked again; nil while they are.
+      /// The earliest time of the next refresh, or nil during one.
       var next: Instant? = .zero
     }
-    /// Ceph itself gathers the figures so often.
+    /// The refresh interval, which matches that of Ceph's own statistics.
     private static let intervalMilliseconds: UInt64 = 5000
     private let state = Guarded(State())
     private let connection: RADOSConnection

@@ -14,16 +14,16 @@
     // @unchecked: librados lets any thread use `cluster`, which lives as long as this object.
     let cluster: rados_t
     let options: RADOSOptions
-    /// The locks that this connection has or is taking: Ceph would give them to it a second time.
+    /// The locks that this connection holds or is acquiring, which Ceph would not stop it from acquiring twice.
     let locks = Guarded<Set<String>>([])
-    /// The addresses of the clients that this connection has shut out.
+    /// The addresses of the clients that this connection has blocklisted.
     private let expelled = Guarded<Set<String>>([])
     private let shutOut = Atomic(false)
     private let listeners = Guarded<[@Sendable () -> Void]>([])
 
     /// Ten years, where Ceph's default is an hour: a process that is stopped for longer than this could write again.
     private static let blocklistSeconds = 10 * 365 * 86_400
-    /// How long the monitors are looked for, where Ceph's default is five minutes.
+    /// The timeout for connecting to the monitors, instead of Ceph's default of five minutes.
     private static let monitorSeconds = 10
 
     /// Connects to the monitors; blocks.
@@ -82,7 +82,7 @@
         "check the keyring and the user (--id in CEPH_ARGS) with `ceph status`")
     }
 
-    /// Gives back what a call of librados has returned, unless that is an error.
+    /// Returns the result of a librados call, or throws if it is an error.
     @discardableResult
     func check(_ result: Int32, _ subject: @autoclosure () -> String) throws(RADOSFailure) -> Int {
       guard result < 0 else { return Int(result) }
@@ -90,7 +90,7 @@
       throw RADOSFailure(number: -result, subject: subject())
     }
 
-    /// Asks the monitors, and gives their answer where that is an object of JSON.
+    /// Runs a monitor command, and returns its JSON object, or an empty dictionary for any other response.
     @discardableResult
     func ask(_ command: String, _ arguments: [String: Any] = [:]) throws(RADOSFailure) -> [String: Any] {
       let whole = arguments.merging(["prefix": command, "format": "json"]) { $1 }

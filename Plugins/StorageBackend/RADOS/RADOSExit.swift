@@ -33,7 +33,7 @@
 
     /// Shuts a connection down on a thread of its own, unless the process is ending.
     ///
-    /// It waits for the threads of librados, and the caller may be one of those, or one of Swift's.
+    /// The shutdown waits for the threads of librados, and the caller may be one of them or belong to Swift's pool.
     static func shutDown(_ cluster: rados_t) {
       let address = UInt(bitPattern: cluster)
       state.withLock { state in

@@ -11,7 +11,7 @@
     /// The object, or whatever else was asked for.
     let subject: String
 
-    /// Ceph says this to a client on its blocklist.
+    /// The error that Ceph returns to a blocklisted client.
     static let shutOut = ESHUTDOWN
 
     var isFull: Bool { number == ENOSPC || number == EDQUOT }

@@ -24,7 +24,7 @@
     private static let roundMilliseconds: UInt64 = 1000
     /// The maximum number of attempts to acquire a lock whose holder keeps changing.
     private static let holdersMax = 8
-    /// What this process answers.
+    /// The description with which this process responds to probes.
     private static let introduction: String = {
       var host = [CChar](repeating: 0, count: 256)
       gethostname(&host, host.count - 1)
@@ -35,10 +35,10 @@
       var client, cookie, address: String
     }
 
-    /// Takes the lock on `object`, which is made where it is missing, until `release`; blocks.
+    /// Acquires the lock on `object` synchronously, and creates the object if it is missing.
     ///
-    /// - Parameter place: what the lock stands for, for people.
-    /// - Throws: `.locked` where its holder answers.
+    /// - Parameter place: The name of the locked resource in error messages.
+    /// - Throws: `.locked` if the current holder responds.
     init(_ object: String, in objects: RADOSObjects, of place: String) throws(StorageBackendError) {
       (self.objects, self.object) = (objects, object)
       func refusal(_ holder: String) -> StorageBackendError {
@@ -152,7 +152,7 @@
       rados_watch_flush(objects.connection.cluster)
     }
 
-    /// Renews the watch where Ceph has dropped it, as it does after half a minute without a sign of this process.
+    /// Renews the watch whenever Ceph drops it, which happens after 30 s without a heartbeat.
     private func keep() {
       while !ending.wait(milliseconds: Self.roundMilliseconds), !objects.connection.isShutOut {
         if let number = watch.withLock({ $0 }), (try? check(rados_watch_check(objects.context, number))) != nil {

@@ -11,7 +11,7 @@
   public final class RADOSMetadataStore: MetadataStore, UpgradableMetadataStore {
     private let objects: RADOSObjects
     static let object = "volume.meta"
-    /// How often a change is tried that others keep overtaking.
+    /// The maximum number of compare-and-swap attempts.
     private static let attemptsMax = 32
 
     /// Opens the store of the volume that `options` describes on a dedicated connection, blocking until it is
@@ -59,7 +59,7 @@
       for _ in 0..<Self.attemptsMax {
         let (bytes, found) = try read()
         let new = try change.applied(to: found, in: place)
-        // A record ends with its checksum, so one that begins with all bytes of another one is that one.
+        // A record ends with its checksum, so a matching prefix implies an identical record.
         let condition = found == nil ? ObjectChange().ifMissing() : ObjectChange().ifPresent().ifBeginning(with: bytes)
         let swap = condition.replace(with: new.record.text)
         do throws(RADOSFailure) {

@@ -42,7 +42,7 @@
           "enable them with `ceph osd pool set \(pool) allow_ec_overwrites true`")
       }
       rados_ioctx_set_namespace(made, connection.options.name)
-      // Otherwise a call would wait until a full pool has room.
+      // Otherwise calls would block until a full pool has free space.
       rados_set_pool_full_try(made)
       (context, self.connection, self.pool) = (made, connection, pool)
     }
@@ -79,7 +79,9 @@
       return count
     }
 
-    /// A small object, of `bytesMax` at most, as it was at one moment; empty where there is none.
+    /// Atomically reads up to `bytesMax` of an object.
+    ///
+    /// A missing object reads as empty.
     func contents(of object: String, bytesMax: Int = 4096) throws(RADOSFailure) -> [UInt8] {
       let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: bytesMax, alignment: 1)
       defer { buffer.deallocate() }

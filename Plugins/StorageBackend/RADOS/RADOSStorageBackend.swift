@@ -66,7 +66,7 @@
       (self.objects, self.lock, self.cache, self.room) = (objects, lock, cache, room)
     }
 
-    /// Runs a call on a file, unless the backend is closed or shut out.
+    /// Runs an operation on a file, unless the backend is closed or blocklisted.
     private func call<T>(
       _ operation: String, _ file: StorageFile, _ body: (ObjectRow) throws(RADOSFailure) -> T
     ) throws(StorageBackendError) -> T {

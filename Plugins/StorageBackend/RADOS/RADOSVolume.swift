@@ -7,14 +7,14 @@
   import BorealisStorageNode
   import BorealisSystem
 
-  /// The place of one volume in Ceph, as one process uses it: its lock, its metadata and its nodes on one connection.
+  /// Gives one process access to a volume's lock, metadata and nodes in Ceph, over a single connection.
   ///
   /// The lock of the whole volume is taken before that of any node, so two processes that start at once never get some
   /// nodes each. All calls block.
   package final class RADOSVolume: Sendable {
     private let objects: RADOSObjects
     private let room: PoolRoom
-    /// Held while the lock is taken or let go of.
+    /// The volume's lock, whose mutex is held while it is acquired or released.
     private let lock = Guarded<RADOSLock?>(nil)
 
     private static let lockObject = "volume.lock"
@@ -22,10 +22,10 @@
     private static let (notesObject, notesBytesMax) = ("directory", 1 << 20)
     /// A read timeout that outlasts the 30 s in which Ceph detects a failed OSD, and the recovery after that.
     private static let readTimeoutNanoseconds: UInt64 = 120_000_000_000
-    /// How long the end waits for Ceph to take the lock back.
+    /// The time that `release` waits for Ceph.
     private static let releaseMilliseconds: UInt64 = 5000
 
-    /// Connects, and takes nothing yet.
+    /// Connects without acquiring the volume's lock.
     package init(_ options: RADOSOptions) throws(StorageBackendError) {
       let connection = try RADOSConnection(options)
       objects = try RADOSObjects(connection, pool: options.pool)
@@ -43,7 +43,7 @@
       }
     }
 
-    /// Refuses a policy or pools that are not the volume's, or do not fit together where it is to be made.
+    /// Checks that the policy and pools match the existing volume, or are compatible for a new one.
     package func check(_ policy: any ReplicationPolicy) throws(StorageBackendError) {
       let (layout, known) = (try VolumeLayout.load(from: objects), try metadata())
       // A policy with more nodes would create them and leave them orphaned.
@@ -84,7 +84,7 @@
       }
     }
 
-    /// Lets others have the volume.
+    /// Releases the volume's lock.
     package func release() {
       lock.withLock { (lock: inout RADOSLock?) in
         guard let held = lock.take() else { return }
@@ -97,16 +97,16 @@
       }
     }
 
-    /// Whether another process has taken the volume over: nothing that this object writes arrives any more.
+    /// Whether another process has taken over the volume, so that Ceph rejects this object's writes.
     package var isTaken: Bool { objects.connection.isShutOut }
-    /// Has `listener` called once, on a thread of its own, when that is found out.
+    /// Calls `listener` once, on a new thread, when a takeover is detected.
     package func onTaken(_ listener: @escaping @Sendable () -> Void) { objects.connection.onShutOut(listener) }
 
     // MARK: The nodes
 
-    /// Takes the volume and starts its nodes; makes the place where there is none.
+    /// Locks the volume and starts its nodes, creating their objects if necessary.
     ///
-    /// - Parameter atStop: what is done when the fleet was stopped, or could not be started.
+    /// - Parameter atStop: Called after the fleet has stopped or failed to start.
     package func fleet(
       policy: any ReplicationPolicy, spares: Int, configuration: StorageNodeConfiguration,
       atStop: @escaping @Sendable () -> Void
@@ -136,9 +136,9 @@
       return fleet
     }
 
-    /// Takes the lock, and gives the layout, which is written where there is none.
+    /// Acquires the lock and returns the layout, which it creates if necessary.
     ///
-    /// What is refused leaves nothing behind.
+    /// A rejected configuration creates no objects.
     private func holdLayout(for policy: any ReplicationPolicy) throws(StorageBackendError) -> VolumeLayout {
       try check(policy)
       try hold()
@@ -160,7 +160,7 @@
 
     // MARK: Notes
 
-    /// What `writeNotes` has left here last; nil where there is nothing.
+    /// Returns the text that `writeNotes` last stored, or nil if there is none.
     package func readNotes() throws(StorageBackendError) -> String? {
       let bytes = try opening { () throws(RADOSFailure) in
         try objects.inTime { [objects] () throws(RADOSFailure) in
@@ -170,7 +170,9 @@
       return bytes.isEmpty ? nil : String(decoding: bytes, as: UTF8.self)
     }
 
-    /// Replaces the notes, of 1 MiB at most, as a whole; only for the holder, and durable on return.
+    /// Atomically and durably replaces the notes with at most 1 MiB of text.
+    ///
+    /// The caller must hold the volume's lock.
     package func writeNotes(_ text: String) throws(StorageBackendError) {
       do throws(RADOSFailure) {
         guard text.utf8.count <= Self.notesBytesMax else {
@@ -184,9 +186,9 @@
 
     // MARK: Removal
 
-    /// Removes all objects of the volume; where that is interrupted, it can be done again.
+    /// Removes all objects of the volume, and can be repeated after an interruption.
     ///
-    /// - Throws: `.locked` where a process that answers has the volume.
+    /// - Throws: `.locked` if a responsive process owns the volume.
     package func remove() throws(StorageBackendError) {
       try hold()
       defer { release() }

@@ -8,7 +8,7 @@
   /// The ID of a volume and the pools of its nodes, which are written once to the object `volume.id`.
   struct VolumeLayout: Sendable {
     let volume: VolumeID
-    /// By zone; empty where the nodes are in the pool of this object.
+    /// The pool of each zone, or an empty array if the nodes are in this object's pool.
     let zonePools: [String]
 
     static let object = "volume.id"
@@ -46,7 +46,7 @@
         "use the policy 'single' and let Ceph replicate the data, or give each of the \(policy.zones) zones "
         + "a pool of size 1 on separate disks (zonePools, --zone-pools)"
       for pool in zonePools.isEmpty ? [options.pool] : zonePools {
-        // It says which pool is missing, or cannot be used.
+        // Opening the pool reports whether it is missing or unusable.
         _ = try RADOSObjects(connection, pool: pool)
         guard copies > 1 else { continue }
         let facts = try opening { () throws(RADOSFailure) in
