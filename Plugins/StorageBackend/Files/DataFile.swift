@@ -38,7 +38,7 @@ final class DataFile: Sendable {
   /// Whether the file was ever found to be truncated externally.
   ///
   /// Relaxed: it guards no other memory.
-  private let wasCut = Atomic(false)
+  private let wasTruncated = Atomic(false)
 
   /// A subset of the blocks that were written before, and can be overwritten without a metadata change.
   ///
@@ -100,7 +100,7 @@ final class DataFile: Sendable {
       return try calling("write") { () throws(SystemFailure) in try descriptor.write(at: offset, bytes) }
     }
     try growth.withLock { (_: inout sending Void) throws(StorageBackendError) in
-      noteCut()
+      noteTruncation()
       if try !writeLarge(at: offset, bytes) {
         defer { noteChange() }
         try calling("write") { () throws(SystemFailure) in try descriptor.write(at: offset, bytes) }
@@ -237,16 +237,16 @@ final class DataFile: Sendable {
   }
 
   /// Returns whether the file was truncated externally, or the previous result while its size is changing.
-  func findCut() -> Bool {
-    _ = growth.withLockIfAvailable { (_: inout sending Void) in noteCut() }
-    return wasCut.load(ordering: .relaxed)
+  func detectTruncation() -> Bool {
+    _ = growth.withLockIfAvailable { (_: inout sending Void) in noteTruncation() }
+    return wasTruncated.load(ordering: .relaxed)
   }
   /// Records an external truncation before growth can hide it.
   ///
   /// The caller must hold `growth`.
-  private func noteCut() {
+  private func noteTruncation() {
     guard let size = try? descriptor.size(), size < settledEnd.load(ordering: .relaxed) else { return }
-    wasCut.store(true, ordering: .relaxed)
+    wasTruncated.store(true, ordering: .relaxed)
   }
 
   func size() throws(StorageBackendError) -> UInt64 {
@@ -298,7 +298,7 @@ final class DataFile: Sendable {
     _ operation: String, _ body: () throws(SystemFailure) -> Void
   ) throws(StorageBackendError) {
     try growth.withLock { (_: inout sending Void) throws(StorageBackendError) in
-      noteCut()
+      noteTruncation()
       try calling(operation, body)
     }
   }

@@ -11,7 +11,7 @@ import Synchronization
 /// A failure leaves no dirty pages that could be lost silently. The device flush may have failed, however, so the
 /// caller must treat it as a failed flush.
 final class DirectWrites: @unchecked Sendable {
-  // @unchecked: `buffer` is used only under `turn`, and `largeBuffer` only under `largeTurn`.
+  // @unchecked: `buffer` is used only under `turn`, and `largeBuffer` only under `largeLock`.
 
   /// The number of written bytes that are read back into the page cache in one asynchronous request.
   ///
@@ -51,7 +51,7 @@ final class DirectWrites: @unchecked Sendable {
   /// Relaxed: it guards nothing.
   private let emptied: Atomic<UInt64> = Atomic(.max)
   private let largeBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: largeLength, alignment: 4096)
-  private let largeTurn = Mutex(())
+  private let largeLock = Mutex(())
   /// Whether what is written is fetched back into the page cache.
   let fetchesBack = Atomic(true)
   private let isRefused = Atomic(false)
@@ -123,7 +123,7 @@ final class DirectWrites: @unchecked Sendable {
     for start in stride(from: 0, to: bytes.count, by: DirectWrites.largeLength) {
       let piece = UnsafeRawBufferPointer(rebasing: bytes[start...].prefix(DirectWrites.largeLength))
       do throws(SystemFailure) {
-        try largeTurn.withLock { (_: inout sending Void) throws(SystemFailure) in
+        try largeLock.withLock { (_: inout sending Void) throws(SystemFailure) in
           largeBuffer.copyMemory(from: piece)
           try descriptor.write(at: offset + UInt64(start), .init(rebasing: largeBuffer[..<piece.count]))
         }

@@ -28,7 +28,7 @@ struct FileNames: Sendable {
     for file in files {
       let path = "\(directory)/\(file.file)"
       var found = FileNames.change(of: path, from: file.descriptor)
-      if found == nil, file.findCut() { found = "was truncated" }
+      if found == nil, file.detectTruncation() { found = "was truncated" }
       if let found {
         return StorageBackendError(.lost, operation: "look", file: file.file, detail: "\(path) \(found)")
       }

@@ -32,7 +32,7 @@ final class FlushQueue: FlushLeadership {
   private let isAsleep = Atomic(false)
   /// Whether the thread has no requests in progress.
   private let isIdle = Atomic(false)
-  private let bell: Int32
+  private let wakeup: Int32
 
   /// The ID of the thread that is performing its own flush, or 0.
   private let leader = Atomic<UInt>(0)
@@ -41,10 +41,10 @@ final class FlushQueue: FlushLeadership {
   private let led = Guarded<[LogFlight]>([])
 
   private init?() {
-    bell = borealis_flush_ring_bell()
-    if bell < 0 { return nil }
+    wakeup = borealis_flush_ring_bell()
+    if wakeup < 0 { return nil }
     guard let shared = FlushRing(isShared: true) else {
-      _ = close(bell)
+      _ = close(wakeup)
       return nil
     }
     ledRing = shared
@@ -59,7 +59,7 @@ final class FlushQueue: FlushLeadership {
     }
     isMade.wait()
     if isAllowed.withLock({ $0 }) { return }
-    _ = close(bell)
+    _ = close(wakeup)
     return nil
   }
 
@@ -71,7 +71,7 @@ final class FlushQueue: FlushLeadership {
     if isAsleep.load(ordering: .sequentiallyConsistent),
       isAsleep.exchange(false, ordering: .sequentiallyConsistent)
     {
-      borealis_flush_ring_ring(bell)
+      borealis_flush_ring_ring(wakeup)
     }
   }
 
@@ -82,7 +82,7 @@ final class FlushQueue: FlushLeadership {
       inbox.withLock { swap(&$0, &taken) }
       ring.begin(taken)
       taken.removeAll(keepingCapacity: true)
-      ring.arm(bell)
+      ring.arm(wakeup)
       isAsleep.store(true, ordering: .sequentiallyConsistent)
       let isMore = inbox.withLock { !$0.isEmpty }
       if isMore { isAsleep.store(false, ordering: .sequentiallyConsistent) }
@@ -111,7 +111,7 @@ final class FlushQueue: FlushLeadership {
         return led
       }
     }
-    func letGo() {
+    func releaseLeadership() {
       let rest = takeLed()
       leader.store(0, ordering: .releasing)
       isLeading = false
@@ -121,8 +121,8 @@ final class FlushQueue: FlushLeadership {
     // A completed write may submit a flush of its file, and the ring must be left empty.
     while ledRing.count > 0 { ledRing.take(least: ledRing.count) }
     // Release leadership before the lanes are notified, so that their next writes go to the queue's thread.
-    ledRing.flush(then: letGo)
+    ledRing.flush(then: releaseLeadership)
     // Without a device flush, leadership is still held. The leader must not wait for writes queued since.
-    if isLeading { letGo() }
+    if isLeading { releaseLeadership() }
   }
 }

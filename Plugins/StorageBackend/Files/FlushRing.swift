@@ -14,11 +14,11 @@ final class FlushRing: @unchecked Sendable {
   /// The tag of the wake-up request.
   ///
   /// A log write is tagged with its address.
-  private static let bellTag: UInt64 = 0
+  private static let wakeupTag: UInt64 = 0
 
   private let ring: OpaquePointer
-  private let rung = UnsafeMutablePointer<UInt64>.allocate(capacity: 1)
-  private var isBellArmed = false
+  private let wakeupCount = UnsafeMutablePointer<UInt64>.allocate(capacity: 1)
+  private var isWakeupArmed = false
   /// The number of incomplete write and flush requests.
   private(set) var count = 0
   /// The number of incomplete writes that will need a device flush.
@@ -36,7 +36,7 @@ final class FlushRing: @unchecked Sendable {
   }
   deinit {
     borealis_flush_ring_free(ring)
-    rung.deallocate()
+    wakeupCount.deallocate()
   }
 
   /// Submits the writes to the kernel.
@@ -49,10 +49,10 @@ final class FlushRing: @unchecked Sendable {
     }
   }
   /// Queues a read of the wake-up descriptor, so that another thread can end a wait.
-  func arm(_ bell: Int32) {
-    if isBellArmed { return }
-    queue { borealis_flush_ring_read(ring, bell, rung, 8, FlushRing.bellTag) }
-    isBellArmed = true
+  func arm(_ wakeup: Int32) {
+    if isWakeupArmed { return }
+    queue { borealis_flush_ring_read(ring, wakeup, wakeupCount, 8, FlushRing.wakeupTag) }
+    isWakeupArmed = true
   }
 
   /// Waits for `least` completions, and processes all that are available.
@@ -60,8 +60,8 @@ final class FlushRing: @unchecked Sendable {
     enter(least: UInt32(least))
     var (tag, result) = (UInt64(0), Int32(0))
     while borealis_flush_ring_take(ring, &tag, &result) == 1 {
-      if tag == FlushRing.bellTag {
-        isBellArmed = false
+      if tag == FlushRing.wakeupTag {
+        isWakeupArmed = false
         continue
       }
       let flight = flight(tag)

@@ -15,7 +15,7 @@ final class LogFlight: @unchecked Sendable {
     case write(Int32, UnsafeRawBufferPointer, offset: UInt64)
     case flush(Int32)
   }
-  private struct Trip {
+  private struct PendingWrite {
     let file: DataFile
     let direct: DirectWrites
     let job: StorageJob
@@ -31,7 +31,7 @@ final class LogFlight: @unchecked Sendable {
   private let buffer: UnsafeMutableRawBufferPointer
   private let use: UseLock
   private let isTaken = Atomic(false)
-  private var trip: Trip?
+  private var pending: PendingWrite?
   private(set) var request: Request
 
   init(_ use: UseLock) {
@@ -52,7 +52,7 @@ final class LogFlight: @unchecked Sendable {
     bytes.withUnsafeBytes { buffer.copyMemory(from: $0) }
     direct.emptyCache(offset)
     let unflushed = file.isWritten(offset..<(offset + UInt64(bytes.count))) ? direct.unflushed : nil
-    trip = Trip(
+    pending = PendingWrite(
       file: file, direct: direct, job: job, lane: lane, offset: offset, length: bytes.count,
       wantsFlush: unflushed != nil)
     request = .write(
@@ -62,7 +62,7 @@ final class LogFlight: @unchecked Sendable {
   }
 
   /// Whether the current request needs a device flush to become durable.
-  var wantsFlush: Bool { trip?.wantsFlush ?? false }
+  var wantsFlush: Bool { pending?.wantsFlush ?? false }
 
   /// The next action after a request has completed.
   enum Landing {
@@ -76,32 +76,32 @@ final class LogFlight: @unchecked Sendable {
 
   /// Handles a completion, whose result is a byte count or a negated errno value.
   func landed(_ result: Int32) -> Landing {
-    guard var trip else { preconditionFailure("an io_uring completion has no owner") }
+    guard var pending else { preconditionFailure("an io_uring completion has no owner") }
     if case .flush = request {
-      if result < 0 { return end(trip, trip.file.flushFailed(SystemFailure(number: -result))) }
-      trip.file.flushed(trip.change)
-      return end(trip, nil)
+      if result < 0 { return end(pending, pending.file.flushFailed(SystemFailure(number: -result))) }
+      pending.file.flushed(pending.change)
+      return end(pending, nil)
     }
-    guard result == trip.length else {
+    guard result == pending.length else {
       let failure = result < 0 ? SystemFailure(number: -result) : nil
       // After a partial, interrupted or unsupported write, the lane repeats the whole job with blocking I/O.
-      guard let failure, !failure.isTemporary else { return giveBack(trip) }
-      if trip.direct.refuses(failure) { return giveBack(trip) }
-      return end(trip, trip.file.directWriteFailed(failure))
+      guard let failure, !failure.isTemporary else { return returnToLane(pending) }
+      if pending.direct.refuses(failure) { return returnToLane(pending) }
+      return end(pending, pending.file.directWriteFailed(failure))
     }
-    trip.direct.note(trip.offset, trip.length)
+    pending.direct.note(pending.offset, pending.length)
     // Buffered writes to the file, such as the index of a full chunk, need a flush of the file itself.
-    guard let change = trip.file.unflushed else { return trip.wantsFlush ? .written : end(trip, nil) }
-    trip.change = change
-    trip.wantsFlush = false
-    self.trip = trip
-    request = .flush(trip.file.descriptor.number)
+    guard let change = pending.file.unflushed else { return pending.wantsFlush ? .written : end(pending, nil) }
+    pending.change = change
+    pending.wantsFlush = false
+    self.pending = pending
+    request = .flush(pending.file.descriptor.number)
     return .again
   }
 
   /// Flushes the device, which makes this write and all other completed writes durable.
   func flushDevice() -> SystemFailure? {
-    guard let device = trip?.direct.device else {
+    guard let device = pending?.direct.device else {
       preconditionFailure("a device flush was requested, but the device is unknown")
     }
     do throws(SystemFailure) { try device.flushData() } catch { return error }
@@ -109,27 +109,27 @@ final class LogFlight: @unchecked Sendable {
   }
   /// Completes the write with the result of the device flush.
   func flushed(_ failure: SystemFailure?) -> Landing {
-    guard let trip else { preconditionFailure("a device flush completed for a write that has already finished") }
-    return end(trip, failure.map { trip.file.flushFailed($0) })
+    guard let pending else { preconditionFailure("a device flush completed for a write that has already finished") }
+    return end(pending, failure.map { pending.file.flushFailed($0) })
   }
 
-  private func end(_ trip: Trip, _ error: StorageBackendError?) -> Landing {
+  private func end(_ pending: PendingWrite, _ error: StorageBackendError?) -> Landing {
     free()
-    trip.lane.ended(trip.job, error: error)
+    pending.lane.ended(pending.job, error: error)
     use.leave()
-    return .over(trip.lane)
+    return .over(pending.lane)
   }
-  private func giveBack(_ trip: Trip) -> Landing {
+  private func returnToLane(_ pending: PendingWrite) -> Landing {
     free()
-    trip.lane.returned(trip.job)
+    pending.lane.returned(pending.job)
     use.leave()
-    return .over(trip.lane)
+    return .over(pending.lane)
   }
   /// Makes this object reusable.
   ///
   /// This must precede notifying the lane, which may submit its next job at once.
   private func free() {
-    trip = nil
+    pending = nil
     isTaken.store(false, ordering: .releasing)
   }
 }

@@ -17,7 +17,7 @@
     /// The locks that this connection holds or is acquiring, which Ceph would not stop it from acquiring twice.
     let locks = Guarded<Set<String>>([])
     /// The addresses of the clients that this connection has blocklisted.
-    private let expelled = Guarded<Set<String>>([])
+    private let fencedClients = Guarded<Set<String>>([])
     private let shutOut = Atomic(false)
     private let listeners = Guarded<[@Sendable () -> Void]>([])
 
@@ -86,7 +86,7 @@
     @discardableResult
     func check(_ result: Int32, _ subject: @autoclosure () -> String) throws(RADOSFailure) -> Int {
       guard result < 0 else { return Int(result) }
-      if result == -RADOSFailure.shutOut { noteShutOut() }
+      if result == -RADOSFailure.shutOut { noteFenced() }
       throw RADOSFailure(number: -result, subject: subject())
     }
 
@@ -114,7 +114,7 @@
     ///
     /// After the return, that client cannot write to any object that this connection has accessed: each request names
     /// its sender's OSD map, and an OSD fetches that map before it responds.
-    func expel(_ address: String) throws(RADOSFailure) {
+    func addToBlocklist(_ address: String) throws(RADOSFailure) {
       // The monitors ignore a time that is not written as a fraction.
       let order = #"{"prefix": "osd blocklist", "blocklistop": "add", "addr": "\#(address)", "#
       do {
@@ -124,22 +124,22 @@
         guard error.number == EINVAL else { throw error }
         throw RADOSFailure(number: EINVAL, subject: "\(error.subject), which needs Ceph 16 (Pacific) or later")
       }
-      try learnNewestMap()
-      expelled.withLock { _ = $0.insert(address) }
+      try fetchLatestMap()
+      fencedClients.withLock { _ = $0.insert(address) }
     }
-    func hasExpelled(_ address: String) -> Bool { expelled.withLock { $0.contains(address) } }
-    func learnNewestMap() throws(RADOSFailure) {
+    func hasFenced(_ address: String) -> Bool { fencedClients.withLock { $0.contains(address) } }
+    func fetchLatestMap() throws(RADOSFailure) {
       try check(rados_wait_for_latest_osdmap(cluster), "the OSD map")
     }
 
     /// Whether Ceph has reported that this connection is blocklisted.
-    var isShutOut: Bool { shutOut.load(ordering: .relaxed) }
+    var isFenced: Bool { shutOut.load(ordering: .relaxed) }
     /// Calls `listener` once, on a new thread, when the connection is known to be blocklisted.
-    func onShutOut(_ listener: @escaping @Sendable () -> Void) {
+    func onFenced(_ listener: @escaping @Sendable () -> Void) {
       listeners.withLock { $0.append(listener) }
-      if isShutOut { noteShutOut() }
+      if isFenced { noteFenced() }
     }
-    private func noteShutOut() {
+    private func noteFenced() {
       shutOut.store(true, ordering: .relaxed)
       let waiting = listeners.withLock { listeners in
         defer { listeners = [] }

@@ -16,7 +16,7 @@
     }
     private static let state = Guarded(State())
     /// How long `exit` waits for connections that are being shut down, which takes milliseconds.
-    private static let patienceMilliseconds = 5000
+    private static let timeoutMilliseconds = 5000
 
     /// Makes `exit` flush output and skip the exit handlers that were registered before the first connection.
     ///
@@ -49,7 +49,7 @@
     private static func prepare(_ status: Int32) {
       state.withLock { $0.isExiting = true }
       if state.withLock({ $0.skipsDestructors }) { borealis_rados_leave(status) }
-      for _ in 0..<patienceMilliseconds where state.withLock({ $0.shutdowns > 0 }) { usleep(1000) }
+      for _ in 0..<timeoutMilliseconds where state.withLock({ $0.shutdowns > 0 }) { usleep(1000) }
     }
   }
 #endif

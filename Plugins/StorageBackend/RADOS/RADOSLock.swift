@@ -82,16 +82,16 @@
         // EEXIST means that this connection failed to release the lock earlier.
         if result == 0 || result == -EEXIST {
           // Another client may have blocklisted the previous holder. This connection's reads must enforce that too.
-          try connection.learnNewestMap()
+          try connection.fetchLatestMap()
           try beginWatch()
           return nil
         }
         if result != -EBUSY { try check(result) }
         guard let holder = try findHolder() else { continue }
-        if !connection.hasExpelled(holder.address) {
+        if !connection.hasFenced(holder.address) {
           if let answer = try call(holder) { return answer }
           guard try findHolder() == holder else { continue }
-          try connection.expel(holder.address)
+          try connection.addToBlocklist(holder.address)
         }
         let broken = rados_break_lock(objects.context, object, Self.name, holder.client, holder.cookie)
         if broken != -ENOENT { try check(broken) }
@@ -154,7 +154,7 @@
 
     /// Renews the watch whenever Ceph drops it, which happens after 30 s without a heartbeat.
     private func keep() {
-      while !ending.wait(milliseconds: Self.roundMilliseconds), !objects.connection.isShutOut {
+      while !ending.wait(milliseconds: Self.roundMilliseconds), !objects.connection.isFenced {
         if let number = watch.withLock({ $0 }), (try? check(rados_watch_check(objects.context, number))) != nil {
           continue
         }

@@ -76,7 +76,7 @@
         throw StorageBackendError(.closed, operation: operation, file: file)
       }
       do throws(RADOSFailure) {
-        guard !objects.connection.isShutOut else {
+        guard !objects.connection.isFenced else {
           throw RADOSFailure(number: RADOSFailure.shutOut, subject: objects.connection.options.address)
         }
         return try body(rows[Int(file.rawValue)])

@@ -98,9 +98,9 @@
     }
 
     /// Whether another process has taken over the volume, so that Ceph rejects this object's writes.
-    package var isTaken: Bool { objects.connection.isShutOut }
+    package var isTaken: Bool { objects.connection.isFenced }
     /// Calls `listener` once, on a new thread, when a takeover is detected.
-    package func onTaken(_ listener: @escaping @Sendable () -> Void) { objects.connection.onShutOut(listener) }
+    package func onTaken(_ listener: @escaping @Sendable () -> Void) { objects.connection.onFenced(listener) }
 
     // MARK: The nodes
 
