@@ -167,7 +167,7 @@ extension FUSEMount {
     let handle = try handle(number)
     func write(_ offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(FileSystemError) {
       try checkGrowth(of: handle.file, from: offset, to: offset &+ UInt64(bytes.count), "write")
-      try persistently { () throws(FileSystemError) in _ = try files.write(handle.file, at: offset, bytes) }
+      try retrying { () throws(FileSystemError) in _ = try files.write(handle.file, at: offset, bytes) }
       options.promised?.wrote(handle.file.inode, at: offset, bytes)
     }
     if let blocks = handle.blocks { try blocks.write(at: offset, bytes, write) } else { try write(offset, bytes) }

@@ -11,11 +11,11 @@ final class FUSEMount: MountedFileSystem {
   /// The interval at which the watcher checks for blocked requests.
   private static let watchMilliseconds: UInt64 = 100
   /// The number of checks for which a request must be blocked before its caller is tested for a pending SIGKILL.
-  private static let looksMin = 2
+  private static let checksMin = 2
   /// The delay before a page read is retried.
   ///
   /// It is short, because the failed attempt has already taken seconds.
-  static let againMicroseconds: UInt32 = 20_000
+  static let readRetryMicroseconds: UInt32 = 20_000
   /// The interval between attempts to unmount a busy directory.
   private static let retryMilliseconds: UInt64 = 20
 
@@ -153,7 +153,7 @@ final class FUSEMount: MountedFileSystem {
     if point.abort(minor: found.minor, isThere: isAtItsPath) { return }
     // The connection ends with the last reference to the device. Each thread that waits for a request holds one, and
     // must be woken.
-    session.letGoOfDevice()
+    session.closeDevice()
     guard isAtItsPath else { return }
     point.wake(found.running + 1)
     _ = point.detach()
@@ -231,8 +231,8 @@ final class FUSEMount: MountedFileSystem {
       watch.signal.wait(milliseconds: FUSEMount.watchMilliseconds)
       let (serving, isEnded) = state.withLock { ($0.serving, $0.isEnded) }
       if isEnded { return }
-      for thread in serving { letGo(thread) }
-      pending.letGo(after: FUSEMount.looksMin, caching)
+      for thread in serving { interruptIfKilled(thread) }
+      pending.interruptIfKilled(after: FUSEMount.checksMin, caching)
       // If every thread is still serving the same request, all are waiting for the volume.
       let now = serving.map { $0.progress.load(ordering: .relaxed) }
       if now == before, now.allSatisfy({ $0 % 2 == 1 }) { addThreads(options.threads) }
@@ -246,15 +246,15 @@ final class FUSEMount: MountedFileSystem {
   /// Fails a thread's request with `EINTR` if its caller is being killed.
   ///
   /// The kernel does not end a process that waits for a FUSE reply, even on SIGKILL.
-  private func letGo(_ thread: ServingThread) {
+  private func interruptIfKilled(_ thread: ServingThread) {
     let caller = thread.waiting.withLock { waiting -> Int32? in
-      waiting?.looks += 1
-      guard let waiting, waiting.looks >= FUSEMount.looksMin else { return nil }
+      waiting?.checks += 1
+      guard let waiting, waiting.checks >= FUSEMount.checksMin else { return nil }
       return waiting.caller
     }
     guard let caller, CallerState.isBeingKilled(caller) else { return }
     let found = thread.waiting.withLock { waiting -> ServingThread.Waiting? in
-      guard waiting?.caller == caller, (waiting?.looks ?? 0) >= FUSEMount.looksMin else { return nil }
+      guard waiting?.caller == caller, (waiting?.checks ?? 0) >= FUSEMount.checksMin else { return nil }
       // The serving thread may now exit, so keep the session alive until the reply is sent.
       pending.beginAnswer()
       defer { waiting = nil }

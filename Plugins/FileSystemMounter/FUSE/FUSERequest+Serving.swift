@@ -62,7 +62,7 @@ extension FUSERequest {
 extension FUSEMount {
   /// Runs `body`, retries it while storage is unavailable, and converts its error to an errno.
   func answer(_ body: () throws(FileSystemError) -> Answer) -> Answer {
-    told { () throws(FileSystemError) in try persistently(body) }
+    told { () throws(FileSystemError) in try retrying(body) }
   }
   /// Runs `body` once, for a result that a retry would not change.
   ///
@@ -85,11 +85,11 @@ extension FUSEMount {
   /// Retries `body` while pages are unavailable, so that the caller blocks as it would on a slow local disk.
   ///
   /// Retrying is safe, because a change that failed to read a page was rolled back completely.
-  func persistently<T>(_ body: () throws(FileSystemError) -> T) throws(FileSystemError) -> T {
+  func retrying<T>(_ body: () throws(FileSystemError) -> T) throws(FileSystemError) -> T {
     while true {
       do throws(FileSystemError) { return try body() } catch {
         guard let cause = error.volumeError, cause.code == .unavailable, !cause.isFull, isMounted else { throw error }
-        usleep(FUSEMount.againMicroseconds)
+        usleep(FUSEMount.readRetryMicroseconds)
       }
     }
   }

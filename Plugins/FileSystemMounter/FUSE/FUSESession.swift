@@ -7,7 +7,7 @@ import Synchronization
 final class FUSESession: Sendable {
   /// The address of libfuse's structure; written before any thread serves, and cleared after the last has ended.
   private let address = Atomic<UInt>(0)
-  private let hasLetGo = Atomic<Bool>(false)
+  private let isDeviceClosed = Atomic<Bool>(false)
   /// Serializes closing the device and ending the session.
   private let ending = Mutex<Void>(())
   /// The session's reference to the mount.
@@ -88,14 +88,14 @@ final class FUSESession: Sendable {
     free(buffer.mem)
   }
   /// Replaces the FUSE descriptor with /dev/null, so that threads receive no more requests and replies are discarded.
-  func letGoOfDevice() {
+  func closeDevice() {
     ending.withLock { _ in
       guard let session = OpaquePointer(bitPattern: address.load(ordering: .acquiring)) else { return }
       let nothing = open("/dev/null", O_RDWR | O_CLOEXEC)
       guard nothing >= 0 else { return }
       let device = fuse_session_fd(session)
       dup2(nothing, device)
-      hasLetGo.store(true, ordering: .relaxed)
+      isDeviceClosed.store(true, ordering: .relaxed)
       _ = fcntl(device, F_SETFD, FD_CLOEXEC)
       close(nothing)
     }
@@ -107,7 +107,7 @@ final class FUSESession: Sendable {
       guard let session = OpaquePointer(bitPattern: bits) else { return }
       // libfuse skips the unmount if the device shows that the connection has ended. Without the device, it would
       // unmount whatever has since been mounted at the path.
-      if !hasLetGo.load(ordering: .relaxed) { fuse_session_unmount(session) }
+      if !isDeviceClosed.load(ordering: .relaxed) { fuse_session_unmount(session) }
       fuse_session_destroy(session)
     }
     releaseOwner()

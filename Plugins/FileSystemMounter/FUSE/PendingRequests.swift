@@ -10,7 +10,7 @@ final class PendingRequests: Sendable {
     /// The byte count of a synchronous write, or nil for a sync.
     let written: Int?
     /// The number of watcher checks for which the request has been pending.
-    var looks = 0
+    var checks = 0
   }
   private struct State: Sendable {
     var entries: [Entry] = []
@@ -57,10 +57,10 @@ final class PendingRequests: Sendable {
   ///
   /// A sync fails with EINTR. A write was already applied and reports its count, or the kernel would have the wrong
   /// file size.
-  func letGo(after looks: Int, _ caching: KernelCaching) {
+  func interruptIfKilled(after checks: Int, _ caching: KernelCaching) {
     let old = state.withLock { state in
-      for i in state.entries.indices { state.entries[i].looks += 1 }
-      return state.entries.filter { $0.looks >= looks }
+      for i in state.entries.indices { state.entries[i].checks += 1 }
+      return state.entries.filter { $0.checks >= checks }
     }
     for entry in old where CallerState.isBeingKilled(entry.caller) {
       end(entry.ticket) { request in

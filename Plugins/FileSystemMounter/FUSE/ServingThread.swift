@@ -10,7 +10,7 @@ final class ServingThread: Sendable {
     /// The caller's thread.
     var caller: Int32
     /// The number of watcher checks for which the request has been blocked.
-    var looks = 0
+    var checks = 0
   }
   /// The current read-only request.
   ///
