@@ -84,7 +84,7 @@ final class ConnectionScope: @unchecked Sendable {
   }
 
   /// Spills the file with the most staged pages in memory if all files together use at least `bytes`.
-  func makeRoom(within bytes: Int) throws(VolumeError) {
+  func spillToFit(within bytes: Int) throws(VolumeError) {
     guard handles.reduce(0, { $0 + $1.staging.bytes }) >= bytes else { return }
     try handles.max { $0.staging.bytes < $1.staging.bytes }?.staging.spill()
   }

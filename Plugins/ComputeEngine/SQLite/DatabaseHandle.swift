@@ -280,7 +280,7 @@ final class DatabaseHandle: @unchecked Sendable {
     }
     if staging.isAtEndOfSlab {
       // A large transaction reuses one slab, because repeatedly allocating and freeing many would fragment the heap.
-      if staging.isLarge { try staging.spill() } else { try scope.makeRoom(within: vfs.options.memoryBytesMax) }
+      if staging.isLarge { try staging.spill() } else { try scope.spillToFit(within: vfs.options.memoryBytesMax) }
     }
     return try staging.add(page) { target throws(VolumeError) in
       if !isWhole { try readPart(page, 0, target) }

@@ -60,7 +60,7 @@ struct FreePageSweep {
       guard let link = try list.link(number, read),
         let own = try list.leafPages(of: number, link, volumePageSize: volume.pageSize, read)
       else { return end() }
-      if try !isResuming || !areGone(own, head) { pages += own }
+      if try !isResuming || !areDiscarded(own, head) { pages += own }
       done.append((number, link.lsn))
     }
     guard !done.isEmpty else { return end() }
@@ -91,7 +91,7 @@ struct FreePageSweep {
   /// Samples three pages to estimate whether an earlier writer has discarded these ranges.
   ///
   /// A wrong result only wastes space or repeats discards.
-  private func areGone(_ pages: [Range<UInt64>], _ head: DatabaseFile.Version) throws(VolumeError) -> Bool {
+  private func areDiscarded(_ pages: [Range<UInt64>], _ head: DatabaseFile.Version) throws(VolumeError) -> Bool {
     guard let first = pages.first, let last = pages.last else { return true }
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: volume.pageSize, alignment: 16)
     defer { buffer.deallocate() }

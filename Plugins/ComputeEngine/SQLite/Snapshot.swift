@@ -42,7 +42,7 @@ enum PageOrigin: Sendable {
 /// unless the page's LSN shows that it has not changed since the requested LSN.
 final class Snapshot: Sendable {
   /// How long a reader that has lost its stream is waited for.
-  private static let patienceMilliseconds: UInt64 = 5000
+  private static let reattachMilliseconds: UInt64 = 5000
 
   /// The read point.
   let lsn: LSN
@@ -91,7 +91,7 @@ final class Snapshot: Sendable {
   private func read(
     _ page: PageID, from reader: VolumeReaderHost, into buffer: UnsafeMutableRawBufferPointer
   ) throws(VolumeError) {
-    let deadline = SystemClock.now.advanced(byMilliseconds: Snapshot.patienceMilliseconds)
+    let deadline = SystemClock.now.advanced(byMilliseconds: Snapshot.reattachMilliseconds)
     while true {
       do throws(VolumeError) {
         _ = try reader.read(page, at: lsn, into: buffer)

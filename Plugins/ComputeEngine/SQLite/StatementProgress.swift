@@ -4,7 +4,7 @@ import BorealisSystem
 /// Reports the progress of a long statement, based on the pages that SQLite reads and writes.
 struct StatementProgress {
   /// The number of bytes between two readings of the clock.
-  private static let lookBytes: UInt64 = 1 << 20
+  private static let checkBytes: UInt64 = 1 << 20
   private static let intervalMilliseconds: UInt64 = 1000
 
   /// Receives a progress message once per second, on the statement's thread.
@@ -15,7 +15,7 @@ struct StatementProgress {
   mutating func begin() { (read, written, due) = (0, 0, nil) }
   mutating func count(isWrite: Bool, bytes: Int, of fileSize: UInt64) {
     if isWrite { written += UInt64(bytes) } else { read += UInt64(bytes) }
-    guard (read + written) % Self.lookBytes < UInt64(bytes), isDue() else { return }
+    guard (read + written) % Self.checkBytes < UInt64(bytes), isDue() else { return }
     report?("\(ByteCount(read)) read, \(ByteCount(written)) written; database size \(ByteCount(fileSize))")
   }
   mutating func committing(_ done: UInt64, of total: UInt64) {

@@ -70,12 +70,12 @@ final class Upkeep: Sendable {
       guard isSweepDue(free: list.count, pageSize: list.pageSize, keeping: kept) else { continue }
       state.withLock { $0.leastFree = list.count }
       try sweep.begin(file.head)
-      var goesOn = true
-      while goesOn {
+      var hasMoreSteps = true
+      while hasMoreSteps {
         try step(file, volume, files, vfs) { vfs in
           if try files.attributes(of: file.file).isUnsettled { return try vfs.settleStep(file) }
           if case .stepped(let lsn) = try sweep.step(file) { return lsn }
-          goesOn = false
+          hasMoreSteps = false
           return nil
         }
       }
