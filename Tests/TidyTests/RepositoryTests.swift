@@ -51,6 +51,9 @@ import Testing
   @Test func messagesUseStandardTerms() {
     expectNone(Self.files.filter { !$0.path.hasPrefix("Tests/") }.flatMap(Terminology.violations(inMessagesOf:)))
   }
+  @Test func commentsUseStandardTerms() {
+    expectNone(Self.files.filter { !$0.path.hasPrefix("Tests/") }.flatMap(Terminology.violations(inCommentsOf:)))
+  }
   @Test func importsFollowTheArrows() {
     expectNone(Self.files.flatMap { TidyRules.layering($0, Self.manifest) })
     expectNone(TidyRules.arrows(Self.manifest))

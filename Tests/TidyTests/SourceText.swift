@@ -7,14 +7,18 @@ struct SourceText {
   /// The same lines with blanks for comments and for what stands inside string literals.
   let code: [String]
   /// The text of the string literals without their interpolations, line by line.
-  let literals: [(line: Int, text: String)]
+  let literals: [Excerpt]
+  /// The text of the line comments.
+  let comments: [Excerpt]
+
+  typealias Excerpt = (line: Int, text: String)
 
   init(path: String, text: String) {
     self.path = path
     lines = text.split(separator: "\n", omittingEmptySubsequences: false)
     let blanked = SourceText.blank(text)
     code = blanked.code.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
-    literals = blanked.literals
+    (literals, comments) = (blanked.literals, blanked.comments)
   }
 
   /// Number of lines; a final line feed does not begin another.
@@ -41,13 +45,12 @@ struct SourceText {
 
   private enum State {
     case code
-    case line
     case block(depth: Int)
     case string(hashes: Int, isMultiline: Bool)
   }
 
   /// Replaces comments and the contents of string literals by blanks; line feeds stay.
-  private static func blank(_ text: String) -> (code: String, literals: [(line: Int, text: String)]) {
+  private static func blank(_ text: String) -> (code: String, literals: [Excerpt], comments: [Excerpt]) {
     let source = Array(text.utf8)
     var out: [UInt8] = []
     out.reserveCapacity(source.count)
@@ -55,7 +58,7 @@ struct SourceText {
     var i = 0
     func at(_ k: Int) -> UInt8 { k < source.count ? source[k] : 0 }
     func starts(_ word: String, at k: Int) -> Bool { word.utf8.enumerated().allSatisfy { at(k + $0) == $1 } }
-    var literals: [(line: Int, text: String)] = []
+    var (literals, comments) = ([Excerpt](), [Excerpt]())
     var (literal, line, parentheses) = ([UInt8](), 1, 0)
     func endLiteral() {
       if !literal.isEmpty { literals.append((line, String(decoding: literal, as: UTF8.self))) }
@@ -72,8 +75,9 @@ struct SourceText {
       switch state {
       case .code:
         if starts("//", at: i) {
-          state = .line
-          skip(2)
+          let comment = source[i...].prefix { $0 != 10 }
+          comments.append((line, String(decoding: comment, as: UTF8.self)))
+          skip(comment.count)
         } else if starts("/*", at: i) {
           state = .block(depth: 1)
           skip(2)
@@ -90,9 +94,6 @@ struct SourceText {
             i += 1
           }
         }
-      case .line:
-        if source[i] == 10 { state = .code }
-        skip(1)
       case .block(let depth):
         if starts("*/", at: i) {
           state = depth == 1 ? .code : .block(depth: depth - 1)
@@ -132,6 +133,6 @@ struct SourceText {
         }
       }
     }
-    return (String(decoding: out, as: UTF8.self), literals)
+    return (String(decoding: out, as: UTF8.self), literals, comments)
   }
 }

@@ -1,4 +1,4 @@
-/// The rule that the manual and the program's messages use the terms of the field.
+/// The rule that the manual, the program's messages and the comments use the terms of the field.
 enum Terminology {
   /// Words that a user would not search for, each with the term to use instead.
   static let replacements: [(avoid: String, use: String)] = [
@@ -10,6 +10,7 @@ enum Terminology {
     ("time limit", "timeout"), ("time limits", "timeouts"), ("sign of life", "heartbeat"), ("is heard", "is reachable"),
     ("no room", "no free space"), ("make room", "free some space"), ("trouble", "problem"), ("troubles", "problems"),
   ]
+  private static let firstWords = Set(replacements.map { $0.avoid.prefix { $0 != " " } })
   /// Texts that cannot change, because released scripts match them or they are the raw value of a released enum.
   static let released = ["last sign of life", "nobody hears the writer's host"]
 
@@ -20,11 +21,12 @@ enum Terminology {
     let prose = line.split(separator: "`", omittingEmptySubsequences: false).enumerated()
       .filter { $0.offset.isMultiple(of: 2) }.map(\.element).joined(separator: " code ")
     let words = SourceText.words(prose.lowercased()[...])
-    guard words.count > 1, !released.contains(where: { prose.contains($0) }) else { return [] }
+    guard words.count > 1, words.contains(where: firstWords.contains), !released.contains(where: { prose.contains($0) })
+    else { return [] }
     let text = words.joined(separator: " ")
-    return replacements.filter { avoid, _ in
-      words.contains(avoid.prefix { $0 != " " }) && " \(text) ".contains(" \(avoid) ")
-    }.map { Violation(path: path, line: number, message: "'\($0.avoid)' is not a standard term; use: \($0.use)") }
+    return replacements.filter { " \(text) ".contains(" \($0.avoid) ") }.map {
+      Violation(path: path, line: number, message: "'\($0.avoid)' is not a standard term; use: \($0.use)")
+    }
   }
 
   /// Checks a page of the manual, including the program output that it shows.
@@ -33,6 +35,10 @@ enum Terminology {
       // An example that reads a JSON key names that key.
       line.contains("jq ") ? [] : violations(in: line, path: path, number: index + 1)
     }
+  }
+
+  static func violations(inCommentsOf file: SourceText) -> [Violation] {
+    file.comments.flatMap { violations(in: $0.text, path: file.path, number: $0.line) }
   }
 
   /// Checks the string literals of a source file that contain a space, and so are neither keys nor names.

@@ -171,12 +171,13 @@ import Testing
 
   @Test func nonstandardTermsAreSeen() {
     let source = """
-      // Nobody checks comments.
+      // Nobody holds the lock.
       let key = "trouble"
       let fine = "the node reports \\(describe(trouble)) in `trouble`; we recommend a restart"
       let dialect = "endpoint \\(name) leads to nobody"
       """
     #expect(Terminology.violations(inMessagesOf: SourceText(path: "X.swift", text: source)).map(\.line) == [4])
+    #expect(Terminology.violations(inCommentsOf: SourceText(path: "X.swift", text: source)).map(\.line) == [1])
     #expect(Terminology.violations(inPage: "The key `trouble`.\nIt is under way.", path: "X.md").map(\.line) == [2])
   }
 
