@@ -367,6 +367,8 @@ PARTS = [
     Part("package", CI, 70, 1500,
          'Tests/Package/first-hour.sh "$PACKAGE"',
          needs=("package", "etcd"), needs_root=True),
+    Part("stack-trace", CI, 15, 600, 'Tests/Package/installed.sh "$PACKAGE" Tests/Package/stack-trace.sh',
+         needs=("package",), needs_root=True),
     Part("chart", CI, 5, 300, ".build-schemas/bin/python3 Tests/Containers/chart.py", needs=("helm",)),
     containers("image", 400, "compose", "mariadb"),
     containers("kubernetes", 1600, "helm", "kubernetes", "minio", "opentofu"),

@@ -2,7 +2,7 @@
 # make.sh BINARY FOLDER [zstd|xz|none]: puts the tool into a Debian package, FOLDER/borealis_VERSION_ARCHITECTURE.deb.
 #
 # BINARY has the runtime of Swift in it (link.sh), so that it runs where no toolchain is. Needs dpkg-dev.
-# The package also contains borealis-lab and borealis_access.so, which must be in the same directory as BINARY.
+# The package also contains borealis-lab, borealis_access.so and swift-backtrace, which link.sh puts beside BINARY.
 set -euo pipefail
 binary=$(realpath "${1:?usage: make.sh BINARY FOLDER}")
 laboratory=$(dirname "$binary")/borealis-lab
@@ -19,10 +19,11 @@ mkdir -p "$root"/{DEBIAN,usr/bin,usr/lib/systemd/system,usr/share/man/man1,usr/s
   "$root"/usr/share/{bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
 chmod 711 "$root/var/lib/borealis" # Database servers, which run as another user, have to get through
 
-strip -o "$root/usr/bin/borealis" "$binary"
-strip -o "$root/usr/bin/borealis-lab" "$laboratory"
+strip --strip-debug -o "$root/usr/bin/borealis" "$binary"
+strip --strip-debug -o "$root/usr/bin/borealis-lab" "$laboratory"
 chmod 755 "$root"/usr/bin/*
 install -D -s -m 644 "$(dirname "$binary")/borealis_access.so" "$root/usr/lib/borealis/borealis_access.so"
+install -D -s "$(dirname "$binary")/swift-backtrace" "$root/usr/libexec/borealis/swift-backtrace"
 cp "$here"/*.service "$here"/*.target "$root/usr/lib/systemd/system/"
 for script in postinst prerm postrm; do install -m 755 "$here/$script.sh" "$root/DEBIAN/$script"; done
 install -D -m 644 "$here/needrestart.conf" "$root/etc/needrestart/conf.d/borealis.conf"
@@ -30,6 +31,8 @@ echo /etc/needrestart/conf.d/borealis.conf >"$root/DEBIAN/conffiles"
 cp -r "$here/../../../Examples/Monitoring" "$root/usr/share/doc/borealis/monitoring"
 cp "$here/../../../LICENSE" "$root/usr/share/doc/borealis/copyright"
 cp "$here/../../../Plugins/Frontends/AWSProtocol/Model/NOTICE" "$root/usr/share/doc/borealis/NOTICE"
+printf '\nswift-backtrace and the Swift runtime are part of the Swift.org project, under Apache-2.0 with the Runtime Library Exception.\n' \
+  >>"$root/usr/share/doc/borealis/NOTICE"
 "$here/completions.py" "$binary" bash >"$root/usr/share/bash-completion/completions/borealis"
 "$here/completions.py" "$binary" zsh >"$root/usr/share/zsh/vendor-completions/_borealis"
 "$here/completions.py" "$binary" fish >"$root/usr/share/fish/vendor_completions.d/borealis.fish"
