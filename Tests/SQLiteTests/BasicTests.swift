@@ -29,6 +29,31 @@ struct BasicTests {
     #expect(try integer(session, "SELECT count(*) FROM t") == 2)
   }
 
+  @Test("the changes of a failed body are undone even if an interrupt hits the rollback", arguments: [false, true])
+  func interruptedRollback(isNested: Bool) throws {
+    struct Failure: Error {}
+    let one = try Instance()
+    defer { one.fleet.stop() }
+    let session = try one.session()
+    try session.execute("CREATE TABLE t (v)")
+    func fail() {
+      _ = try? session.transaction {
+        try session.execute("INSERT INTO t VALUES (1)")
+        // This interrupts the next statement once, at its first instruction.
+        sqlite3_progress_handler(
+          session.handle, 1,
+          { handle in
+            sqlite3_progress_handler(OpaquePointer(handle), 0, nil, nil)
+            return 1
+          }, UnsafeMutableRawPointer(session.handle))
+        throw Failure()
+      }
+    }
+    if isNested { try session.transaction { fail() } } else { fail() }
+    #expect(session.isAutocommit)
+    #expect(try integer(session, "SELECT count(*) FROM t") == 0)
+  }
+
   @Test("a statement that fails after others of the same text were committed is not to be run again with them")
   func partlyCommitted() throws {
     let one = try Instance()
