@@ -371,7 +371,7 @@ public final class SQLiteSession {
     } catch {
       let owed = scope?.owed ?? .zero
       scope?.owed = .zero
-      if !isAutocommit { _ = try? execute("ROLLBACK") }
+      rollBack("ROLLBACK")
       // The error may depend on other transactions' writes, which must be durable before it is thrown.
       scope?.owed = owed
       try settle("ROLLBACK")
@@ -395,8 +395,25 @@ public final class SQLiteSession {
       try execute("RELEASE borealis")
       return result
     } catch {
-      if !isAutocommit { _ = try? execute("ROLLBACK TO borealis; RELEASE borealis") }
+      // If the savepoint cannot be undone, the outer transaction must fail. A rollback through `execute` would count as
+      // the body's own, after which `transaction` returns normally.
+      if !rollBack("ROLLBACK TO borealis; RELEASE borealis") { sqlite3_exec(handle, "ROLLBACK", nil, nil, nil) }
       throw error
     }
+  }
+  /// Runs a rollback, unless the transaction has ended, and returns false if it failed.
+  ///
+  /// A cancelled task interrupts its connection repeatedly, which can also hit the rollback. The attempts are limited,
+  /// because an interrupt stays in effect while another statement is active.
+  @discardableResult private func rollBack(_ sql: String) -> Bool {
+    for _ in 0..<16 where !isAutocommit {
+      do throws(SQLiteError) {
+        try execute(sql)
+        return true
+      } catch {
+        if error.code != SQLITE_INTERRUPT { break }
+      }
+    }
+    return isAutocommit
   }
 }
