@@ -67,21 +67,34 @@ package enum FileOperations<Failure: SystemFailure> {
     #endif
   }
 
-  /// Returns the text of a small file, or nil if it cannot be opened.
+  /// Returns the text of a small file, or nil if it cannot be read.
   package static func text(of path: String, bytesMax: Int = 1 << 20) -> String? {
-    contents(of: path, bytesMax).map { String(decoding: $0, as: UTF8.self) }
+    try? textIfPresent(of: path, bytesMax: bytesMax)
   }
-  /// Returns the bytes of a small file, or an empty array if it cannot be opened.
-  package static func bytes(of path: String, bytesMax: Int = 1 << 20) -> [UInt8] { contents(of: path, bytesMax) ?? [] }
-  private static func contents(of path: String, _ bytesMax: Int) -> [UInt8]? {
+  /// Returns the text of a small file, or nil only if there is no such file.
+  package static func textIfPresent(of path: String, bytesMax: Int = 1 << 20) throws(Failure) -> String? {
+    try contents(of: path, bytesMax).map { String(decoding: $0, as: UTF8.self) }
+  }
+  /// Returns the bytes of a small file, or an empty array if it cannot be read.
+  package static func bytes(of path: String, bytesMax: Int = 1 << 20) -> [UInt8] {
+    (try? contents(of: path, bytesMax)) ?? []
+  }
+  private static func unreadable(_ path: String) -> Failure {
+    let number = errno
+    let detail = "could not read the file: \(reason(number)); check its owner, its permissions and the disk"
+    return Failure(SystemError(.file, path, detail, number: number))
+  }
+  private static func contents(of path: String, _ bytesMax: Int) throws(Failure) -> [UInt8]? {
     let file = open(path, O_RDONLY | O_CLOEXEC)
-    guard file >= 0 else { return nil }
+    if file < 0, errno == ENOENT || errno == ENOTDIR { return nil }
+    guard file >= 0 else { throw unreadable(path) }
     defer { close(file) }
     var bytes: [UInt8] = []
     var buffer = [UInt8](repeating: 0, count: 16 << 10)
     while bytes.count < bytesMax {
       let count = read(file, &buffer, buffer.count)
       if count < 0, errno == EINTR { continue }
+      guard count >= 0 else { throw unreadable(path) }
       guard count > 0 else { break }
       bytes += buffer[..<count]
     }
@@ -115,7 +128,9 @@ package enum FileOperations<Failure: SystemFailure> {
     for (i, part) in parts.enumerated() {
       made += (i == 0 && !path.hasPrefix("/") ? "" : "/") + part
       // A server that runs as another user must be able to traverse the parents, but not to list them.
-      if mkdir(made, i == parts.count - 1 ? mode : 0o711) != 0, errno != EEXIST {
+      if mkdir(made, i == parts.count - 1 ? mode : 0o711) == 0 {
+        try syncNewDirectory(made)
+      } else if errno != EEXIST {
         throw failed(made, "could not create the directory")
       }
     }
@@ -232,6 +247,17 @@ package enum FileOperations<Failure: SystemFailure> {
     guard directory >= 0 else { throw failed(parent, "could not open the directory") }
     defer { close(directory) }
     guard fsync(directory) == 0 else { throw failed(parent, "could not fsync the directory") }
+  }
+  /// Makes the name of a directory that the caller has just created durable, where that is possible.
+  ///
+  /// A user may be allowed to write to the parent but not to open it, and some file systems cannot flush a directory.
+  /// After any other error the empty directory is removed, so that the next attempt creates and flushes it again.
+  package static func syncNewDirectory(_ path: String) throws(Failure) {
+    do throws(SystemError) { try Files.syncDirectory(of: path) } catch {
+      if [EACCES, EPERM, EINVAL, EOPNOTSUPP].contains(error.number) { return }
+      rmdir(path)
+      throw Failure(error)
+    }
   }
   /// The directory that a path is in.
   package static func parent(of path: String) -> String {

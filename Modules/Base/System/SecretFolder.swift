@@ -69,16 +69,16 @@ package struct SecretFolder: Equatable, Sendable {
     }
     return text
   }
-  /// Returns the plaintext of a file, or nil if it cannot be read.
+  /// Returns the plaintext of a file, or nil if there is none.
   package func text(of file: String, bytesMax: Int = 1 << 20) throws(SystemError) -> String? {
-    guard let stored = Files.text(of: file, bytesMax: bytesMax) else { return nil }
+    guard let stored = try Files.textIfPresent(of: file, bytesMax: bytesMax) else { return nil }
     return try opened(stored, from: file)
   }
   /// Replaces a file that only its owner can read; durable on return.
   package func write(_ text: String, to file: String) throws(SystemError) {
     try Files.write(try sealed(text), to: file, mode: 0o600)
   }
-  /// Encrypts a file that was written as plaintext.
+  /// Encrypts a file that was written as plaintext; a file that cannot be read is left as it is.
   package func encryptInPlace(_ file: String) throws(SystemError) {
     guard isEncrypted, let text = Files.text(of: file, bytesMax: 1 << 30), !text.hasPrefix(Self.mark) else { return }
     try write(text, to: file)

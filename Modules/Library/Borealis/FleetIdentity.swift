@@ -9,12 +9,12 @@ enum FleetIdentity {
   /// `known` returns the identity in the metadata of an existing volume. That identity is reused, because the nodes
   /// would refuse to start with a different one.
   static func loadOrCreate(
-    in directory: String, known: () -> VolumeID? = { nil }
+    in directory: String, known: () throws(StorageBackendError) -> VolumeID? = { nil }
   ) throws(StorageBackendError) -> VolumeID {
     try makeDirectories(directory)
     let path = directory + "/volume.id"
     if let found = try read(path) { return found }
-    if let known = known() {
+    if let known = try known() {
       try write(known.value, to: path)
       return known
     }
@@ -64,7 +64,11 @@ enum FleetIdentity {
     var prefix = path.hasPrefix("/") ? "/" : ""
     for part in path.split(separator: "/") {
       prefix += part
-      if mkdir(prefix, 0o755) != 0, errno != EEXIST { throw failure("create \(prefix)") }
+      if mkdir(prefix, 0o755) == 0 {
+        try NodeFiles.syncNewDirectory(prefix)
+      } else if errno != EEXIST {
+        throw failure("create \(prefix)")
+      }
       prefix += "/"
     }
   }

@@ -45,7 +45,14 @@ extension StorageFleet {
     openBackend: @escaping OpenBackend
   ) throws(StorageBackendError) -> StorageFleet {
     let metadataStore = FileMetadataStore(directory: directory)
-    let identity = try FleetIdentity.loadOrCreate(in: directory) { (try? metadataStore.load())?.volume }
+    let identity = try FleetIdentity.loadOrCreate(in: directory) { () throws(StorageBackendError) -> VolumeID? in
+      do throws(MetadataStoreError) { return try metadataStore.load()?.volume } catch {
+        throw StorageBackendError(
+          .cannotOpen, operation: "open", file: nil,
+          detail: "\(directory)/volume.id is missing, and the volume's metadata cannot be read: \(error.detail)",
+          advice: error.advice ?? "make volume.meta readable, or restore it from a copy")
+      }
+    }
     let fleet = try StorageFleet(
       volume: identity, topology: topology, metadataStore: metadataStore, configuration: configuration,
       openBackend: openBackend)

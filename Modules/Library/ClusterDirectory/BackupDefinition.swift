@@ -29,6 +29,8 @@ package struct BackupDefinition: Sendable {
   private var secretFiles: [String: String] = [:]
   private var withheld: [String] = []
   private var sealed: String?
+  /// Why some of the directory's secrets are left out, or nil if none are.
+  package private(set) var secretsProblem: String?
 
   /// Whether the definition has encrypted secrets that `unlock(password:)` has not decrypted.
   package var isLocked: Bool { sealed != nil }
@@ -41,7 +43,11 @@ package struct BackupDefinition: Sendable {
     if !original.engineParameters.isEmpty { self.original.parameters = original.engineParameters }
     // This makes the keys of encrypted secrets known; without them, only those secrets are left out.
     _ = try? original.keyring()
-    secretFiles = ServerSecrets(in: original.secretFolder(in: directory).path).read()
+    let secrets = ServerSecrets(in: original.secretFolder(in: directory).path)
+    do { secretFiles = try secrets.readAll() } catch {
+      secretFiles = secrets.read()
+      secretsProblem = error.description
+    }
     secretFiles[ServerSecrets.unsetMark] = nil
   }
   /// Reads the text of a stored definition that was found at `place`.

@@ -62,8 +62,10 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     definition = state ?? definition
     let found = Self.secrets(of: file, in: directory)
     if found["superuser-password"] != nil {
-      secrets[ServerSecrets.unsetMark] = nil
-      secrets[ServerSecrets.pendingName] = nil
+      let files = Self.servers(of: file, in: directory)
+      for name in [ServerSecrets.unsetMark, ServerSecrets.pendingName] where files.isAbsent(name) {
+        secrets[name] = nil
+      }
     }
     secrets.merge(found) { $1 }
   }

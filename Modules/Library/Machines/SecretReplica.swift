@@ -23,6 +23,16 @@ final class SecretReplica: Sendable {
 
   /// Returns the texts of the files by name; blocks.
   func read() -> [String: String] { files.read() }
+  /// Returns the reply to a host or Region that asks for the secrets; blocks.
+  ///
+  /// An incomplete set is never sent, because the receiver would remove the files that it lacks.
+  func reply() -> HostReply {
+    do { return .secrets(try files.readAll()) } catch {
+      let message = "the database credentials cannot be copied to other hosts or Regions: \(error)"
+      cluster.tell(message, .error)
+      return .failed(ManagementError(.failed, message))
+    }
+  }
 
   /// Stores the secrets of another host or Region, and compares the passwords in the background if they differ.
   ///

@@ -70,6 +70,9 @@ actor DefinitionBackup {
       stored = nil
     }
     if mayInherit, try await inherit(from: history) { return false }
+    if let problem = current.secretsProblem {
+      throw ControlError("the definition in the backup is not replaced, because a secret cannot be read: \(problem)")
+    }
     let text = await onThread { current.text(revision: revision) }
     stored = (current, try await BackupDefinition.store(text, in: history))
     return true

@@ -42,19 +42,35 @@ package struct ServerSecrets: Sendable {
   private func path(_ name: String) -> String { "\(servers)/secrets/\(name)" }
 
   /// The texts of the files, by name; with `asStored`, they are not decrypted and include the wrapped data key.
+  ///
+  /// Files that cannot be read or decrypted are left out, so use `readAll()` for a set that replaces another copy.
   package func read(asStored: Bool = false) -> [String: String] {
     var found: [String: String] = [:]
     for name in Self.names { found[name] = asStored ? Files.text(of: path(name)) : try? text(name) }
     if asStored { found[SecretFolder.keyName] = Files.text(of: folder.keyPath) }
     return found
   }
+  /// Returns the texts of the files by name, and throws if one of them cannot be read or decrypted.
+  package func readAll() throws(SystemError) -> [String: String] {
+    var found: [String: String] = [:]
+    for name in Self.names { found[name] = try text(name) }
+    return found
+  }
+  /// Returns whether a file is known not to exist.
+  package func isAbsent(_ name: String) -> Bool {
+    do { return try Files.textIfPresent(of: path(name)) == nil } catch { return false }
+  }
   /// Returns the text of one file, or nil if there is none.
   package func text(_ name: String) throws(SystemError) -> String? { try folder.text(of: path(name)) }
   /// Replaces one file, or removes it for nil; durable on return.
   package func write(_ text: String?, as name: String, asStored: Bool = false) throws(SystemError) {
     guard let text else {
-      if unlink(path(name)) == 0 { try Files.syncDirectory(of: path(name)) }
-      return
+      let file = path(name)
+      if unlink(file) == 0 { return try Files.syncDirectory(of: file) }
+      let number = errno
+      if number == ENOENT || isAbsent(name) { return }
+      let detail = "could not remove the file: \(Files.reason(number)); check its directory's permissions and the disk"
+      throw SystemError(.file, file, detail, number: number)
     }
     let stored = Self.confidential.contains(name) && !asStored ? try folder.sealed(text) : text
     try Files.write(stored, to: path(name), mode: name == "ca.crt" ? 0o644 : 0o600)

@@ -49,15 +49,22 @@ extension ObjectTree {
     return TemporaryFile(path: path, descriptor: descriptor)
   }
 
-  /// Creates the root or one of its ancestors, and tries to flush the new directory entry.
+  /// Creates the root or one of its ancestors, and flushes the new directory entry.
   private func make(directory: String, for name: String) throws(BackupSinkError) {
     let parent = Files.parent(of: directory)
     if parent != directory, !Files.exists(parent) { try make(directory: parent, for: name) }
     // Ancestors of the root may later hold a server's files, so other users may traverse them but not list them.
-    guard mkdir(directory, directory == root ? 0o700 : 0o711) == 0 || errno == EEXIST else {
+    guard mkdir(directory, directory == root ? 0o700 : 0o711) == 0 else {
+      // A concurrent write has created the directory and reports a failed flush, but may not have flushed it yet.
+      if errno == EEXIST {
+        try? Files.syncDirectory(of: directory)
+        return
+      }
       throw failure(errno, name, "could not create the backup directory \(directory)")
     }
-    try? Files.syncDirectory(of: directory)
+    do { try Files.syncNewDirectory(directory) } catch {
+      throw failure(error.number, name, "could not fsync the parent of the backup directory \(directory)")
+    }
   }
 
   /// Gives the file its final name; returns false if the object already exists or the file must be written again.

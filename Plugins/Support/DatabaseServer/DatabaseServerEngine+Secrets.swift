@@ -83,6 +83,8 @@ extension DatabaseServerEngine {
     do {
       return try secrets(of: cluster).text(ServerSecrets.passwordName)?.split(separator: "\n").first.map(String.init)
     } catch {
+      // The password is not known to a user who may not read it.
+      if error.number == EACCES { return nil }
       throw ServerError(error)
     }
   }

@@ -168,7 +168,7 @@ extension ClusterHost {
 
   func answer(_ request: HostRequest) async -> HostReply {
     switch request {
-    case .secrets: return .secrets(await onThread { [secrets] in secrets?.read() ?? [:] })
+    case .secrets: return await onThread { [secrets] in secrets?.reply() ?? .secrets([:]) }
     case .password(let password):
       await secrets?.consider(offered: password)
       return .managed(.done(""))

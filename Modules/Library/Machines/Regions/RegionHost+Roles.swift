@@ -124,7 +124,7 @@ extension RegionHost {
   }
   func answer(_ request: RegionRequest) async -> HostReply {
     switch request {
-    case .secrets: return .secrets(await onThread { [secrets] in secrets?.read() ?? [:] })
+    case .secrets: return await onThread { [secrets] in secrets?.reply() ?? .secrets([:]) }
     case .password(let password):
       await secrets?.consider(offered: password)
       return .managed(.done(""))
