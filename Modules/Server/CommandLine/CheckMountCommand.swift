@@ -28,5 +28,6 @@ struct CheckMountCommand: ParsableCommand {
       guard ContinuousClock.now < deadline else { throw ControlError(problem) }
       ThreadSignal().wait(milliseconds: 200)
     }
+    if let warning = mount.warning { tell("warning: \(warning)") }
   }
 }

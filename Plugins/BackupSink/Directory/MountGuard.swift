@@ -8,6 +8,7 @@ package final class MountGuard: Sendable {
   private struct State {
     var mountPoint: String?
     var isRecorded = false
+    var saveError: SystemError?
   }
   private let directory: String
   private let record: String?
@@ -18,6 +19,14 @@ package final class MountGuard: Sendable {
   /// The file `record` keeps the mount point for later processes. It exists only while it is on another file system
   /// than the directory, and removing it accepts the directory wherever it is then.
   package init(_ directory: String, record: String?) { (self.directory, self.record) = (directory, record) }
+
+  /// Why the mount point could not be recorded, which each call of `problem()` tries again.
+  package var warning: String? {
+    state.withLock { $0.saveError }.map {
+      "the mount point of \(directory) could not be recorded, so a missing disk is not detected after a restart: "
+        + "\($0); make that location writable"
+    }
+  }
 
   /// Returns why the directory must not be used now, or nil after noting its current mount point.
   package func problem() -> String? {
@@ -33,10 +42,14 @@ package final class MountGuard: Sendable {
           file system is no longer used
           """
       }
+      let hasFailed = state.saveError != nil
+      state.saveError = nil
       if recorded == current {
         state.isRecorded = true
-      } else if state.isRecorded || state.mountPoint != current {
-        state.isRecorded = save(current)
+      } else if state.isRecorded || state.mountPoint != current || hasFailed {
+        do throws(SystemError) { state.isRecorded = try save(current) } catch {
+          (state.isRecorded, state.saveError) = (false, error)
+        }
       }
       state.mountPoint = current
       return nil
@@ -48,13 +61,14 @@ package final class MountGuard: Sendable {
     guard let text = record.flatMap({ Files.text(of: $0) }), text.hasPrefix(directory + "\n") else { return nil }
     return String(text.dropFirst(directory.count + 1).dropLast())
   }
-  private func save(_ mountPoint: String) -> Bool {
+  private func save(_ mountPoint: String) throws(SystemError) -> Bool {
     guard let record else { return false }
     guard mountPoint != "/", mountPoint != Self.mountPoint(of: Files.parent(of: record)) else {
       if recordedMountPoint != nil { unlink(record) }
       return false
     }
-    return (try? Files.write("\(directory)\n\(mountPoint)\n", to: record, mode: 0o600)) != nil
+    try Files.write("\(directory)\n\(mountPoint)\n", to: record, mode: 0o600)
+    return true
   }
 
   /// The mount point of the file system that holds a path or its nearest existing parent, or nil after an I/O error.
