@@ -58,14 +58,15 @@ extension SQLShell {
       return text.add(part ?? [], isLast: isOver)
     }
     let ownsTransaction = !executor.isInTransaction
-    if ownsTransaction { try executor.execute("BEGIN IMMEDIATE") }
+    try executor.execute(ownsTransaction ? "BEGIN IMMEDIATE" : "SAVEPOINT borealis_import")
     do {
       let rows = try insert(&reader, into: table, skipping: order.skipped, parts, path)
-      if ownsTransaction { try executor.execute("COMMIT") }
+      try executor.execute(ownsTransaction ? "COMMIT" : "RELEASE borealis_import")
       output("imported \(rows) row\(rows == 1 ? "" : "s") into \(table)\n")
     } catch {
       // The error of the import is reported instead of that of the rollback.
-      if ownsTransaction { try? executor.execute("ROLLBACK") }
+      try? executor.execute(ownsTransaction ? "ROLLBACK" : "ROLLBACK TO borealis_import")
+      if !ownsTransaction { try? executor.execute("RELEASE borealis_import") }
       throw error
     }
   }
