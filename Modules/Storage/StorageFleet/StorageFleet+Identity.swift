@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisMetadataStore
 import BorealisStorageNodeHost
 import Synchronization
 import BorealisReplicationPolicy
@@ -71,8 +72,17 @@ extension StorageFleet {
   func check(_ disk: NodeDisk?, _ i: Int, _ backend: any StorageBackend) throws(StorageBackendError) {
     let disks = knownDisks.withLock { $0 }
     let known = disks.first { $0.node == placements[i].node }
-    // If the volume exists but no identities are known, all of its disks are empty and have lost their data.
-    let isRight = known.map { $0 == disk } ?? (disk != nil || !disks.isEmpty || !exists)
+    var isRight = known == nil || known == disk
+    if disk == nil, disks.isEmpty {
+      // If the volume exists but no identities are known, all of its disks are empty and have lost their data.
+      do throws(MetadataStoreError) { isRight = try !volumeExists() } catch {
+        backend.close()
+        throw StorageBackendError(
+          .cannotOpen, operation: "open", file: nil,
+          detail: "the empty disk of storage node \(placements[i].node) was not formatted, because the metadata that "
+            + "shows whether the volume is new cannot be read (\(error)); check the metadata store and try again")
+      }
+    }
     guard !isRight else { return }
     backend.close()
     throw disk == nil ? emptied(i) : anotherDisk(i)

@@ -112,8 +112,8 @@ public final class StorageFleet: Sendable {
     do throws(StorageBackendError) {
       try startAll { (i, error) throws(StorageBackendError) in
         // An existing volume can run without a node whose disk is missing or unreadable. The start must fail if another
-        // process has locked the node's files, or if there is a problem with the key.
-        guard error.code != .locked, !error.isKeyProblem, self.exists else { throw error }
+        // process has locked the node's files, if there is a problem with the key, or if the metadata is unreadable.
+        guard error.code != .locked, !error.isKeyProblem, (try? self.volumeExists()) == true else { throw error }
         self.failures.withLock { $0[i] = error }
       }
     } catch {
@@ -121,8 +121,8 @@ public final class StorageFleet: Sendable {
       throw error
     }
   }
-  /// Whether the metadata shows that the volume has been created; false if the metadata cannot be read.
-  var exists: Bool { (try? metadataStore.load())?.isBeingCreated == false }
+  /// Whether the metadata shows that the volume has been created.
+  func volumeExists() throws(MetadataStoreError) -> Bool { try metadataStore.load()?.isBeingCreated == false }
 
   /// Creates the nodes that `policy` requires (six by default) in memory.
   ///
