@@ -17,7 +17,7 @@ extension StorageNode {
 
   /// Sets whether the node rejects new records as if its disk had failed; it still serves reads and its peers.
   package mutating func refuseRecords(_ refuses: Bool) {
-    logFailure = refuses ? DiskFailure(isFull: false, retryAt: Instant(nanoseconds: .max)) : nil
+    logFailure = refuses ? .refusal : nil
   }
 
   /// Reports a failed background write once to each sender whose reply is waiting for the journal.

@@ -350,7 +350,10 @@ public struct StorageNode: ~Copyable, Sendable {
         if let outcome = store.endPackWrite(succeeded: error == nil) { ended(outcome, now: now, into: &out) }
         return
       }
-      if let error { logFailure = fault(error, now: now) }
+      if let error {
+        let failure = fault(error, now: now)
+        if logFailure != .refusal { logFailure = failure }
+      }
       if error == nil { counters.flushNanoseconds &+= now.nanoseconds(since: logJobStart) }
       endFlush(succeeded: error == nil, now: now, into: &out)
       if error != nil || touched.contains(where: { segments[$0].chain.highest > segments[$0].scl }) {
@@ -490,4 +493,7 @@ extension SegmentFacts {
 struct DiskFailure: Sendable, Equatable {
   var isFull: Bool
   var retryAt: Instant
+
+  /// The failure that `refuseRecords` sets, which never expires and must not be replaced by one that does.
+  static let refusal = DiskFailure(isFull: false, retryAt: Instant(nanoseconds: .max))
 }
