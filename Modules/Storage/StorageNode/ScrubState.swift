@@ -13,6 +13,8 @@ struct ScrubState: Sendable, Equatable {
   var record = LSN.zero
   /// The SCL at which the scrubber leaves that segment, which may grow faster than it is read; nil before it begins.
   var lastRecord: LSN?
+  /// Whether an unreadable index has made the current pass over the log incomplete; the journal does not store this.
+  var hasSkippedRecords = false
   /// When the current pass over the pages began.
   var pagesBeganAt: UInt32 = 0
   /// When the last complete passes ended.

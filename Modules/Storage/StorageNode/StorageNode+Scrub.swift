@@ -65,14 +65,21 @@ extension StorageNode {
       let last = min(state.lastRecord ?? .max, segments[i].scl)
       let after = max(state.record, segments[i].gcPoint)
       if after < last {
-        try? store.log.records(
-          of: segments[i].group, after: after, through: last, limit: scrubPace.records, into: &entries, from: &fetched)
+        do throws(StorageBackendError) {
+          try store.log.records(
+            of: segments[i].group, after: after, through: last, limit: scrubPace.records, into: &entries,
+            from: &fetched)
+        } catch {
+          // The pass continues, so that one unreadable index does not leave the other segments unverified.
+          state.hasSkippedRecords = true
+        }
       }
       (state.record, state.lastRecord) = (entries.last?.lsn ?? .zero, entries.isEmpty ? nil : last)
       if entries.isEmpty { state.segment += 1 }
     }
     if state.segment >= segments.count {
-      (state.segment, state.record, state.lastRecord, state.logEndedAt) = (0, .zero, nil, wallClockSeconds)
+      if !state.hasSkippedRecords { state.logEndedAt = wallClockSeconds }
+      (state.segment, state.record, state.lastRecord, state.hasSkippedRecords) = (0, .zero, nil, false)
     }
     for k in entries.indices { _ = readRecord(entries[k]) }
     return entries.count
