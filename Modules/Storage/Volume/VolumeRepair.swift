@@ -154,6 +154,7 @@ extension VolumeWriter {
   package mutating func setTopology(_ topology: [NodePlacement], now: Instant) {
     guard topology != configuration.topology else { return }
     configuration.topology = topology
+    growth.isStalled = false
     repair = configuration.repair.map { VolumeRepair($0, policy: configuration.policy, topology: topology, now: now) }
   }
 }

@@ -27,7 +27,7 @@ struct Growth: Sendable {
   var lastSent = Instant.zero
   /// Whether the event about unresponsive members has been reported.
   var isDelayReported = false
-  /// Whether the new group could not be placed, which is reported once.
+  /// Whether the new group could not be placed, which is reported once and retried when the topology changes.
   var isStalled = false
 
   /// Whether the new group's configuration is on a write quorum of its members.
