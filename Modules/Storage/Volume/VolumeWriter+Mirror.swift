@@ -62,6 +62,7 @@ extension VolumeWriter {
     guard let frame = pages.cache.find(record.page) else {
       return noteBlind(record.page, group: group, kind: kind, start: start)
     }
+    // This fails only for a malformed payload, and `PageChanges.forEach` has validated those from the primary.
     try? RecordPayload.apply(kind: kind, payload: payload, to: pages.cache.bytes(frame))
     pages.cache.setLSN(frame, record.lsn)
   }
