@@ -83,8 +83,9 @@ package final class ReplicatedVolume: RegionVolume {
   {
     if hasOtherReaders { try openAnew() }
     volume.gate?.hidesCommits = !isWhole
-    let lsn = try volume.issue { [timestamp = volume.timestamp] writer, now, effects throws(VolumeError) in
-      try writer.commit(transaction, afterGap: gap, isAwaited: true, timestamp: timestamp, now: now, into: &effects)
+    let lsn = try volume.issue { [volume] writer, now, effects throws(VolumeError) in
+      try writer.commit(
+        transaction, afterGap: gap, isAwaited: true, timestamp: volume.timestamp, now: now, into: &effects)
     }
     try volume.waitUntilStored(lsn)
   }

@@ -186,7 +186,6 @@ public final class VolumeWriterHost: MessageReceiver {
   }
   func tryCommitRaw(_ transaction: borrowing MiniTransaction, isAwaited: Bool) throws(VolumeError) -> LSN {
     var effects = VolumeEffects()
-    let timestamp = timestamp
     let now = SystemClock.now
     // `withLock` cannot borrow a parameter that is not copyable into an escaping closure; a typed-throws closure can.
     let (lsn, wantsAhead) = try writer.withLock { writer throws(VolumeError) in
@@ -214,7 +213,7 @@ public final class VolumeWriterHost: MessageReceiver {
   {
     var last: LSN?
     while true {
-      let lsn = try issue { [timestamp] writer, now, effects throws(VolumeError) in
+      let lsn = try issue { writer, now, effects throws(VolumeError) in
         try writer.discardExtent(of: object, within: pages, timestamp: timestamp, now: now, into: &effects)
       }
       guard let lsn else { return last }
@@ -262,6 +261,8 @@ public final class VolumeWriterHost: MessageReceiver {
     gate?.admit(lsn) { [waiters] in waiters.finish(id, .durable) } ?? true
   }
   /// The time of a commit that is made now, in nanoseconds since 1970.
+  ///
+  /// Read it under the writer's lock, or the archiver mistakes a delayed commit for a clock that was set back.
   var timestamp: UInt64 { gate?.hidesCommits == true ? 0 : SystemClock.wallClock }
 
   /// Returns true if `lsn` is already durable, and otherwise registers the waiter.
