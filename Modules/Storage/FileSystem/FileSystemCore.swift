@@ -29,7 +29,7 @@ struct FileSystemCore: Sendable {
   private var nextObject: UInt64
   private var staged: [FileAttributes] = []
   private var erased: [InodeNumber] = []
-  /// The files whose data this operation changes; its timestamps replace theirs even if those are later.
+  /// The files whose data or mtime this operation changes; its timestamps replace theirs even if those are later.
   var retimed: [InodeNumber] = []
   /// Whether the deletion queue may contain objects to free.
   var hasQueuedDeletions = true
@@ -202,7 +202,7 @@ struct FileSystemCore: Sendable {
     for attributes in staged {
       if let live = live[attributes.inode] {
         noteCut(live.attributes, attributes)
-        if retimed.contains(attributes.inode) { live.setTimes(attributes.modified) }
+        if retimed.contains(attributes.inode) { live.setTimes(from: attributes) }
         live.applied(attributes, at: lsn)
       } else {
         lastEvicted = max(lastEvicted, lsn)

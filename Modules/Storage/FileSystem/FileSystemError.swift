@@ -72,6 +72,15 @@ public struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertibl
     detail = error.description
     volumeError = error
   }
+  /// Copies an error, including its cause, for an operation on a whole path.
+  init(copying error: FileSystemError, operation: StaticString, path: String) {
+    code = error.code
+    self.operation = operation
+    inode = error.inode
+    self.path = path
+    detail = error.detail
+    volumeError = error.volumeError
+  }
 
   /// Whether the volume rejected the change because of backpressure, so that nothing changed and it can be retried.
   var isBackpressure: Bool { volumeError?.code == .wouldBlock }

@@ -38,14 +38,14 @@ final class LiveInode: Sendable {
   var attributes: FileAttributes { state.withLock { $0.attributes } }
   var isUnsettled: Bool { state.withLock { $0.attributes.isUnsettled } }
 
-  /// Sets mtime and ctime for a change of the data, even if that moves them backward.
+  /// Sets mtime and ctime to those of a committed change, even if that moves them backward.
   ///
   /// The previous values can be later if they were set explicitly or the clock was set back. The caller must hold
   /// `order`, so that the time of an older change cannot replace that of a newer one.
-  func setTimes(_ time: Int64) {
+  func setTimes(from written: FileAttributes) {
     state.withLock { state in
-      state.attributes.modified = time
-      state.attributes.changed = time
+      state.attributes.modified = written.modified
+      state.attributes.changed = written.changed
     }
   }
   /// Adopts the attributes that were committed at `lsn`, but keeps any newer in-memory timestamps.

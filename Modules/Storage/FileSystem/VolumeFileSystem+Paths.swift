@@ -16,7 +16,7 @@ extension VolumeFileSystem {
     while let name = rest.popLast() {
       let found: FileAttributes
       do throws(FileSystemError) { found = try lookup(FileName(bytes: name), in: at.inode) } catch {
-        throw FileSystemError(error.code, operation: "lookup", inode: error.inode, path: path, detail: error.detail)
+        throw FileSystemError(copying: error, operation: "lookup", path: path)
       }
       guard found.type == .symbolicLink, followingLastLink || !rest.isEmpty else {
         at = found

@@ -139,7 +139,7 @@ extension VolumeFileSystem {
           if let modified = new.modified {
             // An explicit mtime may be earlier than the in-memory one, which `LiveInode.applied` would keep.
             attributes.modified = modified
-            file.live.state.withLock { $0.attributes.modified = modified }
+            core.retimed.append(inode)
           }
           try core.stage(attributes)
           try core.finish()
