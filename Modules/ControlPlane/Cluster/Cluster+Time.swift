@@ -204,14 +204,19 @@ extension Cluster {
       at: found, for: "a backtrack of \(identifier)", isCopied: true, archiving.places)
     origin.address = ""
     let step = await backtrackPreparation.current?()
+    let isApplied = Guarded(false)
     let left: ArchivePosition?
     do throws(ClusterError) {
       left = try await serialized("a backtrack") { [origin] () async throws(ClusterError) in
-        try await holdingClients { () async throws(ClusterError) in try await restart(on: origin, after: step) }
+        try await holdingClients { () async throws(ClusterError) in
+          try await restart(on: origin, after: step, isApplied: isApplied)
+        }
       }
     } catch {
       // After other failures, the backtrack may have taken effect, so the volume may need the hold.
-      if case .refused = error { try? await history.release(origin.hold, at: origin.position, archiving.places) }
+      if case .refused = error, !isApplied.withLock({ $0 }) {
+        try? await history.release(origin.hold, at: origin.position, archiving.places)
+      }
       throw BackupError(.cluster, "\(error)")
     }
     let from = try await history.resolve(.latest, head: left)
@@ -221,9 +226,11 @@ extension Cluster {
   }
   /// Terminates all engines, backtracks the volume to `origin`, and restarts the engines.
   ///
+  /// It sets `isApplied` once the volume inherits from `origin`, after which the new writer can still be refused.
+  ///
   /// - Returns: The position in the backup at which the volume was before.
-  private func restart(on origin: VolumeOrigin, after step: BacktrackStep?) async throws(ClusterError)
-    -> ArchivePosition?
+  private func restart(on origin: VolumeOrigin, after step: BacktrackStep?, isApplied: Guarded<Bool>)
+    async throws(ClusterError) -> ArchivePosition?
   {
     if hasWriter, volume?.hasWriteQuorum == true { try await step?() }
     guard hasWriter, volume?.hasWriteQuorum == true, let writer = members.first(where: { $0.role == .writer }) else {
@@ -242,6 +249,7 @@ extension Cluster {
     defer { activities.end(writer.identifier) }
     do throws(ClusterError) {
       let taken = try await takeVolume(for: writer.capacity, .backtrack(to: origin))
+      isApplied.withLock { $0 = true }
       let run = try await makeWriter(writer, at: taken.epoch, from: nil)
       change(writer.identifier) { $0.begin(run, as: .writer) }
       publish(writer.identifier)
