@@ -45,9 +45,10 @@ public struct FailoverReport: Hashable, Sendable, Codable, CustomStringConvertib
 
   /// The time without a writer, in milliseconds.
   ///
-  /// It runs from `failedAt`, or from `detectedAt` for a planned failover, to `endpointMovedAt`.
+  /// It runs from `failedAt`, or from `detectedAt` for a planned failover, to `endpointMovedAt`. It is zero if the
+  /// clock was set back by more than that time.
   public var milliseconds: Double {
-    Double(endpointMovedAt &- (cause == .planned ? detectedAt : failedAt)) / 1_000_000
+    Double(endpointMovedAt - min(endpointMovedAt, cause == .planned ? detectedAt : failedAt)) / 1_000_000
   }
 
   /// The timeline in one line.
