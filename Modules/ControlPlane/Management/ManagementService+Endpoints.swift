@@ -27,7 +27,14 @@ extension ManagementService {
   }
   func removeEndpoint(_ name: String) async throws {
     try await cluster.removeEndpoint(try endpoint(name).name)
-    try await hooks.onEndpoints([:])
+    try await updateListenersAfterRemoval()
+  }
+  /// Updates the listeners, and stores the removal even if that fails, because a closed port may not open again.
+  func updateListenersAfterRemoval() async throws {
+    do { try await hooks.onEndpoints([:]) } catch {
+      try await hooks.onChange()
+      throw error
+    }
   }
 
   private func endpoint(_ name: String) throws -> CustomEndpoint {

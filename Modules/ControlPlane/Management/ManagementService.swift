@@ -88,7 +88,7 @@ public actor ManagementService {
     case .removeInstance(let name):
       try await cluster.remove(InstanceIdentifier(name))
       // The removal has also changed the member lists of custom endpoints.
-      try await inTurn { try await self.hooks.onEndpoints([:]) }
+      try await inTurn { try await self.updateListenersAfterRemoval() }
       return .done(name)
     case .modifyInstance(let name, let size, let tier):
       try await cluster.modify(
