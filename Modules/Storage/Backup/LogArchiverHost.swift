@@ -232,7 +232,10 @@ package actor LogArchiverHost {
         _ = await withTimeLimit(milliseconds: 5000) { try? await self.writeLastCheckpoint() }
       }
       // Objects that remain in the spool are forwarded after the next start.
-      _ = await withTimeLimit(milliseconds: 30_000) { [place = settings.place] in try? await place.forward() }
+      let isForwarded = await withTimeLimit(milliseconds: 30_000) { [place = settings.place] in
+        (try? await place.forward()) != nil
+      }
+      warnIfIncomplete(upTo: end, isForwarded: isForwarded == true)
     }
     for task in tasks + jobSleeps.values { task.cancel() }
     volume.access.transport.unregister(peer)
@@ -241,6 +244,17 @@ package actor LogArchiverHost {
     (tasks, isStopped) = ([], true)
     // The jobs must have ended on return, because the caller may remove the cluster directory next.
     if isOrderly { _ = await withTimeLimit(milliseconds: 5000) { for task in ending { await task.value } } }
+  }
+  /// Warns if a graceful stop leaves commits up to `end` outside the destination.
+  private func warnIfIncomplete(upTo end: LSN, isForwarded: Bool) {
+    let isArchived = run.map { $0.archived.lsn >= end && $0.archived.run == $0.number } ?? false
+    let spool = settings.place.spool
+    guard !isStopped, !volume.isMirroring, !isArchived || !isForwarded else { return }
+    let reason = jobProblems["log"]?.text ?? spool?.forwardingFailure.map { "\($0)" } ?? "archiving timed out"
+    let message =
+      "the writer has stopped, but the backup in \(settings.place.address) may lack its last commits (\(reason)); "
+      + "keep the cluster's storage until a writer has run with a working destination"
+    notify(BackupNotice(name: "backupWarning", message: message))
   }
 
   /// Waits until a listing of the destination shows that every durable commit can be restored.
