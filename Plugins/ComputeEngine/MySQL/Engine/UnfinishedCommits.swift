@@ -71,13 +71,18 @@
         searched += try log.get(1)
         var last: [String: String] = [:]
         let query = "SHOW BINLOG EVENTS IN \(BoundStatement.quoted("\(log[0])"))"
-        // A crash can cut the last event of a file, which the server reports after the complete ones.
-        try? session.forEachRow(query, parameters: []) { events in
-          for event in events where event[2] == "Query" || event[2] == "XA_prepare" {
-            let words = "\(event[5])".split(separator: " ", maxSplits: 2).map(String.init)
-            if words.count == 3, words[0] == "XA", open.contains(words[2]) { last[words[2]] = words[1] }
+        do throws(SQLError) {
+          try session.forEachRow(query, parameters: []) { events in
+            for event in events where event[2] == "Query" || event[2] == "XA_prepare" {
+              let words = "\(event[5])".split(separator: " ", maxSplits: 2).map(String.init)
+              if words.count == 3, words[0] == "XA", open.contains(words[2]) { last[words[2]] = words[1] }
+            }
+            return true
           }
-          return true
+        } catch {
+          // A crash can cut the last event of a file, which the server reports after the complete ones. After a lost
+          // connection or an interrupted statement, however, complete events may be unread.
+          guard error.isAnswer, !error.engineCode.hasPrefix("SQLSTATE 70100") else { throw error }
         }
         for (identifier, verb) in last.sorted(by: <) {
           open.remove(identifier)
