@@ -175,7 +175,8 @@ final class PQSession: ServerSession {
       }
       throw lost(sql, isOutcomeUnknown: mayCommit)
     }
-    // The caller stopped reading rows, so the resulting cancellation is not an error.
+    // The caller stopped reading rows, so the resulting cancellation is not an error. Any other failure has no reader
+    // left either, and it aborts an open transaction, whose COMMIT then throws below.
     guard wantsMore else { return }
     if let failure { throw failure }
     if isRolledBack, StatementKind(sql) == .commit {
