@@ -30,6 +30,8 @@ final class TLSBundle: Sendable {
   private struct State: Sendable {
     var context: TLSContext
     var version: Files.Version?
+    /// The version of the file that was last reported as unusable.
+    var rejected: Files.Version?
     var nextCheck = Instant.zero
   }
   private let path: String
@@ -45,7 +47,7 @@ final class TLSBundle: Sendable {
 
   /// Returns the context after looking for a new file, which it does at most once a second.
   ///
-  /// A file that is incomplete, invalid or of another role leaves the context as it is.
+  /// A file that is incomplete, invalid or of another role leaves the context as it is, and causes a warning.
   func refreshed() -> TLSContext {
     let now = SystemClock.now
     let (old, known, isDue) = state.withLock { state in
@@ -53,11 +55,29 @@ final class TLSBundle: Sendable {
       if isDue { state.nextCheck = now.advanced(byMilliseconds: 1000) }
       return (state.context, state.version, isDue)
     }
-    guard isDue, let version = Files.version(of: path), version != known, let new = try? TLSContext(bundle: path),
-      new.name.isNode || !old.name.isNode, (new.name.application == nil) == (old.name.application == nil)
-    else { return old }
-    state.withLock { ($0.context, $0.version) = (new, version) }
-    return new
+    guard isDue, let version = Files.version(of: path), version != known else { return old }
+    do throws(TCPError) {
+      let new = try TLSContext(bundle: path)
+      guard new.name.isNode || !old.name.isNode, (new.name.application == nil) == (old.name.application == nil) else {
+        throw TCPError(.certificates, path, "the bundle is for another role; use one with the role of this process")
+      }
+      state.withLock { ($0.context, $0.version) = (new, version) }
+      return new
+    } catch {
+      warn(of: error, in: version)
+      return old
+    }
+  }
+  /// Writes a warning to standard error, once for each version of the file.
+  private func warn(of error: TCPError, in version: Files.Version) {
+    let isNew = state.withLock { state in
+      defer { state.rejected = version }
+      return state.rejected != version
+    }
+    guard isNew else { return }
+    let line = "warning: the new bundle and its revocations are ignored, and the previous one stays in use: \(error)\n"
+    // A stopped terminal must not block the thread of a connection.
+    _ = WorkerThread("bundle-warning") { _ = write(STDERR_FILENO, line, line.utf8.count) }
   }
 }
 
