@@ -782,7 +782,12 @@ let indexStore = Context.environment["BOREALIS_INDEX_STORE"]
 // `swift build` accepts only one target or product. BOREALIS_TARGETS names several, separated by commas, and removes
 // every target that they do not need. The flags stay the same, so the builds of different selections share their modules.
 if let names = Context.environment["BOREALIS_TARGETS"], !names.isEmpty {
-  var needed: Set<String> = []
+  var needed: Set<String> = ["CBorealisCommit"]
+  // SwiftPM warns about a package that no target uses. A use on another platform counts, and builds nothing.
+  package.targets.first { needed.contains($0.name) }?.dependencies = [
+    ("GRDB", "GRDB.swift", "GRDB"), ("CoreMetrics", "swift-metrics", "Observability"),
+    ("ServiceLifecycle", "swift-service-lifecycle", "ServiceLifecycle"),
+  ].map { .product(name: $0, package: $1, condition: .when(platforms: [.wasi], traits: [$2])) }
   var pending = names.split(separator: ",").map(String.init)
   while let name = pending.popLast() {
     guard needed.insert(name).inserted else { continue }

@@ -10,7 +10,7 @@ until grep -qs "Ctrl-C stops it" "$folder/log"; do
   sleep 0.1
 done
 # The kernel delivers a signal to the thread whose ID it was sent to. This one runs a storage node.
-thread=$(grep -l node /proc/$up/task/*/comm | sed -n '1s,.*/task/\(.*\)/comm,\1,p' || true)
+thread=$(grep -l "n0 background" /proc/$up/task/*/comm | sed -n '1s,.*/task/\(.*\)/comm,\1,p' || true)
 kill -ILL "$thread"
 if wait $up; then exit 1; fi
 grep -q "StorageNodeHost\." "$folder/log"
