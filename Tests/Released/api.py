@@ -23,10 +23,7 @@ from swiftbuild import Build
 
 Json = dict[str, Any]
 # No library product contains these modules, so no program outside the package can import them.
-NOT_IMPORTABLE = {
-    f"Borealis{name}"
-    for name in "API AWSProtocol ClusterDirectory Console Control Demo Laboratory SQLShell Service TestSupport".split()
-}
+NOT_IMPORTABLE = {"BorealisDemo", "BorealisLaboratory", "BorealisTestSupport"}
 # The compiler infers these conformances.
 INFERRED = {"BitwiseCopyable", "Copyable", "Escapable", "SendableMetatype"}
 TYPES = {"swift.actor", "swift.class", "swift.enum", "swift.protocol", "swift.struct", "swift.typealias"}
@@ -201,7 +198,10 @@ def main(arguments: list[str]) -> int:
         if name.startswith("Borealis") and command["isLibrary"] and name not in NOT_IMPORTABLE and build.is_built(name)
     )
     if is_recording:
-        print("\n".join("\t".join(fact) for fact in sorted(extract(build, modules)[0])))
+        facts = extract(build, modules)[0]
+        # A module that offers nothing to a program may be renamed or removed.
+        offering = {fact.module for fact in facts if fact.declaration != f"exports {fact.module}"}
+        print("\n".join("\t".join(fact) for fact in sorted(facts) if fact.module in offering))
         return 0
     lists = [Path(one) for one in arguments[1:]] or sorted(Path(__file__).parent.glob("api-*.txt"))
     releases = {one.name: {Fact(*line.split("\t")) for line in one.read_text().splitlines()} for one in lists}
