@@ -4,7 +4,8 @@
 programs.py BUILD_DIR [client|examples]
 
 `client` compiles, links and runs the programs in client/. `examples` compiles and links the released examples. The
-default is both. The programs are compiled outside the package, so they cannot use its `package` declarations.
+default is both. The programs are compiled outside the package, so they cannot use its `package` declarations. A program
+that is identical in several releases is compiled once.
 """
 
 import re
@@ -21,7 +22,7 @@ FEATURES = ["ExistentialAny", "MemberImportVisibility", "NonisolatedNonsendingBy
 SECTIONS = {
     "examples": (
         "examples-*/*",
-        ["-DRouter", "-DS3", *(word for one in FEATURES for word in ("-enable-upcoming-feature", one))],
+        ["-DAPI", "-DRouter", "-DS3", *(word for one in FEATURES for word in ("-enable-upcoming-feature", one))],
     ),
     "client": ("client/Sources/*", ["-DWITH_TRAITS"]),
 }
@@ -37,6 +38,7 @@ def link(build: Build, program: Path, arguments: list[str], output: Path) -> boo
     command = ["swiftc", "-swift-version", "6", "-Onone", "-wmo", "-module-name", program.name, *arguments]
     # Released programs use names that have been deprecated since.
     command += ["-suppress-warnings", "-module-cache-path", str(build.path / "ModuleCache")]
+    command += ["-use-ld=lld"]
     command += [] if (program / "main.swift").exists() else ["-parse-as-library"]
     command += [*build.import_arguments(modules), *map(str, sources), f"@{objects}", "-o", str(output)]
     return subprocess.run(command, check=False).returncode == 0
@@ -56,7 +58,12 @@ def main(arguments: list[str]) -> int:
         pattern, flags = SECTIONS[section]
         if not (programs := sorted(HERE.glob(pattern))):
             sys.exit(f"{HERE} has no programs in {pattern}")
+        compiled: dict[tuple[tuple[str, bytes], ...], Path] = {}
         for program in programs:
+            sources = tuple((one.name, one.read_bytes()) for one in sorted(program.glob("*.swift")))
+            if (first := compiled.setdefault(sources, program)) != program:
+                print(f"{program.relative_to(HERE)}: identical to {first.relative_to(HERE)}")
+                continue
             with tempfile.TemporaryDirectory() as folder:
                 executable = Path(folder, program.name)
                 works = link(build, program, flags, executable) and (section != "client" or run(executable))
