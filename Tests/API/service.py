@@ -27,6 +27,14 @@ REGION = "eu-west-1"
 POSTGRESQL, MYSQL = "aurora-postgresql", "aurora-mysql"
 USER, PASSWORD, DATABASE = "master", "first-Password-1", "shop"
 SMALL = ("--replication", "single")
+# With this environment, a program can reach neither an AWS account nor the instance metadata service.
+NO_ACCOUNT = {
+    "AWS_ENDPOINT_URL": "http://127.0.0.1:9",
+    "AWS_ACCESS_KEY_ID": "dummy",
+    "AWS_SECRET_ACCESS_KEY": "dummy",
+    "AWS_REGION": REGION,
+    "AWS_EC2_METADATA_DISABLED": "true",
+}
 Description = dict[str, Any]
 T = TypeVar("T")
 
