@@ -23,7 +23,7 @@ class Package(NamedTuple):
 
 
 def build(binary: str, folder: Path, is_released: bool) -> Package:
-    """Packs a program with the units of the last release, or with those of the working tree."""
+    """Packs a program with the units of release 0.2.0, or with those of the working tree."""
     release = output(binary, "--version").strip()
     root = folder / release
     units = root / "usr/lib/systemd/system"

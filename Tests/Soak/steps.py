@@ -12,7 +12,7 @@ from packages import Package
 from reads import ReadLedger
 
 TARGET = "borealis-machine@orders.target"
-# The package keeps this copy of the newer program when the last release is installed over it.
+# The package keeps this copy of the newer program when release 0.2.0 is installed over it.
 ROLLBACK_PROGRAM = "/usr/lib/borealis/borealis"
 
 
@@ -88,7 +88,7 @@ def settle_cluster(trial: Trial) -> None:
 
 
 def upgrade(trial: Trial) -> None:
-    """Upgrades all machines from the last release. The first run is killed when it has begun its restart."""
+    """Upgrades all machines from release 0.2.0. The first run is killed when it has begun its restart."""
     site, since = trial.site, time.time()
     first, second, _ = site.machines
     first.install(trial.new)
@@ -111,14 +111,14 @@ def upgrade(trial: Trial) -> None:
 
 
 def rollback(trial: Trial) -> None:
-    """Takes all machines back to the last release."""
+    """Takes all machines back to release 0.2.0."""
     since = time.time()
     roll(trial.site.machines, trial.old, ROLLBACK_PROGRAM)
     expect_no_overlap(trial.site.machines, since)
 
 
 def finish_upgrade(trial: Trial) -> None:
-    """Raises the format level, after which the package of the last release is refused."""
+    """Raises the format level, after which the package of release 0.2.0 is refused."""
     site = trial.site
     site.machines[1].run("borealis", "upgrade", "finish", DIRECTORY)
     site.until("all hosts have level 3", lambda: all(one.status()["formatLevel"] == 3 for one in site.machines))
@@ -260,12 +260,12 @@ def roll_regions(trial: Trial, package: Package, program: str) -> None:
 
 
 def region_upgrade(trial: Trial) -> None:
-    """Upgrades both Regions from the last release."""
+    """Upgrades both Regions from release 0.2.0."""
     roll_regions(trial, trial.new, "borealis")
 
 
 def region_rollback(trial: Trial) -> None:
-    """Takes both Regions back to the last release."""
+    """Takes both Regions back to release 0.2.0."""
     roll_regions(trial, trial.old, ROLLBACK_PROGRAM)
 
 

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Tests `borealis maintenance` and `borealis upgrade` under load, with a substitute for systemd.
 
-A second copy of the program plays the newly installed release. Tests/Soak covers real packages, the last release and
-systemd itself.
+The clusters begin with an earlier release if one is given, and otherwise with the current build. A copy of the current
+build is the newly installed release. Tests/Soak covers real packages, release 0.2.0 and systemd itself.
 """
 
 import argparse
@@ -100,7 +100,7 @@ def ends(run: subprocess.Popen[str], code: int, text: str) -> None:
 
 def maintenance(place: Place, code: int, text: str, *options: str) -> None:
     """Expects an answer. A positive one is waited for, and so is a negative one's reason."""
-    words = [place.binary, "maintenance", place.directory, *options]
+    words = [place.fleet.binary, "maintenance", place.directory, *options]
 
     def answers() -> bool:
         done = subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE, check=False)
@@ -110,10 +110,11 @@ def maintenance(place: Place, code: int, text: str, *options: str) -> None:
     place.fleet.until(f"{words} answers {code} and '{text}'", answers)
 
 
-def three_machines(binary: str) -> None:
+def three_machines(binary: str, old: str) -> None:
     with Fleet(binary, "sqlite") as fleet:
         fleet.join()
         for machine in fleet.machines:
+            machine.binary = old
             machine.start()
         writer = fleet.whole()
         first, second = fleet.others(writer)
@@ -154,10 +155,11 @@ def three_machines(binary: str) -> None:
         ledger.check()
 
 
-def two_regions(binary: str) -> None:
+def two_regions(binary: str, old: str) -> None:
     with Fleet(binary, "sqlite") as fleet:
         a, b = regions = [fleet.place(name) for name in "ab"]
         address = {name: f"{host}:7401" for name, host in fleet.network.addresses.items()}
+        a.binary = b.binary = old
         a.up("--region", "a", "--listen", address["a"], "--replication", "single")
         b.up("--follow", address["a"], "--listen", address["b"], "--replication", "single")
         primary_of(regions)
@@ -182,10 +184,12 @@ def two_regions(binary: str) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("borealis")
-    binary = os.path.abspath(parser.parse_args().borealis)
+    parser.add_argument("old", nargs="?", help="release 0.4.0 or a later one, as printed by build-release.sh")
+    options = parser.parse_args()
+    binary, old = os.path.abspath(options.borealis), os.path.abspath(options.old or options.borealis)
     signal.signal(signal.SIGTERM, terminate)
     for trial in (three_machines, two_regions):
-        trial(binary)
+        trial(binary, old)
         print(f"{trial.__name__}: passed", flush=True)
 
 

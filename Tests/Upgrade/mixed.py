@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the current build together with the last release, under load, on three machines and in two Regions.
+"""Runs the current build together with an earlier release, under load, on three machines and in two Regions.
 
 The exit code is 1 if an acknowledged commit is lost, a process drops a message, or a status shows a wrong release.
 The engines run in parallel. With KEEP=1 in the environment, the directories and logs are kept after a success.
@@ -28,6 +28,11 @@ ENGINES = ["sqlite", "postgresql"]
 class Build(NamedTuple):
     path: str
     release: str
+
+    @property
+    def level(self) -> int:
+        """The highest format level that the build supports."""
+        return 1 if self.release == "0.2.0" else 3
 
     @staticmethod
     def at(path: str) -> "Build":
@@ -97,17 +102,19 @@ class Machines:
             return status if sorted((one["kind"], one["release"]) for one in status["processes"]) == wanted else None
 
         status = self.fleet.until(f"the status lists {wanted}", listed)
-        expect(status["formatLevel"] == 1, f"the active format level is {status['formatLevel']}")
+        expect(status["formatLevel"] == old.level, f"the active format level is {status['formatLevel']}")
         for process in status["processes"]:
             expect(process["droppedMessages"] == 0, f"messages were dropped: {process}")
-            expect(process["release"] != old.release or process["highestFormatLevel"] == 1, f"wrong level: {process}")
+            level = (old if process["release"] == old.release else new).level
+            expect(process["highestFormatLevel"] == level, f"wrong level: {process}")
             expect(
                 process["kind"] != "host" or process["release"] == self.builds[process["name"], "host"].release,
                 f"wrong release: {process}",
             )
         expect(not any(node.get("messagesMalformed") for node in status["nodes"]), f"malformed: {status['nodes']}")
         text = run(new.path, "status", machine.directory)
-        expect(all(part in text for part in (new.release, old.release, "format level 1")), f"incomplete: {text}")
+        parts = (new.release, old.release, f"format level {old.level}")
+        expect(all(part in text for part in parts), f"incomplete: {text}")
         for other in self.fleet.machines:
             for build in (new, old):
                 expect("cluster orders" in run(build.path, "status", other.directory), "a status cannot be read")
@@ -122,7 +129,7 @@ def three_machines(engine: str, new: Build, old: Build) -> None:
             for service in SERVICES:
                 if service != "host" or machine is a:
                     machines.start(machine, service, old if service in ("control", "host") else new)
-        # The old host creates the volume, because a new one would create it at a level that excludes the old release.
+        # The old host creates the volume, because a new one could create it at a level that excludes the old release.
         fleet.writer([a])
         for machine in (b, c):
             machines.start(machine, "host", new)
@@ -203,7 +210,7 @@ def check_global_status(regions: list[Place], new: Build, old: Build, level: int
 
 
 def two_regions(engine: str, new: Build, old: Build, is_upgraded: bool) -> None:
-    """The secondary was upgraded and stays at format level 1, or the new release has created it at level 3."""
+    """The secondary was upgraded and keeps its format level, or the new release has created it at its own level."""
     with Fleet(new.path, engine) as fleet:
         a, b = regions = [fleet.place(name) for name in "ab"]
         address = {name: f"{host}:7401" for name, host in fleet.network.addresses.items()}
@@ -222,7 +229,7 @@ def two_regions(engine: str, new: Build, old: Build, is_upgraded: bool) -> None:
             primary_is(a)()
         ledger = Ledger(fleet, regions)
         with step(ledger, f"old primary Region, {'upgraded' if is_upgraded else 'new'} secondary", primary_is(a)):
-            check_global_status(regions, new, old, level=1 if is_upgraded else 3)
+            check_global_status(regions, new, old, level=(old if is_upgraded else new).level)
         for region, direction in [(b, "old to new"), (a, "new to old")]:
             with step(ledger, f"Region switchover from {direction}", primary_is(region)):
                 run(region.binary, "global", "switchover", region.directory)
@@ -237,7 +244,7 @@ def two_regions(engine: str, new: Build, old: Build, is_upgraded: bool) -> None:
                 region.binary = build.path
                 region.up()
                 primary_of(regions)
-            check_global_status(regions, new, old, level=1)
+            check_global_status(regions, new, old, level=old.level)
 
 
 def terminate(*_: object) -> None:
@@ -249,7 +256,7 @@ def terminate(*_: object) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("new", help="the current build of borealis")
-    parser.add_argument("old", help="the last release, as printed by build-release.sh")
+    parser.add_argument("old", help="release 0.2.0 or 0.4.0, as printed by build-release.sh")
     parser.add_argument("--engine", choices=ENGINES)
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, terminate)
