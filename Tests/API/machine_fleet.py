@@ -42,6 +42,7 @@ def run(*command: object) -> str:
 class Machine:
     def __init__(self, fleet: "Fleet", name: str) -> None:
         self.fleet, self.name, self.address = fleet, name, ADDRESSES[name]
+        self.binary = fleet.program(name)
         self.root = fleet.work / name
         self.directory, self.folder = self.root / "s", self.root / "etc/borealis/rds"
         self.holder: subprocess.Popen[bytes] | None = None
@@ -58,7 +59,7 @@ class Machine:
         return ["nsenter", "--target", str(self.init), "--net", "--pid", "--mount", *map(str, command)]
 
     def borealis(self, *arguments: object) -> str:
-        return run(*self.command(self.fleet.binary, *arguments))
+        return run(*self.command(self.binary, *arguments))
 
     def boot(self) -> None:
         namespaces = ["--net", "--pid", "--mount", "--mount-proc", "--fork", "--kill-child"]
@@ -71,7 +72,7 @@ class Machine:
         steps = f"ip link set lo up; ip address add {self.address}/24 dev eth0; ip link set eth0 up"
         run(*self.command("sh", "-ec", f"{steps}; ip route add local {ENDPOINTS} dev lo"))
         self.root.mkdir(mode=0o711, exist_ok=True)
-        run(self.fleet.binary, "join", self.fleet.work / f"keys/{self.name}.pem", "--root", self.root)
+        run(self.binary, "join", self.fleet.work / f"keys/{self.name}.pem", "--root", self.root)
         self.start()
 
     def start(self) -> None:
@@ -82,7 +83,7 @@ class Machine:
         options = ["--listen", self.address, "--tls-certificate", work / "api.crt", "--tls-key", work / "api.key"]
         options += ["--addresses", ENDPOINTS, "--hosts-file", "/etc/hosts", *joined, *self.fleet.options]
         with (work / "serve.log").open("a") as log:
-            command = self.command(self.fleet.binary, "serve", self.directory, *options)
+            command = self.command(self.binary, "serve", self.directory, *options)
             # The kernel divides the CPUs among sessions, and each database process has one.
             self.process = subprocess.Popen(
                 command,
@@ -157,6 +158,10 @@ class Fleet(Service):
             raise
         return self
 
+    def program(self, machine: str) -> str:
+        """The path of `borealis` on a machine."""
+        return self.binary
+
     def log_in(self) -> None:
         """Reads the access key, which every machine has."""
         path = self.machines[self.front].directory / "credentials"
@@ -197,7 +202,7 @@ class Fleet(Service):
         return self.machines[self.front].borealis("machine", command, self.directory, *arguments)
 
     def listing(self) -> str:
-        command = self.machines[self.front].command(self.binary, "machine", "list", self.directory)
+        command = self.machines[self.front].command(self.program(self.front), "machine", "list", self.directory)
         return subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT, check=False).stdout
 
     def leader(self) -> Machine:
