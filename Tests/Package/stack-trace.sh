@@ -1,17 +1,28 @@
 #!/bin/bash
-# stack-trace.sh: a crash of the installed `borealis` prints the names of its functions, and none of its memory.
+# stack-trace.sh: a crash of an installed program prints the names of its functions, and none of its memory.
 set -euo pipefail
-folder=$(mktemp -d)
-env -u SWIFT_BACKTRACE /usr/bin/borealis up "$folder/orders" --engine sqlite --readers 0 >"$folder/log" 2>&1 &
-up=$!
-trap 'kill -KILL $up 2>/dev/null || true; cat "$folder/log"; rm -rf "$folder"' EXIT
-until grep -qs "Ctrl-C stops it" "$folder/log"; do
-  kill -0 $up
-  sleep 0.1
+unset SWIFT_BACKTRACE
+log=$(mktemp)
+pid=
+trap '[ -z "$pid" ] || kill -KILL $pid; cat "$log"; rm "$log"' EXIT
+
+# Both programs are linked in the same way, but only the simulator spends its time in Swift code.
+nm /usr/bin/borealis | grep -c StorageNodeHost
+# A trace that begins in the C library ends there, because that has no frame pointers. So this can take several attempts.
+for seconds in $(seq 20); do
+  borealis sim --threads 1 --minutes 10 >"$log" 2>&1 &
+  pid=$!
+  sleep "$seconds"
+  # The kernel delivers a signal to the thread whose ID it was sent to. This is the one with the most CPU time.
+  kill -ILL "$(sed 's/(.*)//' /proc/$pid/task/*/stat | sort -k13,13n | awk 'END { print $1 }')"
+  until grep -q "^Backtrace took" "$log"; do
+    kill -0 $pid
+    sleep 0.1
+  done
+  # Unlike an illegal instruction, a signal from outside is not raised again after the trace.
+  kill -KILL $pid
+  wait $pid || pid=
+  if grep -q "^Registers" "$log"; then exit 1; fi
+  if grep -q " Simulation\.run" "$log"; then exit 0; fi
 done
-# The kernel delivers a signal to the thread whose ID it was sent to. This one runs a storage node.
-thread=$(grep -l "n0 background" /proc/$up/task/*/comm | sed -n '1s,.*/task/\(.*\)/comm,\1,p' || true)
-kill -ILL "$thread"
-if wait $up; then exit 1; fi
-grep -q "StorageNodeHost\." "$folder/log"
-if grep -q "^Registers" "$folder/log"; then exit 1; fi
+exit 1
