@@ -24,6 +24,7 @@ COMPUTING = (
 )
 COMPUTING_CONTROL = r"^ControlTests\.SettingDeclarationTests/aSealedText|^AWSProtocolTests\.FuzzTests"
 PLANTED_BUGS = r"^SimulationTests\.(PlantedBugTests/isFound|MachineTests/plantedBugsAreFound)"
+SLOW_SIMULATION = r"^SimulationTests\.(BackupSeedTests|OwnPolicyTests|RegionTests/plantedBugIsFound)"
 SLOW_MOUNT = r"^MountTests\.ScratchTests/contentsAreWhatWasWritten"
 PG = r"^PostgreSQLTests\."
 SLOW_PG_ENGINE = PG + r"PostgreSQLTests/(EngineTests/conforms|ScratchTests|HealthTests/whatUsersDrop|QuorumTests)"
@@ -90,12 +91,16 @@ def combinations(name: str, tier: Tier, seconds: int, options: str) -> Part:
 
 def containers(name: str, seconds: int, *needs: str) -> Part:
     """A test of the container image, which is built from the package."""
-    command = (
-        'env PATH="$PWD/.build-aws/bin:$PATH" '
-        f'Tests/Containers/{name}.py "$PACKAGE"'
-    )
+    command = f'env PATH="$PWD/.build-aws/bin:$PATH" Tests/Containers/{name}.py "$PACKAGE"'
     needs = ("aws", "package", "image", *needs)
-    return Part(name, LONG, seconds, 1500 + 3 * seconds, command, alone=True, needs=needs, needs_root=True, reads_manual=True)
+    return Part(
+        name, LONG, seconds, 1500 + 3 * seconds, command, alone=True, needs=needs, needs_root=True, reads_manual=True
+    )
+
+
+def upgrade(commit: str, script: str) -> str:
+    """The command that runs a script with the current tool and that of a release, which is built on first use."""
+    return f"old=$(Tests/Upgrade/build-release.sh {commit}); " + aws(script, '"$old"', "Upgrade")
 
 
 def campaign(name: str, option: str, seeds: int, seconds: int) -> list[Part]:
@@ -119,7 +124,9 @@ PARTS = [
     # Swift tests.
     Part("state-machines", CORE, 110, 900, computes=True, width=1, skip=SLOW_MODELS,
          tests=targets("Core", "Wire", "ReplicationPolicy", "StorageNode", "Volume", "Archive") + f"|{COMPUTING}"),
-    Part("simulation", CORE, 110, 1200, tests=targets("Simulation"), skip=PLANTED_BUGS, computes=True, width=1),
+    Part("simulation", CORE, 60, 1200, tests=targets("Simulation"), skip=f"{PLANTED_BUGS}|{SLOW_SIMULATION}",
+         computes=True, width=1),
+    Part("simulation-searches", PRODUCT, 110, 1200, tests=SLOW_SIMULATION, computes=True, width=1),
     Part("planted-bugs", LONG, 150, 1200, tests=PLANTED_BUGS, computes=True, width=1),
     Part("tidy", PRODUCT, 30, 600, tests=targets("Tidy"), computes=True, width=1, reads_repository=True),
     Part("file-system", PRODUCT, 50, 900, tests=targets("FileSystem", "Allocation"), skip=SLOW_MODELS, width=1),
@@ -211,7 +218,8 @@ PARTS = [
     Part("status", LONG, 60, 1200, 'Tests/Machines/status.py "$BOREALIS"', alone=True, needs=("etcd",)),
     Part("firewall", LONG, 60, 900, 'Tests/Machines/status.py "$BOREALIS" firewall', alone=True,
          needs=("etcd", "nftables"), needs_root=True),
-    Part("rolled-back-disks", LONG, 40, 900, 'Tests/Machines/copies.py "$BOREALIS" rolled_back lost_commits', alone=True),
+    Part("rolled-back-disks", LONG, 40, 900, 'Tests/Machines/copies.py "$BOREALIS" rolled_back lost_commits',
+         alone=True),
     Part("access", LONG, 60, 900, 'Tests/Machines/access.py "$BOREALIS"', needs=("etcd",), needs_root=True),
     Part("changes", LONG, 60, 1200, 'Tests/Machines/changes.py "$BOREALIS" setup replace grow', alone=True,
          needs=("etcd",)),
@@ -355,14 +363,17 @@ PARTS = [
          reads_repository=True),
 
     # Earlier releases, and the package.
-    Part("released-clusters", CI, 45, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-335734a'),
-    Part("released-last-clusters", CI, 45, 900,
+    Part("released-0.2-clusters", CI, 45, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-335734a'),
+    Part("released-0.3-clusters", CI, 45, 900,
          aws("run.sh", "clusters-1341bc83", "Released"),
          needs=("aws", "mysql"), needs_root=True),
+    Part("released-0.4-clusters", CI, 90, 1500, aws("clusters_6bff8be8.py", "", "Released"), alone=True,
+         needs=("aws", "etcd"), needs_root=True),
+    Part("released-downgrades", CI, 5, 600, "Tests/Upgrade/downgrades.py", needs_root=True),
     Part("released-cli", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" cli'),
     Part("released-api", PRODUCT, 20, 600, 'Tests/Released/api.py "$BUILD"; Tests/Released/commands.py "$BOREALIS"',
          computes=True),
-    Part("released-older-clusters", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-52eb01a backups'),
+    Part("released-0.1-clusters", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-52eb01a backups'),
     Part("released-programs", CI, 60, 1200, 'Tests/Released/api_test.py; Tests/Released/programs.py "$BUILD"'),
     Part("package", CI, 70, 1500,
          'Tests/Package/first-hour.sh "$PACKAGE"',
@@ -373,9 +384,11 @@ PARTS = [
     containers("image", 400, "compose", "mariadb"),
     containers("kubernetes", 1600, "helm", "kubernetes", "minio", "opentofu"),
     Part("released-client", LONG, 600, 3600, "Tests/Released/client.sh build; Tests/Released/client.sh run"),
-    Part("mixed-releases", LONG, 900, 3600,
-         'old=$(Tests/Upgrade/build-release.sh); Tests/Upgrade/mixed.py "$BOREALIS" "$old"', alone=True,
-         needs=("etcd",)),
+    Part("mixed-releases", LONG, 900, 3600, upgrade("6bff8be8", "mixed.py"), alone=True, needs=("etcd",)),
+    Part("mixed-releases-0.2", LONG, 900, 3600, upgrade("335734a", "mixed.py"), alone=True, needs=("etcd",)),
+    Part("rolling-upgrade", LONG, 700, 3600, upgrade("6bff8be8", "commands.py"), alone=True, needs=("etcd",)),
+    Part("rolling-service", LONG, 800, 3600, upgrade("6bff8be8", "rolling_service.py"), alone=True,
+         needs=("aws", "etcd"), needs_root=True),
 
     # Further engines, faults and measurements.
     Part("mysql80-engine", LONG, 150, 1800, with_mysql("8.0"), tests=MYSQL_SERVERS + "MySQL(Behavior|Flush)Tests",
@@ -412,7 +425,7 @@ PARTS = [
          'Tests/Package/three-hosts.sh "$PACKAGE"',
          needs=("package", "hosts"), needs_root=True),
     Part("maintenance-soak", LONG, 900, 7200,
-         'old=$(Tests/Upgrade/build-release.sh); Tests/Soak/soak.py "$BOREALIS" --released "$old"', alone=True,
+         'old=$(Tests/Upgrade/build-release.sh 335734a); Tests/Soak/soak.py "$BOREALIS" --released "$old"', alone=True,
          needs=("hosts",), needs_root=True),
     Part("mount-stress", LONG, 300, 1800, 'Tests/mount-stress.sh "$BOREALIS"', needs=("stress",)),
 ]

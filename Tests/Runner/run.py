@@ -60,6 +60,7 @@ def environment(build: pathlib.Path, tool: pathlib.Path, seed: int) -> dict[str,
     return inherited | {
         "BUILD": str(build),
         "BOREALIS": str(tool / "borealis"),
+        "PACKAGE": "",  # This is set when the first part needs it.
         "SEED": str(seed),
         "NO_COLOR": "1",
         "PYTHONUNBUFFERED": "1",
@@ -131,7 +132,7 @@ class Run:
         self.skips += [f"{part.name}: {reason}" for part, reason in reasons.items()]
         parts = [part for stage in stages for part in stage if part not in reasons]
         self.planned += parts
-        if "PACKAGE" not in self.executor.environment and any(part.uses_package for part in parts):
+        if not self.executor.environment["PACKAGE"] and any(part.uses_package for part in parts):
             self.executor.environment["PACKAGE"] = str(self.package or build_package(self.build))
         for number in (signal.SIGINT, signal.SIGTERM):
             signal.signal(number, lambda *_: self.executor.interrupted.set())

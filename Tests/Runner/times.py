@@ -29,7 +29,9 @@ def comparison(kind: str, measured: dict[str, float], baseline: dict[str, float]
         if seconds >= max(GROWTH * expected, expected + SECONDS_MIN):
             grown.append(f"{name} ({seconds:.0f} s instead of {expected:.0f} s)")
     lines.append(f"The total is {sum(measured.values()):.0f} s. The median {kind} took {scale:.2f} times its baseline.")
-    lines.append(f"GROWN by a fifth more than that: {', '.join(grown)}" if grown else f"No {kind} has grown by a fifth.")
+    lines.append(
+        f"GROWN by a fifth more than that: {', '.join(grown)}" if grown else f"No {kind} has grown by a fifth."
+    )
     return lines
 
 
