@@ -170,6 +170,11 @@ def two_regions(binary: str, old: str) -> None:
         maintenance(b, 1, "recovery point objective")
         a.ask("global recovery-point", "none")
 
+        # The primary waits until every secondary runs the installed release.
+        run = services.upgrade(b)
+        services.restart(services.next_request(run))
+        ends(run, 0, "has caught up")
+
         run = services.upgrade(a)
         services.next_request(run)
         expect(primary_of(regions) is b, "the primary Region is restarted without a switchover")
