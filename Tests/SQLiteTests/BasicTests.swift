@@ -50,7 +50,7 @@ struct BasicTests {
       }
     }
     if isNested { try session.transaction { fail() } } else { fail() }
-    #expect(session.isAutocommit)
+    #expect(session.isAutocommit == true)
     #expect(try integer(session, "SELECT count(*) FROM t") == 0)
   }
 
