@@ -81,19 +81,19 @@ examples: setup-server
 
 # Tests the storage and its simulator, SQLite, clusters, backups, Regions, the five protocols, and a failover of
 # PostgreSQL. `make test PART=name,name` runs single parts of any tier, and builds only what they need.
-test: run-on-test-build
+test: run-on-test-build ; @:
 
 # Tests every other feature at least once.
-test-product: run-on-test-build
+test-product: run-on-test-build ; @:
 
 # Tests the released programs, the package and combinations. Long parts use the time until the Unix time DEADLINE.
-test-ci: run-on-test-build
+test-ci: run-on-test-build ; @:
 
 # Runs every test that has a fixed length, on the package. Without PART, it continues where it stopped.
-test-release test-long: run-on-package
+test-release test-long: run-on-package ; @:
 
 # Runs the campaigns on the package. Each campaign of the simulator takes SIM_MINUTES, which is 5 by default.
-soak: run-on-package
+soak: run-on-package ; @:
 
 run-on-test-build: test-build
 	$(RUN) run '$(PARTS)' .build-tests/debug $(if $(DEADLINE),--deadline $(DEADLINE))
@@ -154,7 +154,7 @@ bench: tool setup-etcd
 	.build/release/borealis bench global
 
 # Measures the API, the proxy, upgrades, monitoring and the optional SQL features at full size.
-bench-targets: run-on-package
+bench-targets: run-on-package ; @:
 
 # Starts a small Ceph cluster for the measurement.
 bench-ceph: setup-ceph

@@ -252,7 +252,7 @@ PARTS = [
     # The demo announces three failovers, and all of them must take place.
     Part("demo", CI, 30, 900,
          '"$BUILD/ClusterDemo" | tee "$BUILD/demo.txt"; test "$(grep -c "^failover (" "$BUILD/demo.txt")" -ge 3'),
-    Part("examples", CI, 130, 900,
+    Part("examples", LONG, 130, 900,
          'for one in $(dirname Examples/*/*.swift | uniq | grep -vE "SemanticSearch|CustomCommand|ClusterDemo"); '
          'do echo "== $one"; "$BUILD/$(basename "$one")"; done', builds=(EVERYTHING,)),
 
