@@ -77,6 +77,13 @@ import Testing
     #expect(report.violation == nil, "\(report.explanation)")
   }
 
+  @Test("a switchover ends when another Region takes over, and does not continue after the next promotion")
+  func switchoverEndsWithItsTerm() {
+    var campaign = RegionCampaign()
+    let report = campaign.run(seed: 14_766_789_043_325)
+    #expect(report.violation == nil, "\(report.explanation)")
+  }
+
   @Test("the same seed gives the same run")
   func digestIsDeterministic() {
     var (first, second) = (RegionCampaign(), RegionCampaign())

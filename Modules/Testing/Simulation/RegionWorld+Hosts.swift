@@ -101,6 +101,8 @@ extension RegionWorld {
       return
     }
     try machine.hear(record, wallClock: now.nanoseconds)
+    // Production serializes changes of role, so a switchover never continues in a later term.
+    if !machine.isPrimary { region.switchover = nil }
   }
   private func lead(_ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
     if machine.state?.record.identity == identity {
