@@ -18,7 +18,7 @@ exempt=(
   Tests/mount-stress.sh
 )
 scripts() {
-  find Modules Plugins Examples Tests -name '.build*' -prune -o -name "$1" -print | sort |
+  find Documentation Modules Plugins Examples Tests -name '.build*' -prune -o -name "$1" -print | sort |
     grep -vxF -f <(printf '%s\n' "${exempt[@]}")
 }
 mapfile -t python < <(scripts '*.py')

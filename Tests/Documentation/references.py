@@ -1,38 +1,28 @@
 #!/usr/bin/env python3
-"""Generates the manual's tables of status fields, metrics and API operations, and checks its list of events.
+"""Generates the manual's tables of metrics and API operations, and checks its list of events.
 
 It fails if a page is stale, and --update rewrites the tables. It reads the Swift sources and needs no build, so it
-relies on the layout that `swift format` gives them. A status field is described by its documentation comment, and a
-Prometheus metric by its help text. The sources have no notes on operations and no descriptions of the metrics for
-swift-metrics, so the last column of those tables is written in the page and survives an update.
+relies on the layout that `swift format` gives them. A Prometheus metric is described by its help text. The sources have
+no notes on operations and no descriptions of the metrics for swift-metrics, so the last column of those tables is
+written in the page and survives an update.
+
+With --build, it also generates the references of `make docs` in a temporary directory, and checks them.
 """
 
 import argparse
 import difflib
 import re
+import subprocess
 import sys
-from collections.abc import Iterator
+import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = ROOT / "Documentation/Reference"
 MARK = "<!-- generated -->\n"
-# The type that each section describes. A section also describes the types in it that have no section of their own.
-SECTIONS = {
-    "Status": "ClusterStatus",
-    "Instances": "ClusterStatus.Instance",
-    "Storage nodes": "ClusterStatus.Node",
-    "Fleet": "FleetStatus",
-    "Regions": "ClusterStatus.Region",
-    "Availability": "ClusterStatus.Availability",
-    "Processes": "ProcessStatus",
-    "Endpoints": "ClusterStatus.Endpoint",
-    "Backup": "BackupStatus",
-    "Failovers": "FailoverReport",
-    "Usage": "Usage",
-    "Global status": "GlobalStatus",
-}
+# The command line reference has each command under only one name.
+COMMAND_ALIASES = {"borealis controller"}
 # The row of the operations in each file NAMEOperations.swift of RDS, and the row of each other service.
 RDS_SUBJECTS = {
     "Cluster": "Clusters",
@@ -76,15 +66,6 @@ class Failure(Exception):
 
 
 @dataclass
-class Field:
-    """A stored property, with its declared type or else its initial value."""
-
-    name: str
-    declared: str
-    comment: str
-
-
-@dataclass
 class Table:
     """A generated table. A row that lacks the last cell takes it from the page."""
 
@@ -95,67 +76,6 @@ class Table:
 def sources() -> dict[Path, str]:
     paths = [path for folder in ("Modules", "Plugins") for path in sorted((ROOT / folder).rglob("*.swift"))]
     return {path: path.read_text(encoding="utf-8") for path in paths if ROOT / "Modules/Testing" not in path.parents}
-
-
-# Status fields.
-
-
-def structures(texts: list[str]) -> dict[str, list[Field]]:
-    """Returns the public structures by their qualified names."""
-    found: dict[str, list[Field]] = {}
-    for text in texts:
-        scopes: list[tuple[int, str]] = []  # The enclosing declarations, with the indentation of their members.
-        for comment, spaces, line in re.findall(r"(?m)^((?: *///.*\n)*)( *)(\S.*)", text):
-            scopes = [scope for scope in scopes if scope[0] <= len(spaces)]
-            owner = ".".join(name for _, name in scopes)
-            if match := re.match(r"((?:\w+ )*?(?:struct|enum|class|actor|extension)) ([\w.]+)", line):
-                scopes.append((len(spaces) + 2, match[2]))
-                if match[1] == "public struct":
-                    found.setdefault(f"{owner}.{match[2]}".lstrip("."), [])
-            elif owner in found and scopes[-1][0] == len(spaces):
-                # A brace that no equals sign precedes begins a computed property.
-                stored = r"(?:(?!static)[\w()]+ )*(?:var|let) `?(\w+)`?(?:: ([^={]+))?(?: ?=(.*))?"
-                if match := re.fullmatch(stored, line):
-                    prose = " ".join(comment.replace("///", "").split())
-                    found[owner].append(Field(match[1], (match[2] or match[3]).strip(), prose))
-    return found
-
-
-def meaning(field: Field) -> str:
-    """Adapts a comment to the JSON that the current release prints."""
-    if not field.comment:
-        raise Failure(f"the status field `{field.name}` has no documentation comment")
-    text = re.sub(r"(; nil from (a )?release .*?|, or if [^.]* runs [\d.]+)(?=\.( |$))", "", field.comment)
-    text = " ".join(sentence for sentence in re.split(r"(?<=\.) ", text) if not re.search(r"release \d", sentence))
-    text = re.sub(r"(;|, or) nil\b", ". It is omitted", text.replace("; otherwise nil", ""))
-    # The page says once that empty and unknown values are omitted.
-    text = re.sub(r" It is omitted if (none|nothing|there (is|are) none|(it|that) is unknown)\.", "", text)
-    return re.sub(r"\bnil\b", "omitted", text)
-
-
-def field_rows(name: str, known: dict[str, list[Field]], described: dict[str, str], prefix: str) -> Iterator[list[str]]:
-    """Yields the fields of a type. `described` says where the types are described that need no further rows."""
-    if name not in known:
-        raise Failure(f"the type {name} does not exist; correct SECTIONS")
-    scope = name.split(".")
-    for field in known[name]:
-        words, path = re.findall(r"[\w.]+", field.declared), prefix + field.name
-        candidates = (".".join([*scope[:depth], word]) for word in words for depth in range(len(scope), -1, -1))
-        inner = next((candidate for candidate in candidates if candidate in known), "")
-        yield [f"`{path}`", meaning(field) + described.get(inner, "")]
-        if inner and inner not in described:
-            described[inner] = f" It has the same fields as `{path}`."
-            element = "" if not field.declared.startswith("[") else ".NAME" if ":" in field.declared else "[]"
-            yield from field_rows(inner, known, described, f"{path}{element}.")
-
-
-def status_tables(texts: list[str]) -> dict[str, Table]:
-    known = structures(texts)
-    links = {name: f" See [{title}](#{title.lower().replace(' ', '-')})." for title, name in SECTIONS.items()}
-    return {
-        title: Table(["Field", "Meaning"], list(field_rows(name, known, dict(links), "")))
-        for title, name in SECTIONS.items()
-    }
 
 
 # Metrics.
@@ -257,7 +177,7 @@ def problems(update: bool) -> list[str]:
     files = sources()
     texts, named = list(files.values()), {path.stem: text for path, text in files.items()}
     pages = {
-        "StatusEventsMetrics.md": status_tables(texts) | {"Metrics": library_metrics(named["MetricSeries"])},
+        "StatusEventsMetrics.md": {"Metrics": library_metrics(named["MetricSeries"])},
         "Metrics.md": {
             "Recorded metrics": recorded_metrics(named["ClusterMetric"]),
             "Further metrics in Prometheus": prometheus_metrics(named["MetricsPage"]),
@@ -278,14 +198,42 @@ def problems(update: bool) -> list[str]:
     return found
 
 
+def generated_problems(build: Path) -> list[str]:
+    """Checks the links of the generated references, and that they have every command that the manual names.
+
+    Their text comes from messages and comments, whose terms the tidy tests check.
+    """
+    with tempfile.TemporaryDirectory(prefix="borealis-") as work:
+        if subprocess.run([ROOT / "Documentation/Tools/references.sh", build, work], check=False).returncode != 0:
+            raise Failure("the references cannot be generated")
+        pages = {name: Path(work, name).read_text(encoding="utf-8") for name in ("CLI.md", "StatusFields.md")}
+    found = []
+    for name, text in pages.items():
+        anchors = {"#" + title.lower().replace(" ", "-") for title in re.findall(r"(?m)^#+ (.*)", text)}
+        links = set(re.findall(r"\]\(([^)\s]+)\)", text))
+        found += [f"{name} links to {link}, which does not exist" for link in sorted(links - anchors)]
+        history = re.findall(r"[Ii]ssue #?\d+|[Ss]eed \d{3,}", text)
+        found += [f"{name} describes the project's history: '{words}'" for words in history]
+    commands = set(re.findall(r"(?m)^#+ (borealis .*)", pages["CLI.md"]))
+    groups = {command.rpartition(" ")[0] for command in commands}
+    for path in sorted(PAGES.parent.rglob("*.md")):
+        for first, second in re.findall(r"`(borealis [a-z][a-z-]*)( [a-z][a-z-]*)?", path.read_text(encoding="utf-8")):
+            command = first + second if first in groups else first
+            if command not in commands | COMMAND_ALIASES:
+                found.append(f"{path.name} names `{command}`, which is not a command")
+    return found
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--update", action="store_true", help="rewrite the generated tables")
+    parser.add_argument("--build", type=Path, help="the directory with `borealis` and `borealis-lab`")
+    options = parser.parse_args()
     try:
-        found = problems(parser.parse_args().update)
+        found = problems(options.update) + (generated_problems(options.build) if options.build else [])
     except Failure as failure:
         found = [str(failure)]
-    print("\n".join(found) or "The status fields, events, metrics and API operations agree with the sources")
+    print("\n".join(found) or "The events, metrics and API operations agree with the sources")
     return 1 if found else 0
 
 

@@ -37,6 +37,7 @@ printf '\nswift-backtrace and the Swift runtime are part of the Swift.org projec
 "$here/completions.py" "$binary" zsh >"$root/usr/share/zsh/vendor-completions/_borealis"
 "$here/completions.py" "$binary" fish >"$root/usr/share/fish/vendor_completions.d/borealis.fish"
 "$here/manual.py" "$binary" "$root/usr/share/man/man1"
+"$here/status_fields.py" >"$root/usr/share/doc/borealis/StatusFields.md"
 ln -s borealis.1.gz "$root/usr/share/man/man1/borealis-lab.1.gz"
 
 # What it links says which libraries it needs, and in which versions.

@@ -1,15 +1,13 @@
 #!/usr/bin/env python3
 """Generates the man pages and the command line reference from the help texts of borealis and borealis-lab.
 
-    manual.py BINARY FOLDER        writes one man page per command into FOLDER
-    manual.py BINARY --reference   writes Documentation/Reference/CLI.md
-    manual.py BINARY --check       fails if that page is out of date
+    manual.py BINARY FOLDER             writes one man page per command into FOLDER
+    manual.py BINARY --reference FILE   writes the command line reference as Markdown
 
 BINARY is the borealis program. The borealis-lab program must be in the same directory.
 """
 
 import argparse
-import difflib
 import gzip
 import itertools
 import json
@@ -25,7 +23,6 @@ Argument = dict[str, Any]
 # The path of the command under which an option is described, by the option's spelling and explanation.
 Homes = dict[tuple[str, str], tuple[str, ...]]
 
-REFERENCE = "Documentation/Reference/CLI.md"
 # Every command has these options, so the pages describe them only once.
 COMMON_OPTIONS = {"help", "version"}
 # The help text shows these defaults as computed on the machine that prints it.
@@ -40,8 +37,7 @@ An option that several commands share is described under the first of them, and 
 The commands {laboratory} are implemented by a second program, `borealis-lab`,
 which `borealis` runs from its own directory.
 
-This page is generated from the help texts. To update it, run
-`Modules/Server/Debian/manual.py PATH/TO/borealis --reference`.
+`make docs` generates this page from the help texts.
 """
 
 
@@ -238,8 +234,7 @@ def main() -> None:
     parser.add_argument("binary", type=Path)
     mode = parser.add_mutually_exclusive_group(required=True)
     mode.add_argument("folder", type=Path, nargs="?")
-    mode.add_argument("--reference", action="store_true")
-    mode.add_argument("--check", action="store_true")
+    mode.add_argument("--reference", type=Path, metavar="FILE")
     options = parser.parse_args()
     binary = options.binary.resolve()
     if options.folder:
@@ -247,17 +242,7 @@ def main() -> None:
             compressed = gzip.compress(man_page(path, command).encode(), mtime=0)
             (options.folder / f"{'-'.join(path)}.1.gz").write_bytes(compressed)
         return
-    page, text = Path(__file__).resolve().parents[3] / REFERENCE, reference(binary)
-    if options.reference:
-        page.parent.mkdir(exist_ok=True)
-        page.write_text(text, encoding="utf-8")
-        return
-    current = page.read_text(encoding="utf-8") if page.exists() else ""
-    if current != text:
-        sys.stderr.writelines(
-            difflib.unified_diff(current.splitlines(True), text.splitlines(True), REFERENCE, "--help")
-        )
-        sys.exit(f"{REFERENCE} is out of date; update it with '{sys.argv[0]} {options.binary} --reference'")
+    options.reference.write_text(reference(binary), encoding="utf-8")
 
 
 if __name__ == "__main__":
