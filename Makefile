@@ -1,5 +1,5 @@
 # Every target needs a Swift toolchain on Linux. Run as root, a target installs the other programs that it needs; other
-# users are told what to install. Documentation/Internals/Testing.md describes the test targets.
+# users are told what to install. Tests/README.md describes the test targets.
 SWIFT ?= swift
 # `borealis --version` adds this to the version: the number of commits, the last one, and a mark for uncommitted changes.
 BOREALIS_COMMIT ?= $(shell test -e .git && echo $$(git rev-list --count HEAD).$$(git describe --always --exclude='*' --dirty=.dirty))
@@ -133,7 +133,7 @@ sim: tool
 
 # Plants each known bug, and records which checker finds it.
 planted-bugs: tool
-	.build/release/borealis sim --planted-bugs --hunt 4000 --output Documentation/Internals/PlantedBugs.md
+	.build/release/borealis sim --planted-bugs --hunt 4000 --output Modules/Testing/PlantedBugs.md
 
 lint:
 	$(SWIFT) format lint --strict --parallel -r $(SOURCES)

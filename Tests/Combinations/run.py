@@ -2,7 +2,7 @@
 """Runs random sequences of management operations on real clusters, and checks each step against a model.
 
 A sequence is a setup, LAYOUT/ENGINE/VARIANT, and steps of the form OPERATION:NUMBER. It runs in network, mount and
-process namespaces of its own, which need root. Documentation/Internals/Combinations.md describes the rules.
+process namespaces of its own, which need root. Tests/CombinationTest.md describes the rules.
 """
 
 import argparse

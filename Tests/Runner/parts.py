@@ -1,4 +1,4 @@
-"""The table of all test parts. Documentation/Internals/Testing.md explains the tiers.
+"""The table of all test parts. Tests/README.md explains the tiers.
 
 The numbers of each part are an estimate of its wall time beside other parts on two cores, and its timeout, in seconds.
 """

@@ -5,13 +5,15 @@ import Testing
 @Suite struct ManualTests {
   private static let root = RepositoryTests.root
   /// Programs generate these pages, and only they may name dates and seeds.
-  private static let reports = ["Documentation/Internals/PlantedBugs.md", "Documentation/Internals/Soak.md"]
+  private static let reports = ["Modules/Testing/PlantedBugs.md", "Modules/Testing/Soak.md"]
 
   /// Every Markdown page, by its path from the root.
   ///
   /// The DocC catalog has its own check of links.
   private static func pages() throws -> [(path: String, text: String)] {
     var paths = try FileManager.default.contentsOfDirectory(atPath: root.path)
+    // The folders of Tests are not searched, because they can contain builds with the pages of other packages.
+    paths += try FileManager.default.contentsOfDirectory(atPath: root.path + "/Tests").map { "Tests/" + $0 }
     for folder in ["Documentation", "Modules", "Plugins", "Examples"] {
       paths += try FileManager.default.subpathsOfDirectory(atPath: root.path + "/" + folder).map { folder + "/" + $0 }
     }
