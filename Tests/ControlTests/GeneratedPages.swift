@@ -77,7 +77,8 @@ import Testing
         cell(fronts.map { ($0, works(EngineKind.all, Feature.Layout.allCases, $1)) }),
       ]
     }
-    return table(["Feature", "Engines", "Deployments", "Front ends"], rows)
+    let exceptions = rows.filter { row in row.dropFirst().contains { $0 != "All" } }
+    return table(["Feature", "Engines", "Deployments", "Front ends"], exceptions)
   }
 
   private func expect(_ page: String, has table: String) throws {
