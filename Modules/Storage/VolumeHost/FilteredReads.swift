@@ -131,7 +131,7 @@ extension VolumeWriterHost {
   package func filteredReads(at readPoint: LSN, _ filter: some PageFilter, evenIfCached: Bool) -> FilteredReads? {
     guard baseSlot.active(at: readPoint) == nil else { return nil }
     return FilteredReads(access, at: readPoint, filter) { [self] first, count in
-      writer.withLock { $0.route(from: first, count: count, at: readPoint, evenIfCached: evenIfCached) }
+      driver.withWriter { $0.route(from: first, count: count, at: readPoint, evenIfCached: evenIfCached) }
     }
   }
 }

@@ -37,8 +37,8 @@ package final class ReplicatedVolume: RegionVolume {
   package var vdl: LSN { volume.vdl }
   /// Whether the volume inherits pages from a backup, which are not in its log and must be copied before replication.
   package var inherits: Bool { volume.heir != nil }
-  package func extent(of page: PageID) -> Range<UInt64> { volume.extent(of: page) }
-  package func holdLog(after lsns: [LSN]) { volume.holdLogForRegions(after: lsns) }
+  package func extent(of page: PageID) -> Range<UInt64> { volume.driver.withWriter { $0.extent(of: page) } }
+  package func holdLog(after lsns: [LSN]) { volume.driver.withWriter { $0.holdLogForRegions(after: lsns) } }
   package func stopReaders() { hasOtherReaders = onStopReaders(volume.epoch) }
 
   package func span(from page: PageID) -> PageSpan? {
@@ -59,7 +59,7 @@ package final class ReplicatedVolume: RegionVolume {
     // The Region's own pages are written by this thread alone, and are durable when it reads them.
     guard span.first.object.isShared else {
       for page in span.pages {
-        _ = try volume.readRaw(page, at: nil, into: buffer)
+        _ = try volume.driver.read(page, at: nil, into: buffer)
         body(page, UnsafeRawBufferPointer(buffer))
       }
       return
@@ -83,29 +83,29 @@ package final class ReplicatedVolume: RegionVolume {
   {
     if hasOtherReaders { try openAnew() }
     volume.gate?.hidesCommits = !isWhole
-    let lsn = try volume.issue { [volume] writer, now, effects throws(VolumeError) in
+    let lsn = try volume.driver.issue { [volume] writer, now, effects throws(VolumeError) in
       try writer.commit(
-        transaction, afterGap: gap, isAwaited: true, timestamp: volume.timestamp, now: now, into: &effects)
+        transaction, afterGap: gap, isAwaited: true, timestamp: volume.driver.timestamp, now: now, into: &effects)
     }
     try volume.waitUntilStored(lsn)
   }
-  package func leaveGapsAnew() { volume.writer.withLock { $0.leaveGapsAnew() } }
+  package func leaveGapsAnew() { volume.driver.withWriter { $0.leaveGapsAnew() } }
   package func release(_ object: ObjectID, within pages: Range<UInt64>) throws(VolumeError) {
     _ = try volume.discardRaw(object, within: pages)
   }
 
   // MARK: Mirroring
 
-  package var lastRecord: LSN { volume.writer.withLock { $0.lastRecord } }
-  package var nextLSN: LSN { volume.writer.withLock { $0.nextLSN } }
+  package var lastRecord: LSN { volume.driver.withWriter { $0.lastRecord } }
+  package var nextLSN: LSN { volume.driver.withWriter { $0.nextLSN } }
   package var allocationLimit: UInt64 { volume.metadata.allocationLimit }
-  package var transactionBytesMax: Int { volume.writer.withLock { $0.transactionBytesMax } }
-  package func isMapped(_ page: PageID) -> Bool { volume.writer.withLock { $0.isMapped(page) } }
-  package var waitingWrite: PageWrite? { volume.waitingWrite.withLock { $0 } }
-  package func noteWritten(_ write: PageWrite) { volume.waitingWrite.withLock { if $0 == write { $0 = nil } } }
+  package var transactionBytesMax: Int { volume.driver.withWriter { $0.transactionBytesMax } }
+  package func isMapped(_ page: PageID) -> Bool { volume.driver.withWriter { $0.isMapped(page) } }
+  package var waitingWrite: PageWrite? { volume.gapWrite.current }
+  package func noteWritten(_ write: PageWrite) { volume.gapWrite.complete(write) }
 
   package func mirror(_ transaction: borrowing MirroredTransaction) throws(VolumeError) -> Bool {
-    let isIssued = try volume.issue { writer, now, effects throws(VolumeError) in
+    let isIssued = try volume.driver.issue { writer, now, effects throws(VolumeError) in
       try writer.mirror(transaction, now: now, into: &effects)
     }
     if isIssued, let gate = volume.gate { (gate.hidesCommits, gate.voidsAll) = (false, false) }
@@ -115,7 +115,7 @@ package final class ReplicatedVolume: RegionVolume {
   package func commitInGap(_ transaction: borrowing MiniTransaction, recordsMax: Int, mapsOnly: Bool)
     throws(VolumeError)
   {
-    let lsn = try volume.issue { writer, now, effects throws(VolumeError) in
+    let lsn = try volume.driver.issue { writer, now, effects throws(VolumeError) in
       try writer.commitInGap(transaction, recordsMax: recordsMax, mapsOnly: mapsOnly, now: now, into: &effects)
     }
     try volume.waitUntilStored(lsn)
@@ -139,7 +139,7 @@ package final class ReplicatedVolume: RegionVolume {
   /// Passes newly durable batches to the logs and closes an idle reader; call it before each replication step.
   package func tick() {
     logs.removeAll { $0() == nil }
-    let batches = volume.takeBatchesForRegions(wantingMore: !logs.isEmpty)
+    let batches = volume.driver.withWriter { $0.takeBatchesForRegions(wantingMore: !logs.isEmpty) }
     for log in logs { log()?.add(batches) }
     if let reader, SystemClock.now > reader.usedAt.advanced(byMilliseconds: 5000) { self.reader = nil }
   }

@@ -11,7 +11,7 @@ extension VolumeWriterHost {
   /// Identifies the restore, clone or backtrack from which the volume has inherited pages since it was opened.
   package var inheritanceGeneration: UInt64? { baseSlot.any?.inheritance.generation }
   private func readHead(_ page: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
-    try readRaw(page, at: nil, into: buffer)
+    try driver.read(page, at: nil, into: buffer)
   }
   /// Loads the inheritance header, if there is one; called once when the volume is opened.
   func loadInheritance() throws(VolumeError) {
@@ -46,9 +46,9 @@ extension VolumeWriterHost {
     try base.commitLock.withLock { _ throws(VolumeError) in
       guard base.isActive(), let owning = try base.inheritance.owning(transaction, readHead, inherited: base.pages.page)
       else {
-        return try tryCommitRaw(transaction, isAwaited: isAwaited)
+        return try driver.tryCommit(transaction, isAwaited: isAwaited)
       }
-      return try tryCommitRaw(owning, isAwaited: isAwaited)
+      return try driver.tryCommit(owning, isAwaited: isAwaited)
     }
   }
   /// Discards all pages of an object, including the inherited ones.
@@ -64,17 +64,12 @@ extension VolumeWriterHost {
   private func commitLocked(of base: InheritedPageReader, _ fill: (inout MiniTransaction) throws(VolumeError) -> Void)
     throws(VolumeError) -> LSN
   {
-    while true {
-      do throws(VolumeError) {
-        return try base.commitLock.withLock { _ throws(VolumeError) in
-          var transaction = MiniTransaction(pageSize: pageSize)
-          try fill(&transaction)
-          return try tryCommitRaw(transaction, isAwaited: true)
-        }
-      } catch {
-        guard error.code == .wouldBlock else { throw error }
+    try driver.backPressure.retry { () throws(VolumeError) in
+      try base.commitLock.withLock { _ throws(VolumeError) in
+        var transaction = MiniTransaction(pageSize: pageSize)
+        try fill(&transaction)
+        return try driver.tryCommit(transaction, isAwaited: true)
       }
-      try waitForRoom()
     }
   }
 

@@ -7,12 +7,9 @@ import BorealisVolume
 
 // Operations on the volume of a secondary Region. All methods block.
 extension VolumeWriterHost {
-  /// The time for which a local write waits for an LSN gap, in milliseconds.
-  private static let gapTimeout: UInt64 = 2000
-
   private func ownPage(_ page: PageID) throws(VolumeError) -> [UInt8] {
     try Inheritance.whole(page, size: pageSize) { page, buffer throws(VolumeError) in
-      try readRaw(page, at: nil, into: buffer)
+      try driver.read(page, at: nil, into: buffer)
     }.bytes
   }
   /// Throws if a secondary Region's volume is opened outside that Region, because writes would make it diverge.
@@ -27,7 +24,7 @@ extension VolumeWriterHost {
 
   /// Returns the number of LSNs that recovery must void according to the `MirrorMark`, or nil for the full LAL.
   func lsnsToVoid() throws(VolumeError) -> UInt64? {
-    let next = writer.withLock { $0.nextLSN }
+    let next = driver.withWriter { $0.nextLSN }
     return try MirrorMark.load(ownPage)?.lsnsToVoid(vdl: vdl, next: next, allocationLimit: metadata.allocationLimit)
   }
   /// Ends mirroring, which must happen after a recovery that voided the full LAL and before any other write.
@@ -40,7 +37,7 @@ extension VolumeWriterHost {
   }
 
   /// Whether the volume takes its records from the log of a primary Region.
-  package var isMirroring: Bool { writer.withLock { $0.isMirroring } }
+  package var isMirroring: Bool { driver.withWriter { $0.isMirroring } }
 
   /// Durably writes `bytes` at the start of a page that is not replicated between Regions.
   ///
@@ -52,20 +49,8 @@ extension VolumeWriterHost {
     }
     // An earlier call that timed out left its write queued, and it may have been applied in a gap since.
     guard !(try ownPage(page).starts(with: bytes)) else {
-      return try waitUntilStored(writer.withLock { $0.lastRecord })
+      return try waitUntilStored(driver.withWriter { $0.lastRecord })
     }
-    waitingWrite.withLock { $0 = PageWrite(page, bytes) }
-    let (deadline, pause) = (SystemClock.now.advanced(byMilliseconds: Self.gapTimeout), ThreadSignal())
-    while waitingWrite.withLock({ $0 != nil }) {
-      guard !hasEnded, !isFenced else { throw VolumeError(.closed, operation: "commit", outcome: .unknown) }
-      guard SystemClock.now < deadline else {
-        throw VolumeError(
-          .unavailable, operation: "commit", outcome: .unknown,
-          detail:
-            "a secondary Region starts its backup only after it has caught up with the primary or has been promoted",
-          advice: "run `borealis global status` to see its state")
-      }
-      pause.wait(milliseconds: 5)
-    }
+    try gapWrite.submit(PageWrite(page, bytes)) { !hasEnded && !isFenced }
   }
 }

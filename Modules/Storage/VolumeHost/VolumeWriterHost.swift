@@ -7,7 +7,6 @@ import BorealisSystem
 import BorealisTransport
 import BorealisVolume
 import BorealisWire
-import Synchronization
 
 /// A cluster volume that is open for writing.
 public typealias Volume = VolumeWriterHost
@@ -31,25 +30,10 @@ public final class VolumeWriterHost: MessageReceiver {
   /// The volume's truncation ranges as of this writer's recovery.
   package let truncation: TruncationList
   let baseSlot = InheritedReaderSlot()
-  let instance: PeerID
-  let writer: Guarded<VolumeWriter>
-  private let reads = PendingReads()
-  private let readAhead = ReadAheadThread()
-  private let trimmer = CacheTrimmer()
-  private let waiters = CommitWaiters()
-  private let blockedCommits = CommitWaiters()
-  private let blockedIDs = Mutex<[WaiterID]>([])
-  private let isClosed = Atomic<Bool>(false)
-  private let isOpen = ThreadSignal()
-  private let ticker = Ticker()
-  /// The functions to call once the VDL has passed an LSN, by the name of their owner.
-  private let observers = Mutex<[String: (lsn: LSN, body: @Sendable () -> Void)]>([:])
-  private let eventHandler = Callback<@Sendable (VolumeEvent) -> Void>()
-  private let onLoss = Callback<@Sendable () -> Void>()
-  private let cacheSurvives: Bool
+  let driver: WriterDriver
+  private let durability: DurabilityWaits
   let gate: CommitGate?
-  /// The local write that is waiting for an LSN gap while the volume mirrors a log.
-  let waitingWrite = Guarded<PageWrite?>(nil)
+  let gapWrite: PendingGapWrite = PendingGapWrite()
 
   /// - Parameter former: A previous writer, which is fenced and whose cache is reused.
   init(
@@ -60,32 +44,14 @@ public final class VolumeWriterHost: MessageReceiver {
     self.epoch = opened.epoch
     self.access = access
     truncation = opened.truncation
-    self.instance = instance
-    (cacheSurvives, gate) = (options.cacheSurvives, options.gate)
-    writer = Guarded(
-      VolumeWriter(
-        opened: opened, configuration: configuration, instance: instance, now: SystemClock.now,
-        surviving: former?.surrenderCache(to: opened.epoch)))
-    access.transport.register(instance, WeakReceiver { [weak self] in self })
-    // The thread holds the volume only during a tick, so it ends when the last owner releases the volume.
-    ticker.start("volume") { [weak self] in self?.tick() }
-    step { writer, effects in writer.start(now: SystemClock.now, into: &effects) }
-    while true {
-      let (open, fenced, failure) = writer.withLock { ($0.isOpen, $0.isFenced, $0.openFailure) }
-      if open { break }
-      if let failure {
-        close()
-        throw failure
-      }
-      if fenced || SystemClock.now >= deadline {
-        close()
-        throw VolumeError(
-          fenced ? .fenced : .unavailable, operation: "open",
-          detail: fenced ? "another writer opened the volume during recovery" : "timed out reading the volume catalog")
-      }
-      isOpen.wait(milliseconds: 2)
-    }
-    if former != nil { trimCache() }
+    gate = options.gate
+    let durability = DurabilityWaits(gate: options.gate)
+    self.durability = durability
+    driver = WriterDriver(
+      opened, configuration, instance: instance, access: access, options: options, durability: durability,
+      former: former?.driver)
+    try driver.start(until: deadline)
+    if former != nil { driver.trimCache() }
     try loadInheritance()
     try refuseSecondary()
   }
@@ -119,12 +85,7 @@ public final class VolumeWriterHost: MessageReceiver {
     try commit(transaction, isAwaited: false)
   }
   private func commit(_ transaction: borrowing MiniTransaction, isAwaited: Bool) throws(VolumeError) -> LSN {
-    while true {
-      do throws(VolumeError) { return try tryCommit(transaction, isAwaited: isAwaited) } catch {
-        guard error.code == .wouldBlock else { throw error }
-      }
-      try waitForRoom()
-    }
+    try driver.backPressure.retry { () throws(VolumeError) in try tryCommit(transaction, isAwaited: isAwaited) }
   }
 
   /// Blocks until `tryCommit` would accept the mini-transaction.
@@ -133,26 +94,7 @@ public final class VolumeWriterHost: MessageReceiver {
   ///
   /// - Throws: The same errors as `commit`.
   public func waitForRoom(for transaction: borrowing MiniTransaction) throws(VolumeError) {
-    while true {
-      do throws(VolumeError) {
-        return try writer.withLock { writer throws(VolumeError) in try writer.checkRoom(for: transaction) }
-      } catch {
-        guard error.code == .wouldBlock else { throw error }
-      }
-      try waitForRoom()
-    }
-  }
-  /// Blocks until back-pressure may have ended, or until the next tick at the latest.
-  func waitForRoom() throws(VolumeError) {
-    try blockedCommits.wait { id throws(VolumeError) in
-      queueBlockedCommit(id)
-      return false
-    }
-  }
-
-  private func queueBlockedCommit(_ id: WaiterID) {
-    blockedIDs.withLock { $0.append(id) }
-    if ticker.isResting { ticker.request(at: SystemClock.now.advanced(byMilliseconds: 5)) }
+    try driver.backPressure.retry { () throws(VolumeError) in try driver.checkLimits(for: transaction) }
   }
 
   /// Applies a mini-transaction like the blocking `commit`, but suspends under back-pressure.
@@ -164,10 +106,7 @@ public final class VolumeWriterHost: MessageReceiver {
       do throws(VolumeError) { return try tryCommit(transaction) } catch {
         guard error.code == .wouldBlock else { throw error }
       }
-      try await blockedCommits.value { id in
-        self.queueBlockedCommit(id)
-        return .success(false)
-      }
+      try await driver.backPressure.suspend()
     }
   }
 
@@ -182,19 +121,7 @@ public final class VolumeWriterHost: MessageReceiver {
     _ transaction: borrowing MiniTransaction, isAwaited: Bool = true
   ) throws(VolumeError) -> LSN {
     if let base = baseSlot.active() { return try tryCommit(transaction, isAwaited: isAwaited, as: base) }
-    return try tryCommitRaw(transaction, isAwaited: isAwaited)
-  }
-  func tryCommitRaw(_ transaction: borrowing MiniTransaction, isAwaited: Bool) throws(VolumeError) -> LSN {
-    var effects = VolumeEffects()
-    let now = SystemClock.now
-    // `withLock` cannot borrow a parameter that is not copyable into an escaping closure; a typed-throws closure can.
-    let (lsn, wantsAhead) = try writer.withLock { writer throws(VolumeError) in
-      let lsn = try writer.commit(transaction, isAwaited: isAwaited, timestamp: timestamp, now: now, into: &effects)
-      return (lsn, writer.takeReadAheadWish())
-    }
-    perform(effects)
-    if wantsAhead { readAhead.wake { [weak self] in self?.askAhead() ?? false } }
-    return lsn
+    return try driver.tryCommit(transaction, isAwaited: isAwaited)
   }
 
   /// Discards all pages of an object.
@@ -213,30 +140,13 @@ public final class VolumeWriterHost: MessageReceiver {
   {
     var last: LSN?
     while true {
-      let lsn = try issue { writer, now, effects throws(VolumeError) in
-        try writer.discardExtent(of: object, within: pages, timestamp: timestamp, now: now, into: &effects)
+      let lsn = try driver.issue { writer, now, effects throws(VolumeError) in
+        try writer.discardExtent(of: object, within: pages, timestamp: driver.timestamp, now: now, into: &effects)
       }
       guard let lsn else { return last }
       // A commit waits for all earlier records, so limit the discards in flight that other commits queue behind.
       if let last { try waitUntilStored(last) }
       last = lsn
-    }
-  }
-  /// Calls `body` with the writer locked and performs the effects, retrying for as long as it throws `.wouldBlock`.
-  func issue<T: Sendable>(_ body: (inout VolumeWriter, Instant, inout VolumeEffects) throws(VolumeError) -> T)
-    throws(VolumeError) -> T
-  {
-    while true {
-      var effects = VolumeEffects()
-      let now = SystemClock.now
-      do throws(VolumeError) {
-        let result = try writer.withLock { writer throws(VolumeError) in try body(&writer, now, &effects) }
-        perform(effects)
-        return result
-      } catch {
-        guard error.code == .wouldBlock else { throw error }
-      }
-      try waitForRoom()
     }
   }
 
@@ -246,42 +156,19 @@ public final class VolumeWriterHost: MessageReceiver {
   ///   the commit is kept.
   public func waitUntilDurable(_ lsn: LSN) throws(VolumeError) {
     try waitUntilStored(lsn)
-    if gate != nil { try waiters.wait { passGate(lsn, $0) } }
+    try durability.waitForGate(lsn)
   }
   /// Blocks until `lsn` is durable in this Region, regardless of the lag of secondary Regions.
   package func waitUntilStored(_ lsn: LSN) throws(VolumeError) {
-    try waiters.wait { id throws(VolumeError) in
+    try durability.waitUntilStored { id throws(VolumeError) in
       // This sends the batch. If it is the only client, the calling thread then writes and flushes the nodes' logs.
-      try access.transport.flushingOnThisThread { () throws(VolumeError) in try beginWait(lsn, id) }
+      try access.transport.flushingOnThisThread { () throws(VolumeError) in try driver.beginWait(lsn, id) }
     }
-  }
-
-  /// Returns true if a durable commit need not wait for another Region, and otherwise registers the waiter.
-  private func passGate(_ lsn: LSN, _ id: WaiterID) -> Bool {
-    gate?.admit(lsn) { [waiters] in waiters.finish(id, .durable) } ?? true
-  }
-  /// The time of a commit that is made now, in nanoseconds since 1970.
-  ///
-  /// Read it under the writer's lock, or the archiver mistakes a delayed commit for a clock that was set back.
-  var timestamp: UInt64 { gate?.hidesCommits == true ? 0 : SystemClock.wallClock }
-
-  /// Returns true if `lsn` is already durable, and otherwise registers the waiter.
-  private func beginWait(_ lsn: LSN, _ id: WaiterID) throws(VolumeError) -> Bool {
-    var effects = VolumeEffects()
-    let now = SystemClock.now
-    let isDurable = try writer.withLock { writer throws(VolumeError) in
-      try writer.wait(for: lsn, waiter: id, now: now, into: &effects)
-    }
-    perform(effects)
-    return isDurable
   }
 
   /// Suspends until everything up to `lsn` is durable on a write quorum of every group.
   public func durable(_ lsn: LSN) async throws(VolumeError) {
-    try await waiters.value { id in
-      do throws(VolumeError) { return .success(try self.beginWait(lsn, id)) } catch { return .failure(error) }
-    }
-    if gate != nil { try await waiters.value { .success(self.passGate(lsn, $0)) } }
+    try await durability.suspend(for: lsn) { id throws(VolumeError) in try self.driver.beginWait(lsn, id) }
   }
 
   /// Calls `body` exactly once: with nil when everything up to `lsn` is durable, or with an error if that is unknown.
@@ -297,18 +184,7 @@ public final class VolumeWriterHost: MessageReceiver {
     _ lsn: LSN, mayFlush: Bool = false, _ body: @escaping @Sendable (VolumeError?) -> Void
   ) {
     guard !mayFlush else { return access.transport.flushingOnThisThread { whenDurable(lsn, body) } }
-    var end: @Sendable (CommitWaiters.Outcome) -> Void = { outcome in
-      if case .failed(let error) = outcome { body(error) } else { body(nil) }
-    }
-    if gate != nil {
-      end = { [self, end] outcome in
-        guard case .durable = outcome else { return end(outcome) }
-        waiters.call(end) { .success(passGate(lsn, $0)) }
-      }
-    }
-    waiters.call(end) { id in
-      do throws(VolumeError) { return .success(try beginWait(lsn, id)) } catch { return .failure(error) }
-    }
+    durability.call(body, for: lsn, retaining: self) { id throws(VolumeError) in try driver.beginWait(lsn, id) }
   }
 
   // MARK: Reading
@@ -321,23 +197,10 @@ public final class VolumeWriterHost: MessageReceiver {
   public func read(
     _ page: PageID, at readPoint: LSN? = nil, into buffer: UnsafeMutableRawBufferPointer
   ) throws(VolumeError) -> LSN {
-    guard let base = baseSlot.active(at: readPoint) else { return try readRaw(page, at: readPoint, into: buffer) }
+    guard let base = baseSlot.active(at: readPoint) else { return try driver.read(page, at: readPoint, into: buffer) }
     return try base.read(page, into: buffer) { page, buffer throws(VolumeError) in
-      try readRaw(page, at: readPoint, into: buffer)
+      try driver.read(page, at: readPoint, into: buffer)
     }
-  }
-  /// Reads a page as the storage nodes hold it, ignoring inherited pages.
-  func readRaw(_ page: PageID, at readPoint: LSN?, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError)
-    -> LSN
-  {
-    if readPoint == nil {
-      let (lsn, wantsAhead) = writer.withLock { ($0.readCached(page, into: buffer), $0.takeReadAheadWish()) }
-      if wantsAhead { readAhead.wake { [weak self] in self?.askAhead() ?? false } }
-      if let lsn { return lsn }
-    }
-    let image = try reads.wait { id in begin(page, readPoint, id) }
-    buffer.copyBytes(from: image.bytes)
-    return image.lsn
   }
 
   /// Reads the latest version of a page, or its version at the open `readPoint` if that avoids waiting for a commit.
@@ -348,32 +211,20 @@ public final class VolumeWriterHost: MessageReceiver {
   ) throws(VolumeError) -> LSN {
     if let base = baseSlot.active(at: readPoint) {
       let needed = [page, base.inheritance.bit(of: page).map]
-      let isOutOfReach = writer.withLock { writer in needed.contains { writer.isHeadOutOfReach($0) } }
+      let isOutOfReach = driver.withWriter { writer in needed.contains { writer.isHeadOutOfReach($0) } }
       return try read(page, at: isOutOfReach ? readPoint : nil, into: buffer)
     }
-    let (lsn, wantsAhead, isOutOfReach) = writer.withLock { writer in
-      let lsn = writer.readCached(page, into: buffer)
-      return (lsn, writer.takeReadAheadWish(), lsn == nil && writer.isHeadOutOfReach(page))
-    }
-    if wantsAhead { readAhead.wake { [weak self] in self?.askAhead() ?? false } }
-    if let lsn { return lsn }
-    let image = try reads.wait { id in begin(page, isOutOfReach ? readPoint : nil, id) }
-    buffer.copyBytes(from: image.bytes)
-    return image.lsn
+    return try driver.read(page, atOrAfter: readPoint, into: buffer)
   }
 
   /// Reads a page like the blocking `read`, but suspends on a cache miss.
   public func read(_ page: PageID, at readPoint: LSN? = nil) async throws(VolumeError) -> PageImage {
     if let base = baseSlot.active(at: readPoint) {
       return try await base.image(page) { [self] page, buffer throws(VolumeError) in
-        try readRaw(page, at: readPoint, into: buffer)
+        try driver.read(page, at: readPoint, into: buffer)
       }
     }
-    return try await reads.value { id in self.begin(page, readPoint, id) }
-  }
-
-  private func begin(_ page: PageID, _ readPoint: LSN?, _ id: ReadID) {
-    step { writer, effects in writer.read(page, at: readPoint, id: id, now: SystemClock.now, into: &effects) }
+    return try await driver.image(of: page, at: readPoint)
   }
 
   /// Calls `body` with a read point at the current volume durable LSN.
@@ -388,82 +239,65 @@ public final class VolumeWriterHost: MessageReceiver {
   /// Opens a read point at the current volume durable LSN.
   ///
   /// Pass it to `closeReadPoint` exactly once.
-  public func openReadPoint() -> LSN { writer.withLock { $0.openReadPoint() } }
+  public func openReadPoint() -> LSN { driver.withWriter { $0.openReadPoint() } }
   /// The oldest open read point on any instance, including expired ones, or the VDL if there is none.
-  package var oldestReadPoint: LSN { writer.withLock { $0.oldestReadPoint } }
+  package var oldestReadPoint: LSN { driver.withWriter { $0.oldestReadPoint } }
   /// Closes a read point that `openReadPoint` returned.
-  public func closeReadPoint(_ point: LSN) { writer.withLock { $0.closeReadPoint(point) } }
+  public func closeReadPoint(_ point: LSN) { driver.withWriter { $0.closeReadPoint(point) } }
 
   /// Returns the first range of whole extents of `object`, from page `index`, that may hold data, or nil if there is
   /// none.
   public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     let own = rawPagesInUse(of: object, from: index)
-    guard let base = baseSlot.active(at: baseSlot.any.map { _ in writer.withLock { $0.minReadPoint } })
+    guard let base = baseSlot.active(at: baseSlot.any.map { _ in driver.withWriter { $0.minReadPoint } })
     else { return own }
     return try base.pagesInUse(of: object, from: index, own: own)
   }
   /// Returns the first page range that may hold data on the storage nodes, ignoring inherited pages.
   package func rawPagesInUse(of object: ObjectID, from index: UInt64) -> Range<UInt64>? {
-    writer.withLock { $0.pagesInUse(of: object, from: index) }
+    driver.withWriter { $0.pagesInUse(of: object, from: index) }
   }
 
   // MARK: Archiving
 
   /// The objects of which the nodes have pages, in ascending order.
-  package var objects: [ObjectID] { writer.withLock { $0.objects } }
+  package var objects: [ObjectID] { driver.withWriter { $0.objects } }
   /// Returns the batches that have become durable since the last call; the first call enables their retention.
-  package func takeDurableBatches() -> [RecordBatch] { writer.withLock { $0.takeDurableBatches() } }
+  package func takeDurableBatches() -> [RecordBatch] { driver.withWriter { $0.takeDurableBatches() } }
   /// Makes the nodes retain the records above `lsn` unless that would block commits, or releases them if it is nil.
-  package func holdLog(after lsn: LSN?) { writer.withLock { $0.holdLog(after: lsn) } }
-
-  /// Returns the durable batches for other Regions, and retains further ones only if `wantingMore` is set.
-  func takeBatchesForRegions(wantingMore: Bool) -> [RecordBatch] {
-    writer.withLock { $0.takeBatchesForRegions(wantingMore: wantingMore) }
-  }
-  func holdLogForRegions(after lsns: [LSN]) { writer.withLock { $0.holdLogForRegions(after: lsns) } }
-  func extent(of page: PageID) -> Range<UInt64> { writer.withLock { $0.extent(of: page) } }
+  package func holdLog(after lsn: LSN?) { driver.withWriter { $0.holdLog(after: lsn) } }
 
   // MARK: Operating
 
   /// The volume durable LSN (VDL), at or below which everything is durable and visible.
-  public var vdl: LSN { writer.withLock { $0.vdl } }
+  public var vdl: LSN { driver.withWriter { $0.vdl } }
 
   /// Calls `body` once, from the next tick after the VDL has passed `lsn` or the writer was fenced.
   ///
   /// It replaces the earlier function of the same owner, and must not block.
   package func whenVDLPasses(_ lsn: LSN, owner: String, _ body: @escaping @Sendable () -> Void) {
-    observers.withLock { $0[owner] = (lsn, body) }
+    driver.observers.add(body, after: lsn, owner: owner)
   }
 
   /// The configurations of all protection groups.
-  public var configurations: [GroupConfiguration] { writer.withLock { $0.configurations } }
+  public var configurations: [GroupConfiguration] { driver.withWriter { $0.configurations } }
 
   /// The writer's counters.
-  public var statistics: VolumeWriterStatistics { writer.withLock { $0.statistics } }
+  public var statistics: VolumeWriterStatistics { driver.withWriter { $0.statistics } }
   /// The time that each member of each protection group has taken to acknowledge batches.
-  package var acknowledgementTimes: [(node: NodeID, timing: Timing)] { writer.withLock { $0.acknowledgementTimes } }
+  package var acknowledgementTimes: [(node: NodeID, timing: Timing)] { driver.withWriter { $0.acknowledgementTimes } }
 
   /// Resizes the page cache without interrupting reads or commits.
   ///
   /// The call returns immediately. Excess memory is released in the background, in slabs of up to 32 MiB.
-  public func resizeCache(to size: ByteCount) {
-    guard !hasEnded else { return }
-    writer.withLock { $0.resizeCache(bytes: Int(clamping: size.value)) }
-    trimCache()
-  }
-  private func trimCache() {
-    trimmer.run { [weak self] in
-      guard let self, !hasEnded else { return .done }
-      return writer.withLock { $0.isFenced ? .done : $0.trimCache() }
-    }
-  }
-  package var cacheUse: CacheUse { writer.withLock { $0.cacheUse(now: SystemClock.now) } }
+  public func resizeCache(to size: ByteCount) { driver.resizeCache(to: size) }
+  package var cacheUse: CacheUse { driver.withWriter { $0.cacheUse(now: SystemClock.now) } }
 
   /// Returns a description of each violated invariant, or an empty array if all hold.
-  public func checkInvariants() -> [String] { writer.withLock { $0.checkInvariants() } }
+  public func checkInvariants() -> [String] { driver.withWriter { $0.checkInvariants() } }
 
   /// Whether another writer has taken over.
-  public var isFenced: Bool { writer.withLock { $0.isFenced } }
+  public var isFenced: Bool { driver.withWriter { $0.isFenced } }
   /// Whether the running nodes form a write quorum of every group.
   ///
   /// A node that is unresponsive or unreachable counts as running.
@@ -478,115 +312,29 @@ public final class VolumeWriterHost: MessageReceiver {
   }
 
   /// Whether `close` was called.
-  package var hasEnded: Bool { isClosed.load(ordering: .acquiring) }
+  package var hasEnded: Bool { driver.hasEnded }
 
   /// Starts a membership change of a protection group, such as replacing a member or removing or restoring a zone.
   public func change(_ group: ProtectionGroupID, to plan: MembershipPlan) throws(VolumeError) {
-    var effects = VolumeEffects()
-    let now = SystemClock.now
-    try writer.withLock { writer throws(VolumeError) in
+    try driver.attempt { writer, now, effects throws(VolumeError) in
       try writer.change(group, to: plan, now: now, into: &effects)
     }
-    perform(effects)
   }
 
   /// Sets the event handler, which runs on one of the volume's threads and must not block.
-  public func onEvent(_ handler: (@Sendable (VolumeEvent) -> Void)?) { eventHandler.current = handler }
+  public func onEvent(_ handler: (@Sendable (VolumeEvent) -> Void)?) { driver.onEvent(handler) }
 
   /// Sets a non-blocking handler that is called when this writer is fenced, before its waiting commits fail.
   ///
   /// A file system can use it to stop its client processes before they see what looks like a disk failure.
-  package func whenLost(_ body: @escaping @Sendable () -> Void) { onLoss.current = body }
+  package func whenLost(_ body: @escaping @Sendable () -> Void) { driver.whenLost(body) }
 
   /// Closes the volume.
   ///
   /// Commits that are not yet durable fail with `.closed` and the outcome `.unknown`. The page cache is released unless
   /// `VolumeOptions.cacheSurvives` is set.
-  public func close() {
-    guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
-    access.transport.unregister(instance)
-    ticker.request(at: .zero)
-    readAhead.end()
-    let error = VolumeError(.closed, operation: "commit", outcome: .unknown)
-    waiters.close(error)
-    blockedCommits.close(VolumeError(.closed, operation: "commit"))
-    reads.close(VolumeError(.closed, operation: "read"))
-    writer.withLock { $0.close(keepsCache: cacheSurvives) }
-  }
-
-  /// Fences this writer and returns its cache for the successor.
-  private func surrenderCache(to successor: VolumeEpoch) -> SurvivingCache {
-    var effects = VolumeEffects()
-    let cache = writer.withLock { $0.surrenderCache(to: successor, into: &effects) }
-    // `close` has already failed all waiters, and the owner needs no notification.
-    if !isClosed.load(ordering: .acquiring) { perform(effects) }
-    return cache
-  }
-
-  // MARK: Driving the state machine
+  public func close() { driver.close() }
 
   /// Handles one message from a storage node or a reader.
-  public func receive(_ bytes: [UInt8]) {
-    if !hasEnded { VolumeWriter.deliver(bytes, by: step) }
-  }
-
-  private func askAhead() -> Bool { !hasEnded && VolumeWriter.askAhead(by: step) }
-
-  private func step(_ body: (inout VolumeWriter, inout VolumeEffects) -> Void) {
-    var effects = VolumeEffects()
-    let open = writer.withLock { writer in
-      body(&writer, &effects)
-      return writer.isOpen
-    }
-    perform(effects)
-    if open { isOpen.raise() }
-  }
-
-  private func perform(_ effects: VolumeEffects) {
-    if !effects.sends.isEmpty { access.transport.send(effects.sends) }
-    if !effects.durable.isEmpty { waiters.finish(effects.durable, .durable) }
-    if let timer = effects.timer { ticker.request(at: timer) }
-    if !effects.reads.isEmpty { reads.complete(effects.reads) }
-    if effects.isFenced {
-      onLoss.current?()
-      let error = VolumeError(.fenced, operation: "commit", outcome: .unknown)
-      for id in effects.failedWaiters { waiters.finish(id, .failed(error)) }
-      wakeBlockedCommits()
-      ticker.resume()
-    }
-    if effects.hasRoom { wakeBlockedCommits() }
-    if !effects.events.isEmpty, let handler = eventHandler.current {
-      for event in effects.events { handler(event) }
-    }
-    if ticker.isResting, writer.withLock({ $0.restsUntil == nil }) { ticker.resume() }
-  }
-
-  private func wakeBlockedCommits() {
-    let ids = blockedIDs.withLock { queue in
-      defer { queue.removeAll(keepingCapacity: true) }
-      return queue
-    }
-    for id in ids { blockedCommits.finish(id, .durable) }
-  }
-
-  /// Ticks the writer, and returns the time until which it needs no tick, or nil once the volume is closed.
-  private func tick() -> Instant? {
-    guard !hasEnded else { return nil }
-    let (topology, zonesAreMachines) = (access.changingTopology?(), access.zonesAreMachines())
-    let machines = access.machines()
-    step { writer, effects in
-      writer.machines = machines
-      if let topology { writer.setTopology(topology, now: SystemClock.now) }
-      writer.keepLostZones(zonesAreMachines)
-      writer.tick(now: SystemClock.now, into: &effects)
-    }
-    let (rest, vdl) = writer.withLock { (ticker.rest(until: $0.restsUntil), $0.isFenced ? LSN.max : $0.vdl) }
-    // A blocked commit may have been queued just after its wake-up, so every tick lets all of them retry.
-    wakeBlockedCommits()
-    let due = observers.withLock { observers in
-      observers.filter { $0.value.lsn < vdl }.keys.compactMap { observers.removeValue(forKey: $0)?.body }
-    }
-    for body in due { body() }
-    return rest
-  }
+  public func receive(_ bytes: [UInt8]) { driver.receive(bytes) }
 }

@@ -1,0 +1,18 @@
+import BorealisCore
+import Synchronization
+
+/// The functions to call once when the VDL has passed an LSN, at most one for each named owner.
+final class VDLObservers: Sendable {
+  private let observers: Mutex<[String: (lsn: LSN, body: @Sendable () -> Void)]> = Mutex([:])
+
+  func add(_ body: @escaping @Sendable () -> Void, after lsn: LSN, owner: String) {
+    observers.withLock { $0[owner] = (lsn, body) }
+  }
+  /// Removes the functions whose LSN is below `vdl`, and calls them without holding the lock.
+  func notify(vdl: LSN) {
+    let due = observers.withLock { observers in
+      observers.filter { $0.value.lsn < vdl }.keys.compactMap { observers.removeValue(forKey: $0)?.body }
+    }
+    for body in due { body() }
+  }
+}

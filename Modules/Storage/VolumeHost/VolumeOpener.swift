@@ -1,0 +1,248 @@
+import BorealisCore
+import BorealisGlobal
+import BorealisMetadataStore
+import BorealisReplicationPolicy
+import BorealisSystem
+import BorealisTransport
+import BorealisVolume
+import BorealisWire
+
+/// Performs one call of `Volume.create` or `Volume.open`, and blocks the calling thread.
+///
+/// It obtains a new volume epoch from the metadata store, runs a `VolumeCreation` or `VolumeRecovery` on the storage
+/// nodes with that epoch, and starts a writer from the result. All steps and retries share one deadline.
+struct VolumeOpener: Sendable {
+  private let access: VolumeAccess
+  private let options: VolumeOptions
+  private let deadline: Instant
+
+  init(_ access: VolumeAccess, _ options: VolumeOptions, timeoutMilliseconds: UInt64) {
+    (self.access, self.options) = (access, options)
+    deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
+  }
+
+  func create() throws(VolumeError) -> Volume {
+    let pageSize = access.limits.pageSize
+    guard pageSize >= 512, pageSize <= 65536, pageSize.nonzeroBitCount == 1 else {
+      throw VolumeError(
+        .invalidArgument, operation: "create",
+        detail: "the pageSize of the storage nodes must be a power of two in 512...65536")
+    }
+    let groupPages = Int(clamping: options.groupBytes.value / UInt64(pageSize))
+    guard options.extentPages > 0, groupPages >= options.extentPages else {
+      throw VolumeError(.invalidArgument, operation: "create", detail: "groupBytes must hold at least one extent")
+    }
+    var metadata = VolumeMetadata(
+      volume: access.volume, epoch: .zero, pageSize: pageSize, extentPages: options.extentPages,
+      groupPages: groupPages, policy: options.policy.name, allocationLimit: options.allocationLimit)
+    metadata.isBeingCreated = true
+    // Separate storage machines decide the level themselves, because some may run an earlier release.
+    if !(access.transport is any FormatLevelSource) { metadata.formatLevel = FormatLevel.supported }
+    let epoch: VolumeEpoch
+    let first: GroupConfiguration
+    do {
+      try options.policy.validate()
+      first = try options.policy.firstConfiguration(
+        group: ProtectionGroupID(0), over: access.topology, geometry: 1, proposedBy: VolumeEpoch(1))
+    } catch {
+      throw VolumeError(.invalidArgument, operation: "create", detail: "\(error)")
+    }
+    do throws(MetadataStoreError) {
+      try checkIsNew()
+      try access.metadataStore.create(metadata)
+      epoch = try access.metadataStore.advanceEpoch(
+        from: try access.metadataStore.load()?.epoch ?? .zero, atLeast: access.peers.unusedEpoch)
+    } catch { throw notCreated(error) }
+    let opened = try run(from: epoch) { epoch, opening in
+      VolumeCreation(
+        volume: access.volume, epoch: epoch, instance: .instance(epoch.value), groups: [first], opening: opening,
+        now: SystemClock.now)
+    }
+    // This must precede the first record, so that a volume with data is always recovered and never created again.
+    do { try access.metadataStore.finishCreation(at: opened.epoch) } catch { throw notCreated(error) }
+    metadata.isBeingCreated = false
+    metadata.epoch = opened.epoch
+    return try Volume(
+      metadata: metadata, opened: opened, configuration: writerConfiguration(metadata),
+      instance: .instance(opened.epoch.value), access: access, deadline: deadline, options: options)
+  }
+
+  /// Throws if a node already holds records, which happens if the metadata was lost or restored from an old copy.
+  ///
+  /// The nodes would mistake the first records of a new volume for duplicates of the ones that they hold.
+  private func checkIsNew() throws(MetadataStoreError) {
+    guard let node = try RecordsProbe.firstHolder(access, until: deadline) else { return }
+    guard try access.metadataStore.load() == nil else {
+      throw MetadataStoreError(
+        .conflict, "\(node) already holds records of the volume; open the volume instead of creating it")
+    }
+    throw MetadataStoreError(
+      .corrupt,
+      "\(node) holds records of a volume whose metadata (volume.meta) is missing; restore that file, or use "
+        + "another directory"
+    )
+  }
+
+  private func notCreated(_ error: MetadataStoreError) -> VolumeError {
+    VolumeError(error, operation: "create")
+  }
+
+  /// Runs a creation or recovery, and retries with a higher epoch whenever the storage nodes reject its epoch.
+  ///
+  /// Nodes reject an epoch that they have already promised, which happens if the metadata store was rolled back or has
+  /// lost an update.
+  ///
+  /// - Throws: `.fenced` if the metadata store shows that another writer has opened the volume in the meantime.
+  private func run<Machine: OpeningMachine & ~Copyable>(
+    from first: VolumeEpoch, _ machine: (VolumeEpoch, OpeningID) -> sending Machine
+  ) throws(VolumeError) -> OpenedVolume {
+    var epoch = first
+    while true {
+      access.peers.used(epoch)
+      let opening = OpeningID(UInt32.random(in: 1...UInt32.max))
+      let driver = VolumeOpeningHost(machine(epoch, opening), transport: access.transport)
+      let left = deadline.nanoseconds(since: SystemClock.now) / 1_000_000
+      do throws(VolumeError) {
+        let opened = try driver.run(as: .instance(epoch.value), timeoutMilliseconds: left) { nodes in
+          access.recoveryWait.withLock { $0 = (nodes, SystemClock.now) }
+        }
+        access.recoveryWait.withLock { $0 = ([], .zero) }
+        return opened
+      } catch {
+        guard let named = driver.refusedFor, SystemClock.now < deadline else { throw explained(error) }
+        guard let next = try advanceEpoch(past: max(named, epoch), since: epoch) else { throw error }
+        epoch = next
+      }
+    }
+  }
+
+  /// Adds the reason why a node is down, if one is known, to an `.unavailable` error.
+  private func explained(_ error: VolumeError) -> VolumeError {
+    guard error.code == .unavailable,
+      let failure = access.topology.lazy.compactMap({ access.whyDown($0.node) }).first
+    else { return error }
+    return VolumeError(
+      error.code, operation: error.operation, isFull: error.isFull, detail: "\(error.detail); \(failure)",
+      advice: error.advice)
+  }
+
+  /// Obtains an epoch above all known ones, or returns nil if another writer has obtained one after `mine`.
+  private func advanceEpoch(past named: VolumeEpoch, since mine: VolumeEpoch) throws(VolumeError) -> VolumeEpoch? {
+    while true {
+      do throws(MetadataStoreError) {
+        guard let found = try access.metadataStore.load(), found.epoch <= mine else { return nil }
+        return try access.metadataStore.advanceEpoch(
+          from: found.epoch, atLeast: max(named.next, access.peers.unusedEpoch))
+      } catch {
+        guard error.code == .conflict else {
+          throw VolumeError(error, operation: "open")
+        }
+      }
+    }
+  }
+
+  func open(succeeding former: Volume?, lost: [NodeID]) throws(VolumeError) -> Volume {
+    for node in lost where access.transport.isListening(.node(node)) {
+      throw VolumeError(
+        .invalidArgument, operation: "open",
+        detail: "\(node) was declared permanently lost but is still running; stop it first")
+    }
+    // Whether a Region's volume mirrors a log is recorded only in its pages. The first recovery therefore voids
+    // nothing, and is repeated if the pages show that LSNs must be voided.
+    var (voided, former): (UInt64?, Volume?) = (options.gate?.voidsAll == false ? 0 : nil, former)
+    while true {
+      guard let volume = try open(voiding: voided, succeeding: former, lost: lost) else {
+        voided = nil
+        continue
+      }
+      guard let count = voided else {
+        try volume.endMirroring()
+        return volume
+      }
+      voided = try volume.lsnsToVoid()
+      if let voided, voided <= count { return volume }
+      volume.close()
+      former = volume
+    }
+  }
+  /// Runs one recovery that voids `count` LSNs, or the LAL if `count` is nil.
+  ///
+  /// It returns nil if `count` is given and the volume has no records.
+  private func open(voiding count: UInt64?, succeeding former: Volume?, lost: [NodeID]) throws(VolumeError) -> Volume? {
+    var metadata: VolumeMetadata
+    var epoch: VolumeEpoch
+    while true {
+      do throws(MetadataStoreError) {
+        guard let found = try access.metadataStore.load() else {
+          throw MetadataStoreError(.notFound, "no volume exists in this storage location")
+        }
+        if found.isBeingCreated {
+          guard try RecordsProbe.firstHolder(access, until: deadline) != nil else {
+            throw MetadataStoreError(.notFound, "the creation of the volume was interrupted; create it again")
+          }
+          // Records are written only after creation has finished, so this metadata is an outdated copy.
+          try access.metadataStore.finishCreation(at: found.epoch)
+        }
+        metadata = found
+        metadata.isBeingCreated = false
+        epoch = try access.metadataStore.advanceEpoch(from: found.epoch, atLeast: access.peers.unusedEpoch)
+        break
+      } catch {
+        if error.code == .conflict, SystemClock.now < deadline { continue }
+        throw VolumeError(error, operation: "open")
+      }
+    }
+    guard options.policy.name == metadata.policy else {
+      throw VolumeError(
+        .invalidArgument, operation: "open",
+        detail: "the volume was created with policy '\(metadata.policy)', not '\(options.policy.name)'")
+    }
+    guard access.limits.pageSize == metadata.pageSize else {
+      throw VolumeError(
+        .invalidArgument, operation: "open",
+        detail: "the volume has a page size of \(metadata.pageSize) bytes, but the storage nodes use "
+          + "\(access.limits.pageSize)")
+    }
+    let limit = count ?? metadata.allocationLimit
+    let opened = try run(from: epoch) { epoch, opening in
+      var recovery = VolumeRecovery(
+        volume: access.volume, epoch: epoch, instance: .instance(epoch.value), nodes: access.topology.map(\.node),
+        allocationLimit: limit,
+        rebuild: lost.isEmpty ? nil : VolumeRecovery.Rebuild(lost: lost, policy: options.policy), opening: opening,
+        now: SystemClock.now)
+      recovery.voidsUnknownWriters = count == nil
+      return recovery
+    }
+    guard count == nil || !opened.isNew else { return nil }
+    metadata.epoch = opened.epoch
+    var configuration = writerConfiguration(metadata)
+    configuration.isMirroring = count != nil
+    return try Volume(
+      metadata: metadata, opened: opened, configuration: configuration,
+      instance: .instance(opened.epoch.value), access: access, deadline: deadline, options: options,
+      former: former?.access.peers === access.peers ? former : nil)
+  }
+
+  private func writerConfiguration(_ metadata: VolumeMetadata) -> VolumeWriterConfiguration {
+    var configuration = VolumeWriterConfiguration()
+    configuration.pageSize = metadata.pageSize
+    configuration.extentPages = UInt64(metadata.extentPages)
+    configuration.firstExtentPages = UInt64(max(0, options.firstExtentPages))
+    configuration.groupPages = UInt64(metadata.groupPages)
+    configuration.cacheBytes = Int(clamping: options.cacheBytes.value)
+    configuration.allocationLimit = metadata.allocationLimit
+    configuration.transactionBytesMax = min(
+      configuration.transactionBytesMax, Int(clamping: access.limits.logBytes / 2))
+    configuration.readPointBytesMax = min(configuration.readPointBytesMax, access.limits.logBytes / 2)
+    configuration.sendWindowBytes = min(configuration.sendWindowBytes, access.limits.stagedBytes / 2)
+    configuration.readAheadPages = ReadAheadThread.bytes / metadata.pageSize
+    configuration.readTimeout = access.readTimeout ?? configuration.readTimeout
+    let level = max(metadata.formatLevel, (access.transport as? any FormatLevelSource)?.formatLevel ?? 0)
+    configuration.compressesImages = Format.recordHeader.allows(RecordHeader.versionCompressed, at: level)
+    configuration.policy = options.policy
+    configuration.topology = access.topology
+    configuration.repair = options.repair
+    configuration.gap = options.gate == nil ? 0 : ReplicationLimits().gap
+    return configuration
+  }
+}
