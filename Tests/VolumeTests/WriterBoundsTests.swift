@@ -18,6 +18,24 @@ struct WriterBoundsTests {
     #expect(volume.quiesce())
   }
 
+  @Test("A mirrored mini-transaction has the same limit on the records in one group")
+  func mirroredRecords() throws {
+    let volume = TestVolume()
+    _ = try volume.commit(DurabilityTests.write(page(1, 0), 1))
+    #expect(volume.quiesce())
+    let (next, target) = (volume.writer.nextLSN, page(1, 0))
+    var transaction = MirroredTransaction()
+    for i in 0...UInt64(VolumeWriter.recordsMax) {
+      transaction.records.append(.init(lsn: next.advanced(by: i), page: target, kind: .discard, payload: 0..<0))
+    }
+    let isLargeIssued = try volume.writer.mirror(transaction, now: volume.now, into: &volume.effects)
+    #expect(!isLargeIssued)
+    #expect(volume.writer.nextLSN == next)
+    transaction.records = [transaction.records[0]]
+    let isSmallIssued = try volume.writer.mirror(transaction, now: volume.now, into: &volume.effects)
+    #expect(isSmallIssued)
+  }
+
   @Test("The last page can be written and found again; beyond it nothing is accepted")
   func lastPage() throws {
     var options = TestVolume.Options()

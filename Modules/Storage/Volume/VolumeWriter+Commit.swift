@@ -145,7 +145,7 @@ extension VolumeWriter {
   /// any were missing from it, the volume could not be opened.
   package static var recordsMax: Int { 1_500_000 }
 
-  private func checkRecordsPerGroup() throws(VolumeError) {
+  func checkRecordsPerGroup() throws(VolumeError) {
     var counts = [Int](repeating: 0, count: groups.count)
     for number in planned where number >= 0 { counts[Int(catalog.entries[Int(number)].group)] += 1 }
     guard let most = counts.max(), most > VolumeWriter.recordsMax else { return }

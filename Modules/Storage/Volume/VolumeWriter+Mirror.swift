@@ -32,7 +32,11 @@ extension VolumeWriter {
       next = record.lsn.advanced(by: 1)
       bytes += RecordHeader.encodedSize + record.payload.count
     }
-    do throws(VolumeError) { try checkRoom(records: Int(clamping: next.value - nextLSN.value), bytes: bytes) } catch {
+    do throws(VolumeError) {
+      // Pages that the primary stores in several groups may share one group here, so its check does not suffice.
+      if planned.count > VolumeWriter.recordsMax { try checkRecordsPerGroup() }
+      try checkRoom(records: Int(clamping: next.value - nextLSN.value), bytes: bytes)
+    } catch {
       if error.code == .tooLarge { return false }
       throw error
     }
