@@ -41,8 +41,9 @@ final class Reclaimer: Sendable {
     while true {
       if waitsForReaders { signal.wait(milliseconds: 100) } else { signal.wait() }
       guard let files = files(), !files.reclaimer.isStopped.load(ordering: .acquiring) else { return }
-      // After an error, the objects stay queued and are retried at the next deletion or mount.
       waitsForReaders = files.endGracePeriods()
+      // An error only delays freeing. An object leaves the persistent queue after all its pages are discarded, and
+      // until then every change of the file system and every mount wakes this thread to try again.
       try? files.reclaim()
     }
   }

@@ -94,6 +94,8 @@ package final class SpillFile: Sendable {
       return true
     }
     guard isEmpty else { return }
+    // If this fails, the extent keeps its disk space. It can still be reused, because a slot is written before it is
+    // read.
     _ = borealis_punch_hole(descriptor, Int64(extent * Self.extentBytes), Int64(Self.extentBytes))
     places.withLock { $0.holes.append(extent) }
   }

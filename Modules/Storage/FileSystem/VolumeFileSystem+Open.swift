@@ -48,6 +48,7 @@ extension VolumeFileSystem {
     let file = try open(inode)
     let result: T
     do throws(FileSystemError) { result = try body(file) } catch {
+      // The caller needs the first error. The handle is closed even if this call fails.
       try? close(file)
       throw error
     }

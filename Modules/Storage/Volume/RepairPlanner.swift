@@ -271,6 +271,7 @@ public struct RepairPlanner: Sendable {
       if let at = kinds.firstIndex(of: member.kind) { kinds.remove(at: at) }
     }
     let topology = view.nodes.map { NodePlacement(node: $0.node, zone: $0.zone) }
+    // The placement is only a preference. If it fails, the least loaded nodes are chosen.
     let placed = (try? policy.place(group: configuration.group, over: topology)) ?? []
     let preferred = placed.map(\.node)
     var candidates = view.nodes.indices.filter { i in

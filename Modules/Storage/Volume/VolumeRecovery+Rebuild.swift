@@ -40,6 +40,7 @@ extension VolumeRecovery {
     let members = configuration.rule.members
     for (index, member) in configuration.members.enumerated() where members.contains(MemberSet(member: index)) {
       let inZone = members.filter(configuration.members) { $0.zone == member.zone }
+      // If the policy has no rule without this zone, recovery keeps waiting and reports the missing nodes.
       guard inZone == inZone.filter(configuration.members, { rebuild.lost.contains($0.node) }),
         let next = try? rebuild.policy.givingUp(member.zone, in: configuration, by: epoch),
         next.rule.isWriteQuorum(next.set { node in groups[id].answers.contains { $0.node == node } })

@@ -79,6 +79,7 @@ extension VolumeWriter {
       // Machines that are full or being drained are the last choice.
       let avoided = machines.filter { !$0.acceptsSegments }.flatMap(\.nodes)
       for some in [up.filter { !avoided.contains($0) }, up, known] {
+        // A failure leads to the next larger set of nodes, and the last attempt below reports its error.
         if let found = try? policy.firstConfiguration(group: group, over: some, proposedBy: epoch) { return found }
       }
     }

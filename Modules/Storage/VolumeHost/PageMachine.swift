@@ -18,6 +18,7 @@ extension PageMachine where Self: ~Copyable {
   /// Delivers a message, which is decoded before the lock is taken because decoding reads every byte.
   static func deliver(_ bytes: [UInt8], by step: ((inout Self, inout VolumeEffects) -> Void) -> Void) {
     guard let (header, message) = try? Message.decode(bytes) else {
+      // The state machine decodes the message again, and counts it as dropped.
       return step { machine, effects in machine.receive(bytes, now: SystemClock.now, into: &effects) }
     }
     step { machine, effects in machine.receive(header, message, now: SystemClock.now, into: &effects) }

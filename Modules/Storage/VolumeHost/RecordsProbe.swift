@@ -13,6 +13,7 @@ final class RecordsProbe: MessageReceiver {
   private let answered = ThreadSignal()
 
   func receive(_ bytes: [UInt8]) {
+    // A malformed response counts as no response, so the node is asked again.
     guard let (header, message) = try? Message.decode(bytes), let node = header.sender.node else { return }
     switch message {
     case .status(let status): answers.withLock { $0[node] = status.scl > .zero }

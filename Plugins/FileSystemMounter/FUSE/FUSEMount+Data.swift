@@ -43,6 +43,7 @@ extension FUSEMount {
   ) throws(FileSystemError) -> fuse_file_info {
     if information.flags & O_TRUNC != 0, attributes.size > 0 {
       do throws(FileSystemError) { try files.truncate(file, to: 0) } catch {
+        // The caller needs the error of the truncation. The handle is closed even if this call fails.
         try? files.close(file)
         throw error
       }

@@ -47,6 +47,7 @@ extension FUSEMount {
     return .bytes(page.filled)
   }
   private func listed(_ inode: InodeNumber) -> FileAttributes? {
+    // After an error, the entry is listed without attributes, and a later lookup reports any error that persists.
     guard let own = localFiles?.file(inode.value) else { return try? files.attributes(of: inode) }
     own.told()
     return own.attributes

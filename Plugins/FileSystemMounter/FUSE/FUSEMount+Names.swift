@@ -111,6 +111,9 @@ extension FUSEMount {
 
   // MARK: Removing
 
+  // These functions ignore errors from closing a file. The handle is closed regardless, and an unlinked file that could
+  // not be deleted stays on a persistent list, from which the next mount deletes it.
+
   func unlink(_ name: FileName, in directory: InodeNumber) throws(FileSystemError) -> Answer {
     if localFiles?.unlink(name, in: directory) == true { return .done }
     try removing(try files.lookup(name, in: directory)) { () throws(FileSystemError) in
@@ -137,6 +140,7 @@ extension FUSEMount {
     _ before: FileAttributes?, _ body: () throws(FileSystemError) -> Void
   ) throws(FileSystemError) {
     guard let before, before.links == 1 || before.type == .directory else { return try body() }
+    // If the file cannot be opened, it is unlinked anyway, and only the protection against `ESTALE` is lost.
     let held = before.type == .file ? try? files.open(before.inode) : nil
     do throws(FileSystemError) { try body() } catch {
       if let held { try? files.close(held) }

@@ -67,6 +67,7 @@ final class RegionPrefetcher: Sendable {
 
   /// Brings a region into the volume's cache, so that no thread of the mount has to wait for storage on its behalf.
   private func load(_ region: RegionMisses.Region) -> Bool {
+    // Prefetching is optional. An error skips the region, and is reported if a process reads the page itself.
     guard let file = try? files.open(region.inode) else { return false }
     defer { try? files.close(file) }
     return forEachPiece(of: region) { offset, buffer in (try? files.read(file, at: offset, into: buffer)) ?? -1 }
