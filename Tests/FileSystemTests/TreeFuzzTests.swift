@@ -27,7 +27,7 @@ struct TreeFuzzTests {
       accepted += 1
       let key = TreeKey.entry(InodeNumber(5), hash: g.below(40), name: [1])
       let (at, found) = page.search(key)
-      if !found, page.kind == .leaf, page.hasRoom(key: key.count, value: 9) {
+      if !found, page.kind == .leaf, page.fits(key: key.count, value: 9) {
         page.insert(at: at, key, [UInt8](repeating: 2, count: 9))
       }
       if page.count > 0, page.kind == .leaf { page.remove(at: g.index(page.count)) }

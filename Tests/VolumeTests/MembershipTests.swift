@@ -57,7 +57,7 @@ private struct MembershipDriver {
       let status = SegmentStatus(
         scl: scls[node.value] ?? LSN(100), gcPoint: .zero, knownVDL: .zero, minReadPoint: .zero,
         truncationEpoch: truncationEpochs[node.value] ?? VolumeEpoch(4))
-      _ = machine.heard(status, from: node, at: mine.epoch, envelope: envelope, now: now, into: &out)
+      _ = machine.receiveStatus(status, from: node, at: mine.epoch, envelope: envelope, now: now, into: &out)
     default: Issue.record("unexpected \(message)")
     }
     if machine.decided != before { sawDecided.append(machine.decided) }

@@ -17,7 +17,7 @@ struct NodeHealthTests {
       for _ in 0..<count {
         seconds += 1
         tracker.tick(now: at(seconds))
-        for node in nodes { tracker.heard(NodeID(node), now: at(seconds)) }
+        for node in nodes { tracker.noteMessage(NodeID(node), now: at(seconds)) }
       }
     }
     func isUp(_ node: UInt32) -> Bool { tracker.isUp(NodeID(node), now: at(seconds)) }
@@ -79,8 +79,8 @@ struct NodeHealthTests {
     var world = World()
     world.pass(5, hearing: [0])
     let before = world.tracker
-    world.tracker.heard(NodeID(0), now: NodeHealthTests.at(2))
-    world.tracker.heard(NodeID(99), now: NodeHealthTests.at(9))
+    world.tracker.noteMessage(NodeID(0), now: NodeHealthTests.at(2))
+    world.tracker.noteMessage(NodeID(99), now: NodeHealthTests.at(9))
     world.tracker.tick(now: NodeHealthTests.at(1))
     #expect(world.tracker == before)
   }

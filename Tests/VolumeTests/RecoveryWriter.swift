@@ -112,7 +112,7 @@ struct RecoveryWriter {
     case .configured(let configuration):
       _ = memberships[group].configured(configuration, by: node, envelope: envelope(group), now: now, into: &out)
     case .status(let status):
-      _ = memberships[group].heard(
+      _ = memberships[group].receiveStatus(
         status, from: node, at: header.membershipEpoch, envelope: envelope(group), now: now, into: &out)
     case .reject(_, .staleMembershipEpoch, let offered?) where memberships[group].counted.supersedes(offered):
       let bytes = Message.configure(memberships[group].counted).encoded(envelope(group))

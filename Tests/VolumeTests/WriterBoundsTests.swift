@@ -122,7 +122,7 @@ struct WriterBoundsTests {
       // Old enough for silence to count; the others answer, be it only that they are spares.
       volume.tick(milliseconds: 100)
       for node in volume.nodes.map(\.id) where !dead.contains(node) {
-        volume.writer.repair?.nodes.heard(node, now: volume.now)
+        volume.writer.repair?.nodes.noteMessage(node, now: volume.now)
       }
       volume.settle()
       guard volume.now.nanoseconds > 15_000_000_000 else { continue }
@@ -150,7 +150,7 @@ struct WriterBoundsTests {
       volume.down.insert(try #require(members.min()))
       for _ in 0..<150 {
         volume.tick(milliseconds: 100)
-        for node in members.subtracting(volume.down) { volume.writer.repair?.nodes.heard(node, now: volume.now) }
+        for node in members.subtracting(volume.down) { volume.writer.repair?.nodes.noteMessage(node, now: volume.now) }
         volume.settle()
       }
     }

@@ -17,7 +17,7 @@ struct FileSystemCore: Sendable {
   let options: FileSystemOptions
   var live: [InodeNumber: LiveInode] = [:]
   /// The inodes in `live` that have unwritten timestamps.
-  let waiting = WaitingTimes()
+  let waiting = TimestampQueue()
   /// Inodes in `live` that are not open, oldest first.
   var closedInodes: [InodeNumber] = []
   /// The number of closed inodes above which their timestamps are written.
@@ -98,7 +98,7 @@ struct FileSystemCore: Sendable {
   /// Adds an object to the persistent deletion queue, from which the `Reclaimer` frees it.
   mutating func queueDeletion(_ object: UInt64) throws(FileSystemError) {
     guard object != 0 else { return }
-    try tree.insert(TreeKey.doomed(object), [])
+    try tree.insert(TreeKey.deletion(object), [])
     hasQueuedDeletions = true
   }
   /// Queues an object for deletion, but keeps it for readers whose read point precedes this operation.
@@ -109,7 +109,7 @@ struct FileSystemCore: Sendable {
   /// Removes a held object from the deletion queue.
   mutating func cancelDeletion(_ object: UInt64) throws(FileSystemError) {
     ensure(held[object] != nil, "a large commit would show pages that may have been freed")
-    if options.plantedBug != .garbageKept { try tree.remove(TreeKey.doomed(object)) }
+    if options.plantedBug != .garbageKept { try tree.remove(TreeKey.deletion(object)) }
     dequeued.append(object)
   }
   /// Removes an inode that has no name and is not open.

@@ -13,7 +13,7 @@ final class LiveInode: Sendable {
     var opens = 0
     /// Whether the timestamps are newer than those on the volume.
     var hasDirtyTimes = false
-    /// Whether the inode is queued in `WaitingTimes`.
+    /// Whether the inode is queued in `TimestampQueue`.
     var isListed = false
     /// The LSN of the last change of the data or attributes.
     var last = LSN.zero
@@ -27,9 +27,9 @@ final class LiveInode: Sendable {
   let order: Mutex<MiniTransaction>
   let state: Mutex<State>
   /// The queue to which the inode is added when it has unwritten timestamps.
-  private let waiting: WaitingTimes
+  private let waiting: TimestampQueue
 
-  init(_ attributes: FileAttributes, pageSize: Int, last: LSN = .zero, waiting: WaitingTimes) {
+  init(_ attributes: FileAttributes, pageSize: Int, last: LSN = .zero, waiting: TimestampQueue) {
     inode = attributes.inode
     self.waiting = waiting
     order = Mutex(MiniTransaction(pageSize: pageSize))

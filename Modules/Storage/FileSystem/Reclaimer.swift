@@ -59,16 +59,16 @@ extension VolumeFileSystem {
     _ = endGracePeriods()
     try reclaimer.serialLock.withLock { _ throws(FileSystemError) in
       while !reclaimer.isStopped.load(ordering: .acquiring) {
-        let doomed = try core.withLock { core throws(FileSystemError) -> [UInt64] in
+        let objects = try core.withLock { core throws(FileSystemError) -> [UInt64] in
           core.tree.operation = "reclaim"
-          return try core.doomed(most: Reclaimer.batch)
+          return try core.reclaimableObjects(most: Reclaimer.batch)
         }
-        if doomed.isEmpty { return }
+        if objects.isEmpty { return }
         do throws(VolumeError) {
-          for object in doomed { _ = try target.discard(ObjectID(object)) }
+          for object in objects { _ = try target.discard(ObjectID(object)) }
         } catch { throw FileSystemError(error, operation: "reclaim") }
         try change("reclaim", isReclaiming: true) { core throws(FileSystemError) in
-          for object in doomed { try core.tree.remove(TreeKey.doomed(object)) }
+          for object in objects { try core.tree.remove(TreeKey.deletion(object)) }
           try core.finish()
         }
       }
@@ -113,8 +113,8 @@ extension VolumeFileSystem {
 
 extension FileSystemCore {
   /// Returns queued objects that can be freed now, and clears `hasQueuedDeletions` if there are none.
-  mutating func doomed(most: Int) throws(FileSystemError) -> [UInt64] {
-    let found = hasQueuedDeletions ? try numbers(of: .doomed, most: most + held.count).filter { held[$0] == nil } : []
+  mutating func reclaimableObjects(most: Int) throws(FileSystemError) -> [UInt64] {
+    let found = hasQueuedDeletions ? try numbers(of: .deletion, most: most + held.count).filter { held[$0] == nil } : []
     if found.isEmpty { hasQueuedDeletions = false }
     return found
   }

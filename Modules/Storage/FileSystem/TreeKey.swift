@@ -11,7 +11,7 @@ enum TreeKey {
     /// An inode that was unlinked while open, stored under inode 0; the suffix is its number (u64).
     case orphan = 3
     /// An object that is queued for deletion, stored under inode 0; the suffix is its number (u64).
-    case doomed = 4
+    case deletion = 4
   }
   /// The size in bytes of the inode number and the kind.
   static let prefixSize = 9
@@ -30,8 +30,8 @@ enum TreeKey {
     append(inode.value, to: &key)
     return key
   }
-  static func doomed(_ object: UInt64) -> [UInt8] {
-    var key = prefix(0, .doomed, capacity: 17)
+  static func deletion(_ object: UInt64) -> [UInt8] {
+    var key = prefix(0, .deletion, capacity: 17)
     append(object, to: &key)
     return key
   }

@@ -126,7 +126,7 @@ struct TreePage: Sendable, Equatable {
   // MARK: Changing
 
   /// Whether a cell of this size can be inserted.
-  func hasRoom(key: Int, value: Int) -> Bool { used + TreePage.cellOverhead + key + value + 2 <= capacity }
+  func fits(key: Int, value: Int) -> Bool { used + TreePage.cellOverhead + key + value + 2 <= capacity }
 
   /// Inserts a cell, which must fit, at the position `i`, which must preserve the key order.
   mutating func insert(at i: Int, _ key: some Collection<UInt8>, _ value: some Collection<UInt8>) {

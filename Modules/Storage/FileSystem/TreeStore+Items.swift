@@ -63,7 +63,7 @@ extension TreeStore {
     let leaf = try leaf(for: key, path: &path, bound: &bound)
     let (at, found) = leaf.search(key)
     guard !found else { throw damaged("duplicate tree item") }
-    if leaf.hasRoom(key: key.count, value: value.count) {
+    if leaf.fits(key: key.count, value: value.count) {
       edit(leaf) { $0.insert(at: at, key, value) }
       return
     }
@@ -138,7 +138,7 @@ extension TreeStore {
     }
     let parent = try page(step.index, level: left.level + 1)
     let at = step.cell + 1
-    if parent.hasRoom(key: separator.count, value: 8) {
+    if parent.fits(key: separator.count, value: 8) {
       edit(parent) { $0.insert(at: at, separator, value) }
       return
     }

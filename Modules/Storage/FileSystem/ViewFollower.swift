@@ -56,7 +56,7 @@ public final class ViewFollower {
     guard !isFollowing else { return }
     let base = overlay.base
     let original = try VolumeFileSystem.readOnly(on: base, options: files.options)
-    let (all, treePages) = try original.everything()
+    let (all, treePages) = try original.allInodes()
     var ends: [ObjectID: UInt64] = [:]
     var known: [ObjectID: Source] = [:]
     for attributes in all where attributes.object != 0 {
@@ -173,8 +173,8 @@ public final class ViewFollower {
       for (page, lsn) in changed {
         guard let (own, there) = try overlay.ownBytes(of: page, at: lsn) else { continue }
         let below = try TreeStore.read(base, there).0
-        let does = own.withUnsafeBytes { own in below.withUnsafeBytes { isReplaced(own, $0) } }
-        if does, overlay.drop(page, ifStillAt: lsn) { dropped += 1 }
+        let isRedundant = own.withUnsafeBytes { own in below.withUnsafeBytes { isReplaced(own, $0) } }
+        if isRedundant, overlay.drop(page, ifStillAt: lsn) { dropped += 1 }
       }
     } catch { throw FileSystemError(error, operation: "trim") }
     return (changed.count, dropped)
@@ -183,7 +183,7 @@ public final class ViewFollower {
 
 extension VolumeFileSystem {
   /// Returns the attributes of all inodes, and the number of pages in the metadata tree's object.
-  func everything() throws(FileSystemError) -> ([FileAttributes], treePages: UInt64) {
+  func allInodes() throws(FileSystemError) -> ([FileAttributes], treePages: UInt64) {
     try query("follow") { core throws(FileSystemError) in
       var found: [FileAttributes] = []
       var failure: DecodeError?

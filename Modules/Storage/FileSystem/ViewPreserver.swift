@@ -19,7 +19,7 @@ package final class ViewPreserver: @unchecked Sendable {
   /// Limits the view to what its current base has, so that the writer's later files never become visible.
   package init(_ files: VolumeFileSystem, on overlay: OverlaySpace) throws(FileSystemError) {
     (self.files, self.overlay) = (files, overlay)
-    let (all, treePages) = try VolumeFileSystem.readOnly(on: overlay.base, options: files.options).everything()
+    let (all, treePages) = try VolumeFileSystem.readOnly(on: overlay.base, options: files.options).allInodes()
     var ends = [TreeStore.object: treePages]
     for file in all where file.object != 0 {
       let pages = (file.size + UInt64(files.pageSize) - 1) / UInt64(files.pageSize)

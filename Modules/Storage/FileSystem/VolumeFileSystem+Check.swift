@@ -143,7 +143,7 @@ struct FileSystemCheck {
         names.append(Name(directory: inode, inode: entry.inode, type: entry.type))
       } catch { problem("directory entry in inode \(inode): \(error)") }
     case (.orphan, true) where key.count == 17: orphans.append(InodeNumber(TreeKey.number(key, at: 9)))
-    case (.doomed, true) where key.count == 17:
+    case (.deletion, true) where key.count == 17:
       report.doomed += 1
       use(TreeKey.number(key, at: 9), "the list of objects pending deletion")
     default: problem("tree item of unknown kind: \(key)")

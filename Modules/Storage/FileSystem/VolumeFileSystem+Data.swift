@@ -212,7 +212,7 @@ extension VolumeFileSystem {
         }
       } catch {
         guard let refused else { throw FileSystemError(error, operation: operation, inode: live.inode) }
-        try waitForRoom(for: refused, on: target, operation)
+        try waitForCapacity(for: refused, on: target, operation)
       }
     }
   }

@@ -177,7 +177,7 @@ public final class VolumeFileSystem: Sendable {
     while true {
       var refused: MiniTransaction?
       do throws(FileSystemError) {
-        let (result, doomed) = try core.withLock { core throws(FileSystemError) -> (T, Bool) in
+        let (result, hasDeletions) = try core.withLock { core throws(FileSystemError) -> (T, Bool) in
           core.tree.operation = operation
           do throws(FileSystemError) {
             try core.evictClosedInodes()
@@ -189,16 +189,16 @@ public final class VolumeFileSystem: Sendable {
             throw error
           }
         }
-        if doomed, !isReclaiming { reclaimer.wake() }
+        if hasDeletions, !isReclaiming { reclaimer.wake() }
         return result
       } catch {
         guard error.isBackpressure, let refused else { throw error }
-        try waitForRoom(for: refused, on: target, operation)
+        try waitForCapacity(for: refused, on: target, operation)
       }
     }
   }
   /// Blocks until the volume can accept a refused mini-transaction; the caller must hold no lock.
-  func waitForRoom(
+  func waitForCapacity(
     for refused: MiniTransaction, on target: any WritablePageSpace, _ operation: StaticString
   ) throws(FileSystemError) {
     do throws(VolumeError) { try target.waitForRoom(for: refused) } catch {

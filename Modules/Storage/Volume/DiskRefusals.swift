@@ -8,11 +8,11 @@ package struct DiskRefusals: Sendable {
   /// Records a rejection, unless its reason is unrelated to the node's disk.
   mutating func note(_ reason: RejectReason, of node: NodeID) {
     guard reason == .diskFull || reason == .diskFailed else { return }
-    heard(node)
+    clear(node)
     nodes.append((node, reason))
   }
   /// Removes a node's entry, which callers do when the node has completed a durable write.
-  mutating func heard(_ node: NodeID) {
+  mutating func clear(_ node: NodeID) {
     if !nodes.isEmpty { nodes.removeAll { $0.node == node } }
   }
 

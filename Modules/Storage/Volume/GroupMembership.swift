@@ -175,7 +175,7 @@ struct GroupMembership: Sendable {
   /// Records the status that a member reports during hydration.
   ///
   /// - Returns: Whether the counting may have changed, in which case the caller must adopt `counted`.
-  mutating func heard(
+  mutating func receiveStatus(
     _ status: SegmentStatus, from node: NodeID, at membershipEpoch: MembershipEpoch, envelope: MessageHeader,
     now: Instant, into out: inout [Outgoing]
   ) -> Bool {

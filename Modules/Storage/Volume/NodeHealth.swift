@@ -11,7 +11,7 @@ import BorealisWire
 struct NodeHealthTracker: Sendable, Equatable {
   private struct Node: Sendable, Equatable {
     var placement: NodePlacement
-    var lastHeard: Instant
+    var lastMessageAt: Instant
     /// The start of the node's current uptime, or nil before its first message.
     var upSince: Instant?
   }
@@ -22,16 +22,16 @@ struct NodeHealthTracker: Sendable, Equatable {
   private(set) var lastTick: Instant
 
   init(_ topology: [NodePlacement], downAfter: UInt64, now: Instant) {
-    nodes = topology.sorted { $0.node < $1.node }.map { Node(placement: $0, lastHeard: now, upSince: nil) }
+    nodes = topology.sorted { $0.node < $1.node }.map { Node(placement: $0, lastMessageAt: now, upSince: nil) }
     self.downAfter = downAfter
     lastTick = now
   }
 
   /// Records a message from a node; a message of any kind shows that the node is up.
-  mutating func heard(_ node: NodeID, now: Instant) {
-    guard let i = index(of: node), now >= nodes[i].lastHeard else { return }
-    if nodes[i].upSince == nil || now.nanoseconds(since: nodes[i].lastHeard) >= downAfter { nodes[i].upSince = now }
-    nodes[i].lastHeard = now
+  mutating func noteMessage(_ node: NodeID, now: Instant) {
+    guard let i = index(of: node), now >= nodes[i].lastMessageAt else { return }
+    if nodes[i].upSince == nil || now.nanoseconds(since: nodes[i].lastMessageAt) >= downAfter { nodes[i].upSince = now }
+    nodes[i].lastMessageAt = now
   }
 
   /// Extends all timeouts after a long gap between ticks, during which the owner could not receive messages either.
@@ -41,14 +41,14 @@ struct NodeHealthTracker: Sendable, Equatable {
     lastTick = now
     guard gap >= downAfter / 4 else { return }
     for i in nodes.indices {
-      nodes[i].lastHeard = min(now, nodes[i].lastHeard.advanced(byNanoseconds: gap))
+      nodes[i].lastMessageAt = min(now, nodes[i].lastMessageAt.advanced(byNanoseconds: gap))
     }
   }
 
   /// Whether the node's last message, or else the creation of the tracker, was less than `downAfter` ago.
   func isUp(_ node: NodeID, now: Instant) -> Bool {
     guard let i = index(of: node) else { return false }
-    return now.nanoseconds(since: nodes[i].lastHeard) < downAfter
+    return now.nanoseconds(since: nodes[i].lastMessageAt) < downAfter
   }
 
   /// Whether any message has been received from the node.
@@ -58,7 +58,7 @@ struct NodeHealthTracker: Sendable, Equatable {
   func health(now: Instant) -> [RepairPlanner.NodeHealth] {
     nodes.map {
       RepairPlanner.NodeHealth(
-        node: $0.placement.node, zone: $0.placement.zone, lastHeard: $0.lastHeard, upSince: $0.upSince ?? now)
+        node: $0.placement.node, zone: $0.placement.zone, lastHeard: $0.lastMessageAt, upSince: $0.upSince ?? now)
     }
   }
 

@@ -188,7 +188,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
       }
       frames.removeLast()
     }
-    return .goesOn
+    return .continues
   }
 
   private mutating func evict(vdl: LSN) -> Int? {
@@ -262,7 +262,7 @@ package enum CacheTrim: Sendable {
   /// The cache is within its size.
   case done
   /// Another step is needed.
-  case goesOn
+  case continues
   /// The next step cannot proceed until more pages are durable.
   case blocked
   /// A slab was released, and another step is needed.

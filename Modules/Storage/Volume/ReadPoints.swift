@@ -8,10 +8,10 @@ struct ReadPoints: Sendable {
   }
   private var points: [Point] = []
   /// The read points that have expired but are still open, whose users can read pages that have not changed since.
-  private var lapsed: [Point] = []
+  private var expired: [Point] = []
 
   /// The lowest expired read point that is still open.
-  var lowestLapsed: LSN? { lapsed.lazy.map(\.lsn).min() }
+  var lowestExpired: LSN? { expired.lazy.map(\.lsn).min() }
   var lowest: LSN? { points.first?.lsn }
   var highest: LSN? { points.last?.lsn }
   /// The number of distinct read points that have not expired.
@@ -45,9 +45,9 @@ struct ReadPoints: Sendable {
   @discardableResult mutating func close(_ lsn: LSN) -> Bool {
     let at = position(of: lsn)
     guard at < points.count, points[at].lsn == lsn else {
-      guard let i = lapsed.firstIndex(where: { $0.lsn == lsn }) else { return false }
-      lapsed[i].count -= 1
-      if lapsed[i].count == 0 { lapsed.remove(at: i) }
+      guard let i = expired.firstIndex(where: { $0.lsn == lsn }) else { return false }
+      expired[i].count -= 1
+      if expired[i].count == 0 { expired.remove(at: i) }
       return false
     }
     points[at].count -= 1
@@ -58,7 +58,7 @@ struct ReadPoints: Sendable {
   /// Expires the read points below `lsn` regardless of their reference counts, and returns whether there were any.
   mutating func removeAll(below lsn: LSN) -> Bool {
     let count = position(of: lsn)
-    lapsed += points[..<count]
+    expired += points[..<count]
     points.removeFirst(count)
     return count > 0
   }

@@ -152,10 +152,10 @@ public struct RepairPlanner: Sendable {
       let group = groups[entry.index]
       guard let (plan, reason) = decide(group, view, load: load) else { continue }
       // A group that is already in a transition is never held back, because it may be unable to finish without this.
-      let hasRoom = plan.added.allSatisfy { node in
+      let isBelowLimit = plan.added.allSatisfy { node in
         view.index(of: node).map { copying[$0] < settings.concurrentRepairsMax } ?? true
       }
-      guard hasRoom || group.configuration.isHydrating else { continue }
+      guard isBelowLimit || group.configuration.isHydrating else { continue }
       for node in plan.added {
         if let at = view.index(of: node) { load[at] += 1 }
         countCopy(to: node)
@@ -202,9 +202,9 @@ public struct RepairPlanner: Sendable {
     if target.count < policy.copies { return returnZone(group, view, load: load) }
     // I18: A member that is up is replaced only if all other members are healthy.
     let healthy = view.healthyMembers(of: group)
-    let ailing = target.subtracting(healthy)
-    guard ailing.count == 1,
-      let i = configuration.members.indices.first(where: { ailing.contains(MemberSet(member: $0)) }),
+    let unhealthy = target.subtracting(healthy)
+    guard unhealthy.count == 1,
+      let i = configuration.members.indices.first(where: { unhealthy.contains(MemberSet(member: $0)) }),
       up.contains(MemberSet(member: i)), group.members[i].ailingFor >= settings.ailingAfter
     else { return nil }
     let member = configuration.members[i]

@@ -74,11 +74,11 @@ extension SegmentReads {
     let run = runs.remove(at: at)
     if runBackoff > 0, now.nanoseconds(since: run.begun) < (hedgeAfter << runBackoff) / 8 { runBackoff -= 1 }
     // An invalid response is treated as a rejection.
-    var isSound = pages.count <= run.count
+    var isValid = pages.count <= run.count
     pages.forEach { _, lsn, image in
-      if image.count > pageSize || lsn > run.readPoint { isSound = false }
+      if image.count > pageSize || lsn > run.readPoint { isValid = false }
     }
-    return completed(run, isSound ? pages : nil)
+    return completed(run, isValid ? pages : nil)
   }
   /// Handles a rejection, and returns nil if `request` is not a run in flight.
   mutating func receiveRejectedRun(request: UInt64) -> CompletedRun? {

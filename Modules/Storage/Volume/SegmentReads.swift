@@ -48,7 +48,7 @@ struct SegmentReads: Sendable {
     var requiredSCL: LSN
     var begun: Instant
     /// The time of the last `busy` response, or else the start of the read; the timeout runs from it.
-    var heardAt: Instant
+    var respondedAt: Instant
     /// Nodes asked in this round, and when.
     var asked: [Asked] = []
     /// The number of completed rounds, each of which tried every eligible node.
@@ -114,7 +114,7 @@ struct SegmentReads: Sendable {
     pending.append(
       Pending(
         request: request, purpose: purpose, page: page, group: group, readPoint: readPoint, requiredSCL: requiredSCL,
-        begun: now, heardAt: now, lastAsked: now))
+        begun: now, respondedAt: now, lastAsked: now))
     let at = pending.count - 1
     _ = ask(at, now: now, groups: groups, into: &sends)
     if request % SegmentReads.probeInterval == 0, ask(at, now: now, groups: groups, into: &sends) { probes += 1 }
@@ -191,7 +191,7 @@ struct SegmentReads: Sendable {
   ) -> Completion? {
     guard let at = position(request) else { return nil }
     if reason == .busy {
-      pending[at].heardAt = now
+      pending[at].respondedAt = now
       return nil
     }
     guard let asked = pending[at].asked.firstIndex(where: { $0.node == node && !$0.hasAnswered }) else { return nil }
@@ -215,7 +215,7 @@ struct SegmentReads: Sendable {
   ) {
     var at = 0
     while at < pending.count {
-      if now.nanoseconds(since: pending[at].heardAt) >= timeout, pending[at].purpose != .catalog {
+      if now.nanoseconds(since: pending[at].respondedAt) >= timeout, pending[at].purpose != .catalog {
         let read = pending.remove(at: at)
         let error = VolumeError(
           read.sawDamage ? .damaged : .unavailable, operation: "read", lsn: read.readPoint, page: read.page,

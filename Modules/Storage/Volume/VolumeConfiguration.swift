@@ -103,7 +103,7 @@ public struct VolumeReaderConfiguration: Sendable {
   /// How often an unchanged read point is reported once the reader is idle; 0 means at every `reportInterval`.
   package var idleReportInterval: UInt64 = 0
   /// Whether the reader also reports expired read points that are still open.
-  package var reportsLapsedReadPoints = false
+  package var reportsExpiredReadPoints = false
   /// The time after which an unanswered `attach` request is resent.
   public var attachRetryAfter: UInt64 = 200_000_000
   /// The time after which a page read fails with `.unavailable`; a `busy` response restarts it.

@@ -100,7 +100,7 @@ public struct VolumeCreation: ~Copyable, Sendable {
     }
     if case .reject(_, let reason, _) = decoded.message { refusals.note(reason, of: node) }
     guard case .configured(let configuration) = decoded.message else { return }
-    refusals.heard(node)
+    refusals.clear(node)
     let id = Int(configuration.group.value)
     guard id < groups.count else { return }
     if configuration.supersedes(groups[id]) {
@@ -151,7 +151,7 @@ public struct VolumeCreation: ~Copyable, Sendable {
   }
 
   private func ask(only node: NodeID? = nil, into out: inout [Outgoing]) {
-    var questioned: [NodeID] = []
+    var requested: [NodeID] = []
     for id in wanted {
       let header = MessageHeader(
         volume: volume, sender: instance, volumeEpoch: epoch, group: groups[id].group,
@@ -161,8 +161,8 @@ public struct VolumeCreation: ~Copyable, Sendable {
         if let node, member.node != node { continue }
         if inventoried.contains(member.node) {
           out.append(Outgoing(to: .node(member.node), bytes: bytes))
-        } else if !questioned.contains(member.node) {
-          questioned.append(member.node)
+        } else if !requested.contains(member.node) {
+          requested.append(member.node)
           out.append(Outgoing(to: .node(member.node), bytes: Message.inventoryRequest.encoded(header)))
         }
       }

@@ -339,8 +339,8 @@ extension VolumeReader {
         reportedAt = now
         lastReport = (lowestReadPoint, appliedVDL, isReportOutdated ? 0 : lastReport.repeats + 1)
         send(.readPoint(lowest: lowestReadPoint, applied: appliedVDL), into: &e)
-        if configuration.reportsLapsedReadPoints, let lapsed = pages.readPoints.lowestLapsed {
-          send(.readPoint(lowest: lapsed, applied: .zero), into: &e)
+        if configuration.reportsExpiredReadPoints, let expired = pages.readPoints.lowestExpired {
+          send(.readPoint(lowest: expired, applied: .zero), into: &e)
         }
       }
     }

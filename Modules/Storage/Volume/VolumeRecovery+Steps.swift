@@ -58,7 +58,7 @@ extension VolumeRecovery {
   }
 
   /// Updates a segment's completeness from a status message.
-  mutating func heard(
+  mutating func receiveStatus(
     _ status: SegmentStatus, from node: NodeID, header: MessageHeader, into out: inout [Outgoing]
   ) {
     let id = Int(header.group.value)

@@ -165,14 +165,14 @@ public struct VolumeRecovery: ~Copyable, Sendable {
       let answer = RecoveryAnswer(
         node: node, status: status, truncation: list, retention: retention, configuration: configuration, links: links)
       prepared(answer, group: header.group, by: header.volumeEpoch, into: &out)
-    case .status(let status): heard(status, from: node, header: header, into: &out)
+    case .status(let status): receiveStatus(status, from: node, header: header, into: &out)
     case .truncated(let status):
-      refusals.heard(node)
-      heard(status, from: node, header: header, into: &out)
+      refusals.clear(node)
+      receiveStatus(status, from: node, header: header, into: &out)
       truncated(status, by: node, header: header)
     case .configured(let configuration):
       guard configuration.group == header.group else { return }
-      refusals.heard(node)
+      refusals.clear(node)
       learn(configuration, into: &out)
       configured(configuration, by: node)
     case .reject(_, let reason, let configuration):

@@ -12,7 +12,7 @@ import BorealisWire
 /// The planner examines all groups, so it is skipped if its last run found every group healthy and nothing has changed
 /// since.
 struct VolumeRepair: Sendable {
-  typealias Question = (message: Message, group: Int, node: NodeID)
+  typealias Request = (message: Message, group: Int, node: NodeID)
 
   private enum NodeState { case down, returning, up }
 
@@ -89,7 +89,7 @@ struct VolumeRepair: Sendable {
   }
 
   /// Returns one health request for each node, and additional ones for segments that are known to be damaged.
-  mutating func questions(about groups: [WriterGroup], _ memberNodes: MemberNodes) -> [Question] {
+  mutating func requests(about groups: [WriterGroup], _ memberNodes: MemberNodes) -> [Request] {
     var damaged: [(group: Int, node: NodeID)] = []
     for i in healthyWith == nil ? groups.indices : 0..<0 {
       for k in groups[i].members.indices where groups[i].members[k].isDamaged {
@@ -97,19 +97,19 @@ struct VolumeRepair: Sendable {
         if nodes.index(of: node) != nil, damaged.count < VolumeRepair.damagedAsked { damaged.append((i, node)) }
       }
     }
-    var questions: [Question] = []
+    var requests: [Request] = []
     for at in 0..<nodes.count {
       let node = nodes.node(at: at)
       guard let group = memberNodes.group(of: node, from: Int(cursors[at])) else {
-        questions.append((.inventoryRequest, 0, node))
+        requests.append((.inventoryRequest, 0, node))
         continue
       }
       cursors[at] = UInt32(group + 1)
-      questions.append((.statusRequest, group, node))
+      requests.append((.statusRequest, group, node))
       damaged.removeAll { $0.group == group && $0.node == node }
     }
-    for (group, node) in damaged { questions.append((.statusRequest, group, node)) }
-    return questions
+    for (group, node) in damaged { requests.append((.statusRequest, group, node)) }
+    return requests
   }
 }
 

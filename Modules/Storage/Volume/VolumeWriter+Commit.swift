@@ -68,7 +68,8 @@ extension VolumeWriter {
     let bound = try plan(mtr)
     do throws(VolumeError) {
       if bound.records > VolumeWriter.recordsMax { try checkRecordsPerGroup() }
-      try checkRoom(records: bound.records + Int(max(wanted, gap(before: mtr, isNewSecond: true))), bytes: bound.bytes)
+      try checkLimits(
+        records: bound.records + Int(max(wanted, gap(before: mtr, isNewSecond: true))), bytes: bound.bytes)
     } catch {
       unplan()
       throw error
@@ -155,7 +156,7 @@ extension VolumeWriter {
         + "mini-transaction")
   }
   /// Throws if the records would exceed the LAL (I5), the size of a mini-transaction or the limit on bytes in flight.
-  mutating func checkRoom(records: Int, bytes: Int) throws(VolumeError) {
+  mutating func checkLimits(records: Int, bytes: Int) throws(VolumeError) {
     guard UInt64(records) <= configuration.allocationLimit else {
       throw VolumeError(
         .tooLarge, operation: "commit",

@@ -34,7 +34,7 @@ extension VolumeWriter {
     let entry = catalog.entries[number]
     let records = Int(entry.touched) + 1
     let entryBytes = wholePages ? configuration.pageSize : VolumeCatalog.entrySize + RecordPayload.rangeOverhead
-    try checkRoom(records: records, bytes: records * RecordHeader.encodedSize + entryBytes)
+    try checkLimits(records: records, bytes: records * RecordHeader.encodedSize + entryBytes)
     for page in 0..<UInt64(entry.touched) {
       let address = PageID(object: object, index: catalog.firstPage(ofEntry: number) + page)
       emitDiscard(address, entry: number, now: now, into: &e)

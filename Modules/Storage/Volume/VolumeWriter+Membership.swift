@@ -72,7 +72,7 @@ extension VolumeWriter {
       groups[number].members[member].isDamaged = status.isDamaged
       if status.isDamaged { repair?.reviewAllGroups() }
     }
-    let hasChanged = groups[number].membership.heard(
+    let hasChanged = groups[number].membership.receiveStatus(
       status, from: node, at: header.membershipEpoch, envelope: envelope(number), now: now, into: &e.sends)
     if hasChanged { adoptCounted(number, now: now, into: &e) }
   }

@@ -35,7 +35,7 @@ extension VolumeWriter {
     do throws(VolumeError) {
       // Pages that the primary stores in several groups may share one group here, so its check does not suffice.
       if planned.count > VolumeWriter.recordsMax { try checkRecordsPerGroup() }
-      try checkRoom(records: Int(clamping: next.value - nextLSN.value), bytes: bytes)
+      try checkLimits(records: Int(clamping: next.value - nextLSN.value), bytes: bytes)
     } catch {
       if error.code == .tooLarge { return false }
       throw error

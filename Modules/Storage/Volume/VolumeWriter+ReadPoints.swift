@@ -30,8 +30,8 @@ extension VolumeWriter {
   /// It does not hold back garbage collection. Callers that can postpone overwriting or discarding pages wait for it to
   /// advance, so that long-running reads can continue.
   package var oldestReadPoint: LSN {
-    let own = min(pages.readPoints.lowest ?? vdl, pages.readPoints.lowestLapsed ?? vdl)
-    return (readers + lapsedReaders).reduce(own) { min($0, $1.lowest) }
+    let own = min(pages.readPoints.lowest ?? vdl, pages.readPoints.lowestExpired ?? vdl)
+    return (readers + expiredReaders).reduce(own) { min($0, $1.lowest) }
   }
   mutating func updateMinReadPoint() {
     var lowest = vdl

@@ -8,11 +8,11 @@ extension VolumeWriter {
   mutating func receive(_ message: Message, fromReader peer: PeerID, now: Instant, into e: inout VolumeEffects) {
     switch message {
     case .attach: attach(peer, now: now, into: &e)
-    case .readPoint(let lapsed, .zero) where lapsed > .zero:
+    case .readPoint(let expired, .zero) where expired > .zero:
       let deadline = now.advanced(byNanoseconds: configuration.readerDeadline)
-      lapsedReaders.removeAll { $0.peer == peer }
-      guard lapsedReaders.count < VolumeWriter.readersMax else { return }
-      lapsedReaders.append(ReaderRegistration(peer: peer, lowest: lapsed, applied: .zero, deadline: deadline))
+      expiredReaders.removeAll { $0.peer == peer }
+      guard expiredReaders.count < VolumeWriter.readersMax else { return }
+      expiredReaders.append(ReaderRegistration(peer: peer, lowest: expired, applied: .zero, deadline: deadline))
     case .readPoint(let lowest, let applied):
       for i in readers.indices where readers[i].peer == peer {
         // Reports can arrive out of order.
@@ -27,7 +27,7 @@ extension VolumeWriter {
       send(.detached, to: peer, into: &e)
     case .detached:
       readers.removeAll { $0.peer == peer }
-      lapsedReaders.removeAll { $0.peer == peer }
+      expiredReaders.removeAll { $0.peer == peer }
       updateMinReadPoint()
     default: counters.messagesDropped += 1
     }
@@ -85,7 +85,7 @@ extension VolumeWriter {
   }
   /// Expires the registrations that were not renewed, so that a failed reader cannot block garbage collection.
   mutating func tickReaders(now: Instant, into e: inout VolumeEffects) {
-    lapsedReaders.removeAll { $0.deadline <= now }
+    expiredReaders.removeAll { $0.deadline <= now }
     var at = 0
     while at < readers.count {
       guard readers[at].deadline <= now else {
@@ -100,7 +100,7 @@ extension VolumeWriter {
     let ended = readers.remove(at: index)
     let peer = ended.peer
     // The reader may still use the expired read point. Its own reports replace this entry once it learns of the expiry.
-    if !lapsedReaders.contains(where: { $0.peer == peer }) { lapsedReaders.append(ended) }
+    if !expiredReaders.contains(where: { $0.peer == peer }) { expiredReaders.append(ended) }
     send(.detached, to: peer, into: &e)
     e.events.append(.readerExpired(peer))
   }

@@ -24,7 +24,7 @@ extension VolumeWriter {
       finishStep(into: &e)
       return
     }
-    repair?.nodes.heard(node, now: now)
+    repair?.nodes.noteMessage(node, now: now)
     activateGroups(missedBy: node)
     switch message {
     case .appendAck(let scl): acknowledge(scl, from: node, header, now: now, into: &e)

@@ -6,7 +6,7 @@ extension VolumeWriter {
   /// Runs the health check, repair and rebalancing if a check is due.
   mutating func tickRepair(now: Instant, into e: inout VolumeEffects) {
     guard repair?.isCheckDue(now: now) == true else { return }
-    for (message, group, node) in repair?.questions(about: groups, memberNodes) ?? [] {
+    for (message, group, node) in repair?.requests(about: groups, memberNodes) ?? [] {
       send(message.encoded(envelope(group)), to: node, into: &e)
     }
     guard isOpen, repair?.needsReview(groups, active: activeGroups, now: now) == true else { return }

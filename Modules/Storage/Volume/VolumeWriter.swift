@@ -117,7 +117,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   // Readers
   var readers: [ReaderRegistration] = []
   /// The readers' read points that have expired and may still be in use.
-  var lapsedReaders: [ReaderRegistration] = []
+  var expiredReaders: [ReaderRegistration] = []
   /// The last VDL that was sent to the readers.
   var streamedVDL: LSN
   var tap = LogTaps()

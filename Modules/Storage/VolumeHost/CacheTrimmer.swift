@@ -19,7 +19,7 @@ final class CacheTrimmer: Sendable {
       while true {
         switch step() {
         // The lock is unfair, so without a pause this thread would reacquire it before a waiting commit wakes up.
-        case .goesOn, .released: usleep(100)
+        case .continues, .released: usleep(100)
         case .blocked: usleep(5000)
         case .done:
           let isOver = requests.withLock { requests in

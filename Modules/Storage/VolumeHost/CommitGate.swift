@@ -13,15 +13,15 @@ package final class CommitGate: Sendable {
     var waiting: [(lsn: LSN, body: @Sendable () -> Void)] = []
   }
   private let state = Guarded(State())
-  private let isBetweenStates = Atomic(false)
+  private let isInconsistent = Atomic(false)
   private let isOrdinary = Atomic(false)
 
   package init() {}
 
   /// Whether the pages are temporarily inconsistent, so that commits get no timestamp and are not restore points.
   package var hidesCommits: Bool {
-    get { isBetweenStates.load(ordering: .acquiring) }
-    set { isBetweenStates.store(newValue, ordering: .releasing) }
+    get { isInconsistent.load(ordering: .acquiring) }
+    set { isInconsistent.store(newValue, ordering: .releasing) }
   }
   /// Whether the next recovery voids the full LAL without first checking whether the volume mirrors a log.
   var voidsAll: Bool {

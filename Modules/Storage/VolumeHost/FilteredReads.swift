@@ -28,7 +28,7 @@ package final class FilteredReads {
       /// The node of each unanswered request; replies move to `runs`, where a rejection is stored as an empty run.
       var awaited: [UInt64: NodeID] = [:]
       var runs: [UInt64: PageRun] = [:]
-      var heardAt: [NodeID: Instant] = [:]
+      var respondedAt: [NodeID: Instant] = [:]
     }
     let state = Guarded(State())
     let signal = ThreadSignal()
@@ -42,7 +42,7 @@ package final class FilteredReads {
       }
       state.withLock { state in
         guard let node = state.awaited.removeValue(forKey: number) else { return }
-        (state.runs[number], state.heardAt[node]) = (run, SystemClock.now)
+        (state.runs[number], state.respondedAt[node]) = (run, SystemClock.now)
       }
       signal.raise()
     }
@@ -107,13 +107,13 @@ package final class FilteredReads {
   /// Waits for the first pages of a request, and returns nil if no node has sent any.
   package func wait(for request: Request) -> PageRun? {
     while let (number, node, sentAt) = request.attempt {
-      let (run, heardAt) = replies.state.withLock { ($0.runs.removeValue(forKey: number), $0.heardAt[node]) }
+      let (run, respondedAt) = replies.state.withLock { ($0.runs.removeValue(forKey: number), $0.respondedAt[node]) }
       if let run {
         var isValid = (1...request.count).contains(run.count)
         run.forEach { _, lsn, image in isValid = isValid && lsn <= readPoint && image.count <= access.limits.pageSize }
         if isValid { return run }
       } else if !silent.contains(node), access.transport.isListening(.node(node)) {
-        guard SystemClock.now >= max(sentAt, heardAt ?? sentAt).advanced(byMilliseconds: Self.silenceMilliseconds)
+        guard SystemClock.now >= max(sentAt, respondedAt ?? sentAt).advanced(byMilliseconds: Self.silenceMilliseconds)
         else {
           replies.signal.wait(milliseconds: 20)
           continue
@@ -129,7 +129,7 @@ package final class FilteredReads {
 extension VolumeWriterHost {
   /// Returns the requests of a scan at an open read point, or nil if the nodes cannot filter its pages.
   package func filteredReads(at readPoint: LSN, _ filter: some PageFilter, evenIfCached: Bool) -> FilteredReads? {
-    guard baseSlot.active(at: readPoint) == nil else { return nil }
+    guard inheritedSlot.active(at: readPoint) == nil else { return nil }
     return FilteredReads(access, at: readPoint, filter) { [self] first, count in
       driver.withWriter { $0.route(from: first, count: count, at: readPoint, evenIfCached: evenIfCached) }
     }

@@ -25,9 +25,9 @@ extension PageMachine where Self: ~Copyable {
   }
 
   /// Runs one step of read-ahead, and returns whether more may be due.
-  static func askAhead(by step: ((inout Self, inout VolumeEffects) -> Void) -> Void) -> Bool {
-    var mayGoOn = false
-    step { machine, effects in mayGoOn = machine.readAhead(now: SystemClock.now, into: &effects) }
-    return mayGoOn
+  static func prefetch(by step: ((inout Self, inout VolumeEffects) -> Void) -> Void) -> Bool {
+    var hasMore = false
+    step { machine, effects in hasMore = machine.readAhead(now: SystemClock.now, into: &effects) }
+    return hasMore
   }
 }

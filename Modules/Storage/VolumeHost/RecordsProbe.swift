@@ -32,9 +32,9 @@ final class RecordsProbe: MessageReceiver {
     let (probe, peer) = (RecordsProbe(), access.peers.next())
     access.transport.register(peer, probe)
     defer { access.transport.unregister(peer) }
-    let question = Message.statusRequest.encoded(MessageHeader(volume: access.volume, sender: peer, volumeEpoch: .zero))
+    let request = Message.statusRequest.encoded(MessageHeader(volume: access.volume, sender: peer, volumeEpoch: .zero))
     let majorityDeadline = min(deadline, SystemClock.now.advanced(byMilliseconds: majorityAfter))
-    var nextQuestion = Instant.zero
+    var nextRequest = Instant.zero
     while true {
       let nodes = access.topology.map(\.node).filter { access.transport.isListening(.node($0)) }
       let (answers, now) = (probe.answers.withLock { $0 }, SystemClock.now)
@@ -47,11 +47,11 @@ final class RecordsProbe: MessageReceiver {
           .unavailable, "timed out asking \(names) for existing records of the volume",
           advice: "check these storage nodes and try again")
       }
-      if now >= nextQuestion {
-        nextQuestion = now.advanced(byMilliseconds: 50)
-        for node in silent { access.transport.send(question, to: .node(node)) }
+      if now >= nextRequest {
+        nextRequest = now.advanced(byMilliseconds: 50)
+        for node in silent { access.transport.send(request, to: .node(node)) }
       }
-      probe.answered.wait(until: nextQuestion)
+      probe.answered.wait(until: nextRequest)
     }
   }
 }

@@ -109,8 +109,8 @@ struct VolumeOpener: Sendable {
         access.recoveryWait.withLock { $0 = ([], .zero) }
         return opened
       } catch {
-        guard let named = driver.refusedFor, SystemClock.now < deadline else { throw explained(error) }
-        guard let next = try advanceEpoch(past: max(named, epoch), since: epoch) else { throw error }
+        guard let promised = driver.refusedFor, SystemClock.now < deadline else { throw explained(error) }
+        guard let next = try advanceEpoch(past: max(promised, epoch), since: epoch) else { throw error }
         epoch = next
       }
     }
@@ -127,12 +127,12 @@ struct VolumeOpener: Sendable {
   }
 
   /// Obtains an epoch above all known ones, or returns nil if another writer has obtained one after `mine`.
-  private func advanceEpoch(past named: VolumeEpoch, since mine: VolumeEpoch) throws(VolumeError) -> VolumeEpoch? {
+  private func advanceEpoch(past promised: VolumeEpoch, since mine: VolumeEpoch) throws(VolumeError) -> VolumeEpoch? {
     while true {
       do throws(MetadataStoreError) {
         guard let found = try access.metadataStore.load(), found.epoch <= mine else { return nil }
         return try access.metadataStore.advanceEpoch(
-          from: found.epoch, atLeast: max(named.next, access.peers.unusedEpoch))
+          from: found.epoch, atLeast: max(promised.next, access.peers.unusedEpoch))
       } catch {
         guard error.code == .conflict else {
           throw VolumeError(error, operation: "open")

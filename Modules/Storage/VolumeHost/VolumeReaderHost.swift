@@ -18,7 +18,7 @@ public final class VolumeReaderHost: MessageReceiver {
   private let access: VolumeAccess
   private let instance: PeerID
   private let writer: PeerID
-  private let baseSlot = InheritedReaderSlot()
+  private let inheritedSlot = InheritedReaderSlot()
   private let reads = PendingReads()
   private let readAhead = ReadAheadThread()
   private let trimmer = CacheTrimmer()
@@ -62,7 +62,7 @@ public final class VolumeReaderHost: MessageReceiver {
       rawOn: access, following: epoch, cacheBytes: cacheBytes, timeoutMilliseconds: timeoutMilliseconds,
       isWanted: isWanted)
     guard try pagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
-    baseSlot.set(
+    inheritedSlot.set(
       try InheritedPageReader.find(on: access) { page, buffer throws(VolumeError) in
         try readRaw(page, at: nil, into: buffer)
       })
@@ -79,7 +79,7 @@ public final class VolumeReaderHost: MessageReceiver {
     var configuration = VolumeReaderConfiguration()
     configuration.pageSize = pageSize
     configuration.readTimeout = access.readTimeout ?? configuration.readTimeout
-    configuration.reportsLapsedReadPoints = true
+    configuration.reportsExpiredReadPoints = true
     configuration.idleReportInterval = 1_000_000_000
     configuration.cacheBytes = Int(clamping: cacheBytes.value)
     configuration.readAheadPages = ReadAheadThread.bytes / configuration.pageSize
@@ -160,7 +160,7 @@ public final class VolumeReaderHost: MessageReceiver {
   public func read(
     _ page: PageID, at readPoint: LSN? = nil, into buffer: UnsafeMutableRawBufferPointer
   ) throws(VolumeError) -> LSN {
-    guard let base = baseSlot.active(at: readPoint) else { return try readRaw(page, at: readPoint, into: buffer) }
+    guard let base = inheritedSlot.active(at: readPoint) else { return try readRaw(page, at: readPoint, into: buffer) }
     return try base.read(page, into: buffer) { page, buffer throws(VolumeError) in
       try readRaw(page, at: readPoint, into: buffer)
     }
@@ -173,11 +173,11 @@ public final class VolumeReaderHost: MessageReceiver {
       buffer.copyBytes(from: known.bytes)
       return known.lsn
     }
-    let (lsn, wantsAhead) = reader.withLock { reader in
+    let (lsn, isPrefetchDue) = reader.withLock { reader in
       guard readPoint.map({ reader.isAttached && $0 <= reader.appliedVDL }) ?? true else { return (LSN?.none, false) }
       return (reader.readCached(page, into: buffer), reader.takeReadAheadWish())
     }
-    if wantsAhead { readAhead.wake { [weak self] in self?.askAhead() ?? false } }
+    if isPrefetchDue { readAhead.wake { [weak self] in self?.prefetch() ?? false } }
     if let lsn, isSame(lsn, at: readPoint) { return lsn }
     let image: PageImage
     do throws(VolumeError) {
@@ -234,7 +234,7 @@ public final class VolumeReaderHost: MessageReceiver {
 
   /// Reads a page like the blocking `read`, but suspends on a cache miss.
   public func read(_ page: PageID, at readPoint: LSN? = nil) async throws(VolumeError) -> PageImage {
-    if let base = baseSlot.active(at: readPoint) {
+    if let base = inheritedSlot.active(at: readPoint) {
       return try await base.image(page) { [self] page, buffer throws(VolumeError) in
         try readRaw(page, at: readPoint, into: buffer)
       }
@@ -271,7 +271,7 @@ public final class VolumeReaderHost: MessageReceiver {
 
   /// Returns the requests of a scan at an open read point, or nil if the nodes cannot filter its pages.
   package func filteredReads(at readPoint: LSN, _ filter: some PageFilter, evenIfCached: Bool) -> FilteredReads? {
-    guard baseSlot.active(at: readPoint) == nil else { return nil }
+    guard inheritedSlot.active(at: readPoint) == nil else { return nil }
     return FilteredReads(access, at: readPoint, filter) { [self] first, count in
       reader.withLock { $0.route(from: first, count: count, at: readPoint, evenIfCached: evenIfCached) }
     }
@@ -288,7 +288,7 @@ public final class VolumeReaderHost: MessageReceiver {
   /// The result is nil if the stream has had a gap since then, or if the volume has stopped inheriting pages. Blocks.
   package func pagesChanged(after readPoint: LSN) -> [PageID]? {
     guard let changed = reader.withLock({ $0.pagesChanged(after: readPoint) }) else { return nil }
-    guard let base = baseSlot.active(at: readPoint) else { return changed }
+    guard let base = inheritedSlot.active(at: readPoint) else { return changed }
     func raw(_ page: PageID, at point: LSN?) throws(VolumeError) -> [UInt8] {
       try Inheritance.whole(page, size: pageSize) { page, buffer throws(VolumeError) in
         try readRaw(page, at: point, into: buffer)
@@ -319,7 +319,7 @@ public final class VolumeReaderHost: MessageReceiver {
       $0.isAttached ? (true, false, $0.pagesInUse(of: object, from: index)) : (false, $0.isFenced, nil)
     }
     if isKnown {
-      guard let base = baseSlot.active(at: baseSlot.any.map { _ in lowestReadPoint }) else { return found }
+      guard let base = inheritedSlot.active(at: inheritedSlot.any.map { _ in lowestReadPoint }) else { return found }
       return try base.pagesInUse(of: object, from: index, own: found)
     }
     throw notifyingLoss(
@@ -350,7 +350,7 @@ public final class VolumeReaderHost: MessageReceiver {
     if !hasEnded { VolumeReader.deliver(bytes, by: step) }
   }
 
-  private func askAhead() -> Bool { !hasEnded && VolumeReader.askAhead(by: step) }
+  private func prefetch() -> Bool { !hasEnded && VolumeReader.prefetch(by: step) }
 
   private func begin(_ page: PageID, _ readPoint: LSN?, _ id: ReadID) {
     step { reader, effects in reader.read(page, at: readPoint, id: id, now: SystemClock.now, into: &effects) }

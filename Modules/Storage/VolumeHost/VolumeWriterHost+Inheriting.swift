@@ -7,16 +7,16 @@ import BorealisVolume
 // The write path of a cloned, restored or backtracked volume, which inherits pages from a backup. All methods block.
 extension VolumeWriterHost {
   /// The reader of the inherited pages, or nil if the volume no longer depends on a backup.
-  package var heir: InheritedPageReader? { baseSlot.active() }
+  package var heir: InheritedPageReader? { inheritedSlot.active() }
   /// Identifies the restore, clone or backtrack from which the volume has inherited pages since it was opened.
-  package var inheritanceGeneration: UInt64? { baseSlot.any?.inheritance.generation }
+  package var inheritanceGeneration: UInt64? { inheritedSlot.any?.inheritance.generation }
   private func readHead(_ page: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     try driver.read(page, at: nil, into: buffer)
   }
   /// Loads the inheritance header, if there is one; called once when the volume is opened.
   func loadInheritance() throws(VolumeError) {
     guard rawPagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
-    baseSlot.set(try InheritedPageReader.find(on: access, readHead))
+    inheritedSlot.set(try InheritedPageReader.find(on: access, readHead))
   }
 
   /// Replaces the volume's contents with the backup state `origin`, and waits until the change is durable.
@@ -31,10 +31,10 @@ extension VolumeWriterHost {
     let pages = try open(origin)
     var transaction = MiniTransaction(pageSize: pageSize)
     transaction.write(Inheritance.headerPage, at: 0, inheritance.header)
-    baseSlot.set(nil)
+    inheritedSlot.set(nil)
     let lsn = try commit(transaction)
     try waitUntilStored(lsn)
-    baseSlot.set(InheritedPageReader(inheritance, pages: pages, since: lsn))
+    inheritedSlot.set(InheritedPageReader(inheritance, pages: pages, since: lsn))
   }
 
   /// Commits like `tryCommit`, and also marks the changed pages as owned by the volume.

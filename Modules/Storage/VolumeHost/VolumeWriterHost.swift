@@ -29,7 +29,7 @@ public final class VolumeWriterHost: MessageReceiver {
   package let access: VolumeAccess
   /// The volume's truncation ranges as of this writer's recovery.
   package let truncation: TruncationList
-  let baseSlot = InheritedReaderSlot()
+  let inheritedSlot = InheritedReaderSlot()
   let driver: WriterDriver
   private let durability: DurabilityWaits
   let gate: CommitGate?
@@ -99,7 +99,7 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Applies a mini-transaction like the blocking `commit`, but suspends under back-pressure.
   public func commit(_ transaction: MiniTransaction) async throws(VolumeError) -> LSN {
-    if baseSlot.active() != nil {
+    if inheritedSlot.active() != nil {
       return try await onThread(throwing: { [self] () throws(VolumeError) in try commit(transaction, isAwaited: true) })
     }
     while true {
@@ -120,7 +120,7 @@ public final class VolumeWriterHost: MessageReceiver {
   public func tryCommit(
     _ transaction: borrowing MiniTransaction, isAwaited: Bool = true
   ) throws(VolumeError) -> LSN {
-    if let base = baseSlot.active() { return try tryCommit(transaction, isAwaited: isAwaited, as: base) }
+    if let base = inheritedSlot.active() { return try tryCommit(transaction, isAwaited: isAwaited, as: base) }
     return try driver.tryCommit(transaction, isAwaited: isAwaited)
   }
 
@@ -133,7 +133,7 @@ public final class VolumeWriterHost: MessageReceiver {
   /// - Throws: The same errors as `commit`.
   @discardableResult
   public func discard(_ object: ObjectID) throws(VolumeError) -> LSN? {
-    if let base = baseSlot.active() { return try discard(object, as: base) }
+    if let base = inheritedSlot.active() { return try discard(object, as: base) }
     return try discardRaw(object)
   }
   package func discardRaw(_ object: ObjectID, within pages: Range<UInt64> = 0..<UInt64.max) throws(VolumeError) -> LSN?
@@ -197,7 +197,9 @@ public final class VolumeWriterHost: MessageReceiver {
   public func read(
     _ page: PageID, at readPoint: LSN? = nil, into buffer: UnsafeMutableRawBufferPointer
   ) throws(VolumeError) -> LSN {
-    guard let base = baseSlot.active(at: readPoint) else { return try driver.read(page, at: readPoint, into: buffer) }
+    guard let base = inheritedSlot.active(at: readPoint) else {
+      return try driver.read(page, at: readPoint, into: buffer)
+    }
     return try base.read(page, into: buffer) { page, buffer throws(VolumeError) in
       try driver.read(page, at: readPoint, into: buffer)
     }
@@ -209,7 +211,7 @@ public final class VolumeWriterHost: MessageReceiver {
   package func read(
     _ page: PageID, atOrAfter readPoint: LSN, into buffer: UnsafeMutableRawBufferPointer
   ) throws(VolumeError) -> LSN {
-    if let base = baseSlot.active(at: readPoint) {
+    if let base = inheritedSlot.active(at: readPoint) {
       let needed = [page, base.inheritance.bit(of: page).map]
       let isOutOfReach = driver.withWriter { writer in needed.contains { writer.isHeadOutOfReach($0) } }
       return try read(page, at: isOutOfReach ? readPoint : nil, into: buffer)
@@ -219,7 +221,7 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Reads a page like the blocking `read`, but suspends on a cache miss.
   public func read(_ page: PageID, at readPoint: LSN? = nil) async throws(VolumeError) -> PageImage {
-    if let base = baseSlot.active(at: readPoint) {
+    if let base = inheritedSlot.active(at: readPoint) {
       return try await base.image(page) { [self] page, buffer throws(VolumeError) in
         try driver.read(page, at: readPoint, into: buffer)
       }
@@ -249,7 +251,7 @@ public final class VolumeWriterHost: MessageReceiver {
   /// none.
   public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     let own = rawPagesInUse(of: object, from: index)
-    guard let base = baseSlot.active(at: baseSlot.any.map { _ in driver.withWriter { $0.minReadPoint } })
+    guard let base = inheritedSlot.active(at: inheritedSlot.any.map { _ in driver.withWriter { $0.minReadPoint } })
     else { return own }
     return try base.pagesInUse(of: object, from: index, own: own)
   }

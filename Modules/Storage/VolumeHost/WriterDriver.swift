@@ -105,12 +105,12 @@ final class WriterDriver: MessageReceiver {
   func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool) throws(VolumeError) -> LSN {
     var effects = VolumeEffects()
     let now = SystemClock.now
-    let (lsn, wantsAhead) = try writer.withLock { writer throws(VolumeError) in
+    let (lsn, isPrefetchDue) = try writer.withLock { writer throws(VolumeError) in
       let lsn = try writer.commit(transaction, isAwaited: isAwaited, timestamp: timestamp, now: now, into: &effects)
       return (lsn, writer.takeReadAheadWish())
     }
     perform(effects)
-    if wantsAhead { readAhead.wake { [weak self] in self?.askAhead() ?? false } }
+    if isPrefetchDue { readAhead.wake { [weak self] in self?.prefetch() ?? false } }
     return lsn
   }
 
@@ -132,8 +132,8 @@ final class WriterDriver: MessageReceiver {
     -> LSN
   {
     if readPoint == nil {
-      let (lsn, wantsAhead) = writer.withLock { ($0.readCached(page, into: buffer), $0.takeReadAheadWish()) }
-      if wantsAhead { readAhead.wake { [weak self] in self?.askAhead() ?? false } }
+      let (lsn, isPrefetchDue) = writer.withLock { ($0.readCached(page, into: buffer), $0.takeReadAheadWish()) }
+      if isPrefetchDue { readAhead.wake { [weak self] in self?.prefetch() ?? false } }
       if let lsn { return lsn }
     }
     let image = try reads.wait { id in begin(page, readPoint, id) }
@@ -144,11 +144,11 @@ final class WriterDriver: MessageReceiver {
   func read(_ page: PageID, atOrAfter readPoint: LSN, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError)
     -> LSN
   {
-    let (lsn, wantsAhead, isOutOfReach) = writer.withLock { writer in
+    let (lsn, isPrefetchDue, isOutOfReach) = writer.withLock { writer in
       let lsn = writer.readCached(page, into: buffer)
       return (lsn, writer.takeReadAheadWish(), lsn == nil && writer.isHeadOutOfReach(page))
     }
-    if wantsAhead { readAhead.wake { [weak self] in self?.askAhead() ?? false } }
+    if isPrefetchDue { readAhead.wake { [weak self] in self?.prefetch() ?? false } }
     if let lsn { return lsn }
     let image = try reads.wait { id in begin(page, isOutOfReach ? readPoint : nil, id) }
     buffer.copyBytes(from: image.bytes)
@@ -180,7 +180,7 @@ final class WriterDriver: MessageReceiver {
     if !hasEnded { VolumeWriter.deliver(bytes, by: step) }
   }
 
-  private func askAhead() -> Bool { !hasEnded && VolumeWriter.askAhead(by: step) }
+  private func prefetch() -> Bool { !hasEnded && VolumeWriter.prefetch(by: step) }
 
   /// Calls `body` with the writer locked, for operations that produce no effects.
   func withWriter<T, Failure: Error>(_ body: (inout VolumeWriter) throws(Failure) -> T) throws(Failure) -> T {

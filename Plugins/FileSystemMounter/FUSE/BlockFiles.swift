@@ -4,7 +4,7 @@ import Synchronization
 /// Tracks the files that are written in whole blocks, based on the names that the kernel looks up.
 final class BlockFiles: Sendable {
   private struct State: Sendable {
-    var places: NamedPlaces
+    var places: DirectoryMatcher
     /// One assembler per inode, because a partial block must be visible through every handle.
     var files: [InodeNumber: (assembler: BlockAssembler, directory: InodeNumber, name: FileName)] = [:]
   }
@@ -13,7 +13,7 @@ final class BlockFiles: Sendable {
 
   init(_ rule: WholeBlocks) {
     self.rule = rule
-    state = Mutex(State(places: NamedPlaces(rule.directories)))
+    state = Mutex(State(places: DirectoryMatcher(rule.directories)))
   }
 
   /// Records a name after a lookup, creation or rename.

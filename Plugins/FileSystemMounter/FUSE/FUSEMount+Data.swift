@@ -128,7 +128,7 @@ extension FUSEMount {
     let begun = answer { () throws(FileSystemError) in
       try begin { [self] error in
         end(
-          told { () throws(FileSystemError) in
+          answerOnce { () throws(FileSystemError) in
             if let error { throw error }
             return written.map { .written($0) } ?? .done
           })

@@ -49,7 +49,7 @@ extension FUSEMount {
   private func listed(_ inode: InodeNumber) -> FileAttributes? {
     // After an error, the entry is listed without attributes, and a later lookup reports any error that persists.
     guard let own = localFiles?.file(inode.value) else { return try? files.attributes(of: inode) }
-    own.told()
+    own.markReferenced()
     return own.attributes
   }
   /// Adds as many entries as fit, and returns whether all did.

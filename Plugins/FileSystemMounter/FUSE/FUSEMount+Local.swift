@@ -5,7 +5,7 @@ import CBorealisFUSE
 // Requests for local files, which are not stored on the volume.
 extension FUSEMount {
   func entry(_ own: LocalFile) -> Answer {
-    own.told()
+    own.markReferenced()
     return .entry(own.attributes)
   }
   /// Finds or creates a local file.
@@ -24,7 +24,7 @@ extension FUSEMount {
   }
   func open(_ own: LocalFile, _ information: fuse_file_info) throws(FileSystemError) -> fuse_file_info {
     if information.flags & O_TRUNC != 0 { try own.resize(to: 0) }
-    own.told()
+    own.markReferenced()
     own.opened()
     return opened(information, as: own.inode.value)
   }

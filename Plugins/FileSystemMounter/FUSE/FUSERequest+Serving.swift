@@ -62,12 +62,12 @@ extension FUSERequest {
 extension FUSEMount {
   /// Runs `body`, retries it while storage is unavailable, and converts its error to an errno.
   func answer(_ body: () throws(FileSystemError) -> Answer) -> Answer {
-    told { () throws(FileSystemError) in try retrying(body) }
+    answerOnce { () throws(FileSystemError) in try retrying(body) }
   }
   /// Runs `body` once, for a result that a retry would not change.
   ///
   /// This is the only place that converts errors to errno values.
-  func told(_ body: () throws(FileSystemError) -> Answer) -> Answer {
+  func answerOnce(_ body: () throws(FileSystemError) -> Answer) -> Answer {
     guard !hasFailed.load(ordering: .relaxed) else {
       counters.failed()
       return .error(EIO)

@@ -18,7 +18,7 @@ final class FUSESession: Sendable {
     _ mount: FUSEMount, at point: MountPoint, _ options: MountOptions, isReadOnly: Bool
   ) throws(MountError) {
     // Mounts are serialized, because libfuse has one error log for the whole process.
-    try FUSELog.shared.one.withLock { _ throws(MountError) in
+    try FUSELog.shared.mountLock.withLock { _ throws(MountError) in
       _ = FUSELog.shared.take()
       let session = try make(mount, point, options, isReadOnly: isReadOnly)
       guard fuse_session_mount(session, point.path) == 0 else {
@@ -60,11 +60,11 @@ final class FUSESession: Sendable {
     return words.joined(separator: ",")
   }
   private func failure(_ path: String, _ code: Int32, _ log: String) -> MountError {
-    let said = log.isEmpty ? String(cString: strerror(code)) : log
-    guard code == EPERM || code == EACCES || geteuid() != 0 else { return MountError(.system, path, said) }
+    let reason = log.isEmpty ? String(cString: strerror(code)) : log
+    guard code == EPERM || code == EACCES || geteuid() != 0 else { return MountError(.system, path, reason) }
     return MountError(
       .notPossible, path,
-      "\(said). Mounting as root requires CAP_SYS_ADMIN (for a container, use `--cap-add SYS_ADMIN "
+      "\(reason). Mounting as root requires CAP_SYS_ADMIN (for a container, use `--cap-add SYS_ADMIN "
         + "--security-opt apparmor=unconfined`); an unprivileged user must own the directory, and "
         + "\(MountPrerequisites.helper) must be setuid root. If it has an AppArmor profile, that must allow the directory"
     )
@@ -122,7 +122,7 @@ final class FUSESession: Sendable {
 final class FUSELog: Sendable {
   static let shared = FUSELog()
   /// Held while mounting, so that the messages belong to one mount.
-  let one = Mutex<Void>(())
+  let mountLock = Mutex<Void>(())
   private static let linesMax = 20
   private static let lineBytesMax = 512
   private let lines = Mutex<[String]>([])

@@ -14,7 +14,7 @@ final class LocalFile: Sendable {
     /// Whether the kernel has forgotten the inode.
     var isForgotten = false
     /// Whether the file is unreachable and can be deleted.
-    var isOver: Bool { attributes.links == 0 && opens == 0 && isForgotten }
+    var isUnreferenced: Bool { attributes.links == 0 && opens == 0 && isForgotten }
   }
   /// A contiguous part of a file.
   ///
@@ -84,18 +84,18 @@ final class LocalFile: Sendable {
   func closed() -> Bool {
     state.withLock { state in
       state.opens -= 1
-      return state.isOver
+      return state.isUnreferenced
     }
   }
   /// Records that the kernel has forgotten the inode, and returns whether the file can be deleted.
   func forgotten() -> Bool {
     state.withLock { state in
       state.isForgotten = true
-      return state.isOver
+      return state.isUnreferenced
     }
   }
   /// Records that the inode is being reported to the kernel.
-  func told() { state.withLock { $0.isForgotten = false } }
+  func markReferenced() { state.withLock { $0.isForgotten = false } }
 
   // MARK: Data
 

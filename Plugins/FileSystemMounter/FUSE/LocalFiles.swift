@@ -37,7 +37,7 @@ final class LocalFiles: Sendable {
     }
   }
   private struct State: Sendable {
-    var places: NamedPlaces
+    var places: DirectoryMatcher
     var directories: [InodeNumber: Directory] = [:]
     var files: [InodeNumber: LocalFile] = [:]
     /// The next inode number or cookie.
@@ -65,7 +65,7 @@ final class LocalFiles: Sendable {
   init(_ options: ScratchFiles) throws(MountError) {
     space = try ScratchSpace(options)
     places = options.places
-    state = Mutex(State(places: NamedPlaces(options.places.map(\.directory))))
+    state = Mutex(State(places: DirectoryMatcher(options.places.map(\.directory))))
   }
   /// Returns whether an inode or handle number is local.
   ///
@@ -98,22 +98,22 @@ final class LocalFiles: Sendable {
 
   /// Merges up to `limit` local entries after `cookie` into the volume's entries, in cookie order.
   func merge(
-    _ theirs: [DirectoryEntry], of directory: InodeNumber, after cookie: UInt64, limit: Int
+    _ stored: [DirectoryEntry], of directory: InodeNumber, after cookie: UInt64, limit: Int
   ) -> [DirectoryEntry] {
     let own = state.withLock { state -> [DirectoryEntry] in
       guard let here = state.directories[directory] else { return [] }
       var found: [DirectoryEntry] = []
       for (cookie, name) in here.order[here.index(after: cookie)...] {
-        if found.count >= limit || cookie > theirs.last?.cookie ?? .max { break }
+        if found.count >= limit || cookie > stored.last?.cookie ?? .max { break }
         guard let entry = here.entries[name], entry.cookie == cookie else { continue }
         found.append(DirectoryEntry(name: name, inode: entry.file.inode, type: .file, cookie: cookie))
       }
       return found
     }
-    guard let last = own.last?.cookie else { return theirs }
+    guard let last = own.last?.cookie else { return stored }
     // If the limit was reached, more local entries may precede the volume's remaining ones.
-    let those = own.count < limit ? theirs : theirs.filter { $0.cookie <= last }
-    return (those + own).sorted { $0.cookie < $1.cookie }
+    let preceding = own.count < limit ? stored : stored.filter { $0.cookie <= last }
+    return (preceding + own).sorted { $0.cookie < $1.cookie }
   }
 
   // MARK: Files

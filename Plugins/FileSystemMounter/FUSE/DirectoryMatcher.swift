@@ -1,7 +1,7 @@
 import BorealisFileSystem
 
 /// Matches directories against path patterns incrementally, as the kernel looks up their names.
-struct NamedPlaces: Sendable {
+struct DirectoryMatcher: Sendable {
   /// A pattern's index and the number of its components that a directory has matched.
   private struct Step: Equatable, Sendable {
     var pattern: Int

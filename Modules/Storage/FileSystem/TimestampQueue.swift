@@ -4,7 +4,7 @@ import Synchronization
 ///
 /// An operation that writes the timestamps of one inode includes some others from this queue. Each inode is queued at
 /// most once, which does not require the file system's lock.
-final class WaitingTimes: Sendable {
+final class TimestampQueue: Sendable {
   private struct State: Sendable {
     var inodes: [InodeNumber] = []
     /// The entries of `inodes` that have been evicted from memory, which are removed lazily.
