@@ -28,7 +28,7 @@ public struct FileAttributes: Hashable, Sendable {
   var object: UInt64
   /// The pages that a large commit wrote to a separate object, and that have not been merged into `object` yet.
   var shadow: ShadowPages?
-  /// The pages of `object` from the end of the file up to this index may hold stale data; 0 if none does.
+  /// The exclusive end of the stale pages that `object` may have beyond the end of the file, or 0 if it has none.
   var staleEnd: UInt64 = 0
 }
 

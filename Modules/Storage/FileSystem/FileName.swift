@@ -27,7 +27,7 @@ public struct FileName: Hashable, Sendable, ExpressibleByStringLiteral, CustomSt
 
   /// Returns the FNV-1a hash of a name with a final mixing step, which determines the order of directory entries.
   ///
-  /// `FileSystemCore.hash` reduces it to a listing cookie in 16...2^63-1.
+  /// `FileSystemCore.hash` derives from it the position at which a directory listing resumes (`DirectoryEntry.cookie`).
   static func hash(_ bytes: [UInt8]) -> UInt64 {
     var h: UInt64 = 0xCBF2_9CE4_8422_2325
     for byte in bytes { h = (h ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }

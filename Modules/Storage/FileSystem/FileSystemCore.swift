@@ -6,6 +6,9 @@ import Synchronization
 ///
 /// An operation changes the tree's working copy, calls `stage` for changed attributes, and ends with `finish`, which
 /// commits one mini-transaction. If it throws earlier, the caller must call `rollback`.
+///
+/// A write within a file's size, or a change of a directory's entries, updates that inode's timestamps only in memory.
+/// These *unwritten timestamps* are committed later, for example by a sync, and the inode stays in `live` until then.
 struct FileSystemCore: Sendable {
   /// The maximum number of closed inodes that are kept in memory only because of unwritten timestamps.
   static let closedMax = 128
@@ -22,22 +25,23 @@ struct FileSystemCore: Sendable {
   var closedInodes: [InodeNumber] = []
   /// The number of closed inodes above which their timestamps are written.
   private var closedLimit = FileSystemCore.closedMax
-  /// The LSN of the latest change of any inode that is not in memory.
+  /// An upper bound on the LSN of the last change of every inode that is not in memory, for which its sync must wait.
   var lastEvicted = LSN.zero
   var lastCommit = LSN.zero
   private var nextInode: UInt64
   private var nextObject: UInt64
   private var staged: [FileAttributes] = []
   private var erased: [InodeNumber] = []
-  /// The files whose data or mtime this operation changes; its timestamps replace theirs even if those are later.
+  /// The files whose timestamps this operation sets outright; other inodes keep in-memory timestamps that are later.
   var retimed: [InodeNumber] = []
   /// Whether the deletion queue may contain objects to free.
   var hasQueuedDeletions = true
   /// The objects in the deletion queue that must not be freed yet.
   ///
-  /// This is not persistent, so all of them are freed after a crash.
+  /// This is not persistent, so all of them are freed after a crash, which also ends the commits and reads that needed
+  /// them.
   var held: [UInt64: ObjectHold] = [:]
-  /// The objects that this operation queues for deletion although readers need them, and those that it dequeues.
+  /// The objects that `finish` must add to `held` because readers may need them, and those that it must remove.
   private var (replaced, dequeued): ([UInt64], [UInt64]) = ([], [])
 
   init(_ tree: TreeStore, target: (any WritablePageSpace)?, options: FileSystemOptions) {
@@ -106,7 +110,7 @@ struct FileSystemCore: Sendable {
     try queueDeletion(object)
     if object != 0, options.plantedBug != .reclaimedUnderReader { replaced.append(object) }
   }
-  /// Removes a held object from the deletion queue.
+  /// Removes an object that is in `held` from the deletion queue.
   mutating func cancelDeletion(_ object: UInt64) throws(FileSystemError) {
     ensure(held[object] != nil, "a large commit would show pages that may have been freed")
     if options.plantedBug != .garbageKept { try tree.remove(TreeKey.deletion(object)) }
@@ -139,7 +143,9 @@ struct FileSystemCore: Sendable {
   func entryKey(_ directory: InodeNumber, _ name: FileName) -> [UInt8] {
     TreeKey.entry(directory, hash: hash(name), name: name.bytes)
   }
-  /// Returns a name's hash in 16...2^63-1, so that cookies below 16 are unused and every cookie fits in an `Int64`.
+  /// Returns a name's hash in 16...2^63-1, which is also its position (cookie) in a directory listing.
+  ///
+  /// Lower positions are reserved for entries such as `.` and `..`, and the upper bound lets each fit in an `off_t`.
   func hash(_ name: FileName) -> UInt64 { max(options.nameHash(name.bytes) >> 1, 16) }
 
   mutating func entry(
@@ -220,7 +226,8 @@ struct FileSystemCore: Sendable {
     return lsn
   }
 
-  /// Notifies the page space if a file has shrunk, which only an open file can do.
+  /// Notifies the page space if a file has shrunk; truncation needs an open file, so checking inodes in `live`
+  /// suffices.
   private func noteCut(_ old: FileAttributes, _ new: FileAttributes) {
     guard old.object != 0, new.object != old.object || new.size < old.size else { return }
     let page = UInt64(tree.pageSize)
@@ -254,7 +261,7 @@ struct FileSystemCore: Sendable {
   }
   /// Like `stageTimes`, but also stages the timestamps of the inodes that have waited longest.
   ///
-  /// A checkpoint syncs thousands of files in sequence, and each would otherwise wait for its own flush.
+  /// A PostgreSQL checkpoint syncs thousands of files in sequence, and each would otherwise wait for its own flush.
   mutating func stageTimesTogether(_ live: LiveInode) throws(FileSystemError) -> Bool {
     guard try stageTimes(live) else { return false }
     for inode in waiting.take(most: FileSystemCore.timestampBatchMax) {

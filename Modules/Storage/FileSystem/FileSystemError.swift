@@ -25,7 +25,7 @@ public struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertibl
     case noSpace
     /// A file would exceed 16 TiB, or a change does not fit in one mini-transaction.
     case tooLarge
-    /// A file has 4,294,967,295 links, or a directory would get a second one.
+    /// A file already has the maximum of 4,294,967,295 hard links, or the target of a new hard link is a directory.
     case tooManyLinks
     /// Too many symbolic links in a path.
     case linkLoop

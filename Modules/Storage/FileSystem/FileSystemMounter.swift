@@ -32,9 +32,9 @@ public struct MountOptions: Sendable {
   public var isReadOnly = false
   /// Whether data may change other than through this mount.
   ///
-  /// If so, the kernel caches no data, and shared mappings are refused. This is assumed for a page space that follows a
-  /// writer. A PostgreSQL reader does not need it, because its read point advances only to what the server has already
-  /// replayed.
+  /// If so, the kernel caches no data, and shared mappings are refused. This mode is automatic if the pages change with
+  /// the writer's commits (`PageSpace.isStill` is false). A PostgreSQL reader does not need it: its view shows only
+  /// changes that its own server has already replayed through the mount, so the kernel's cache stays valid.
   public var contentsMayMove = false
   /// The number of serving threads while none is waiting for the volume, in `1...threadsMax`.
   public var threads = 4
@@ -42,13 +42,13 @@ public struct MountOptions: Sendable {
   ///
   /// Additional threads start while requests are waiting, so that a slow read does not delay other requests.
   public var threadsMax = 64
-  /// Whether to bypass the kernel's page cache, so that every read and every whole write reaches the mount.
+  /// Whether to bypass the kernel's page cache, so that every read reaches the mount and writes are not split at pages.
   ///
   /// Shared mappings are refused in this mode.
   public var bypassesKernelCache = false
   /// The files whose blocks must never be torn by a crash, or nil for none.
   public var wholeBlocks: WholeBlocks?
-  /// Returns whether random reads of those files may prefetch nearby blocks into the kernel's cache; must not block.
+  /// Returns whether random reads of `wholeBlocks` files may prefetch nearby blocks; it must not block.
   package var prefetches: (@Sendable () -> Bool)?
   /// The files that are kept on the local disk because they are not needed after a crash, or nil for none.
   public var scratch: ScratchFiles?
@@ -64,7 +64,7 @@ public struct MountOptions: Sendable {
   public var refusesGrowth: (@Sendable () -> Bool)?
   /// Returns whether a file may grow although `refusesGrowth` is true, such as a log that is not preallocated.
   package var alwaysGrows: @Sendable (InodeNumber) -> Bool = { _ in false }
-  /// Tracks how files grow and are filled, as an input for the implementation of `refusesGrowth`.
+  /// Tracks the disk space that accepted writes will still consume, so that `refusesGrowth` can allow for it.
   package var promised: PromisedRoom?
   /// The size below which a file may grow regardless of free space.
   ///

@@ -12,13 +12,15 @@ public struct FileSystemOptions: Sendable {
   }
   /// The size of the cache for metadata pages, which holds at least 16 pages.
   public var treeCacheBytes = ByteCount.mebibytes(16)
-  /// The size at whose multiples a larger write is split into mini-transactions.
+  /// The size of the largest atomic write; a larger one is split at the file offsets that are multiples of this size.
   ///
   /// It must be a multiple of the page size, and at most 4 MiB.
   public var writeBytesMax = ByteCount.mebibytes(1)
   /// The maximum number of pages that `truncate` or `punchHole` frees in one mini-transaction.
   public var discardPagesMax = 4096
   /// The number of pages above which truncation to zero replaces the file's object instead of discarding each page.
+  ///
+  /// The old object is then freed later, like that of a deleted file.
   public var discardPagesSmall = 16
   /// The way in which the pages of deleted files are freed.
   public var reclaiming = Reclaiming.inBackground

@@ -18,7 +18,7 @@ public final class InMemoryPageSpace: WritablePageSpace {
     var history: [[Step]] = []
     var failure: VolumeError?
   }
-  /// The number of pages that `discard` frees per mini-transaction, which imitates a volume's extents.
+  /// The number of pages that `discard` frees per mini-transaction, as a real volume frees one extent at a time.
   private static let extentPages = 32
 
   /// The page size in bytes.

@@ -2,11 +2,11 @@ import BorealisCore
 import BorealisVolume
 import Synchronization
 
-/// The in-memory state of an inode that is open or has unwritten timestamps.
+/// The in-memory state of an inode that is open or has *unwritten* timestamps, which are newer than the stored ones.
 ///
-/// The lock order is the file system's lock, `order`, and then `state`. The size and the object change only under both
-/// of the first two, whereas the timestamps and `last` may change under `order` alone. `state` is held only briefly, so
-/// that reads of data do not wait for writes.
+/// The lock order is the file system's lock, `order`, and then `state`. The file's size and data object change only
+/// under both the file system's lock and `order`, whereas the timestamps and `last` may change under `order` alone.
+/// `state` is held only briefly, so that reads of data do not wait for writes.
 final class LiveInode: Sendable {
   struct State: Sendable {
     var attributes: FileAttributes
@@ -19,7 +19,8 @@ final class LiveInode: Sendable {
     var last = LSN.zero
     /// A sequence lock counter, which is odd while pages that concurrent reads may need are being removed.
     var cuts: UInt64 = 0
-    /// The number of changes begun through the byte-oriented API, each of which invalidates any `EngineLease`.
+    /// The number of ordinary writes and size changes begun, by which an `EngineLease` detects changes by other
+    /// callers.
     var byteChanges: UInt64 = 0
   }
   let inode: InodeNumber
@@ -101,8 +102,8 @@ public final class OpenFile: Sendable {
     self.fileSystem = fileSystem
   }
   deinit {
-    // There is no caller to report an error to. On failure, only unwritten timestamps are lost, and the next mount
-    // deletes an orphan.
+    // There is no caller to report an error to. On failure, only unwritten timestamps are lost, and the deletion of an
+    // unlinked file is left to the next mount.
     if markClosed() { try? fileSystem.release(live) }
   }
   /// Marks the handle as closed, and returns true only for the first call.

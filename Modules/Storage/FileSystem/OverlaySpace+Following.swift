@@ -3,6 +3,10 @@ import BorealisVolume
 import Synchronization
 
 // The operations with which `ViewFollower` and `ViewPreserver` move an overlay's base to newer read points.
+//
+// The *base* is the read point that supplies each page that the overlay lacks. Replacing it would expose the writer's
+// later changes, so only the *followed* objects remain visible in it, each up to a fixed size. Other pages of the base
+// are *hidden* and read as zeros. A page whose old contents are still needed must first be copied into the overlay.
 extension OverlaySpace {
   /// Records that a file was truncated to `end` pages.
   ///
@@ -19,10 +23,11 @@ extension OverlaySpace {
   }
   /// Copies a visible, nonzero page of the base into the overlay, and returns whether it did.
   ///
-  /// If `next`, the future base, is given, the page is copied exactly if it differs there, even if it holds zeros. With
-  /// `evenZeros`, a page of zeros is copied too.
+  /// If `next`, the future base, is given, the page is copied if and only if it differs in `next`, even if it holds
+  /// zeros. With `evenZeros`, a page of zeros is copied too.
   ///
-  /// - Throws: `.tooLarge` with `isFull` if the copy would leave less than a quarter of the limit for changes.
+  /// - Throws: `.tooLarge` with `isFull` if the copy would leave less than a quarter of the overlay's size limit for
+  ///   the view's own writes.
   @discardableResult
   func keep(_ page: PageID, unlessSameIn next: (any PageSpace)? = nil, evenZeros: Bool = false) throws(VolumeError)
     -> Bool

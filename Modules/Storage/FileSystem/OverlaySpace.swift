@@ -6,7 +6,8 @@ import Synchronization
 ///
 /// A commit that would exceed `limit` fails with `VolumeError.isFull` and changes nothing. The base should be
 /// immutable, such as a `ReadPointSpace`; otherwise its changes are visible in all pages that the overlay has not
-/// changed. `ViewFollower` and `ViewPreserver` replace the base in a controlled way.
+/// changed. `ViewFollower` and `ViewPreserver` replace the base with newer read points, after copying the pages that
+/// must not change into the overlay.
 public final class OverlaySpace: WritablePageSpace {
   /// The size and the counters of an overlay.
   public struct Statistics: Sendable, Hashable {
@@ -48,7 +49,8 @@ public final class OverlaySpace: WritablePageSpace {
     var object: ObjectID
     /// The pages below this index are visible.
     var end: UInt64
-    /// Further visible pages, which were dropped from the overlay because the base has an equivalent version.
+    /// The visible pages at or after `end`, which were dropped from the overlay because the base has an equivalent
+    /// version.
     var dropped = PageSet()
   }
   struct State: Sendable {
@@ -59,6 +61,8 @@ public final class OverlaySpace: WritablePageSpace {
     /// The objects that are visible in the base, or nil if all except `hidden` are.
     var followed: [ObjectID: Followed]?
     /// The smallest size in pages to which each object was truncated while `followed` was nil.
+    ///
+    /// It limits `Followed.end` later, so that truncated pages do not reappear from a newer base.
     var cuts: [ObjectID: UInt64] = [:]
     var next: UInt64 = 1 << 63
     var statistics = Statistics()
@@ -76,7 +80,7 @@ public final class OverlaySpace: WritablePageSpace {
   /// Serializes changes of the overlay, and is acquired before `state`.
   let serialLock = Mutex<Void>(())
   package let spill: SpillFile?
-  /// The total size of the pages that are kept in memory before the spill file is used.
+  /// The total size of the pages that are kept in memory before further ones go to the temporary file `spill`.
   private let memoryBytes: UInt64
 
   /// Creates an empty overlay that keeps its pages in memory.

@@ -13,7 +13,7 @@ public protocol PageSpace: AnyObject, Sendable {
   var pageSize: Int { get }
   /// Whether pages change only through this object's `commit` and `discard`, so that callers may cache them.
   ///
-  /// This is false for a reader instance, which follows its writer.
+  /// This is false for a reader instance, whose pages change with the writer's commits.
   var isStill: Bool { get }
   /// Reads a page into `buffer`, which must hold a whole page, and returns the LSN of its last change; may block.
   func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
@@ -49,9 +49,12 @@ public protocol WritablePageSpace: PageSpace {
   func waitUntilDurable(_ lsn: LSN) throws(VolumeError)
   /// Calls `body` once, when `lsn` is durable or with the error of `waitUntilDurable`; `body` must not block.
   ///
-  /// - Parameter mayFlush: Whether the calling thread may block to flush the logs itself instead of another thread.
+  /// - Parameter mayFlush: Whether the calling thread may block to flush the logs of storage nodes in this process,
+  ///   which saves waking another thread.
   func whenDurable(_ lsn: LSN, mayFlush: Bool, _ body: @escaping @Sendable (VolumeError?) -> Void)
-  /// Notifies the space that a file was truncated to `end` pages, after that mini-transaction was committed.
+  /// Notifies the space that the truncation of a file to `end` pages has been committed.
+  ///
+  /// An overlay needs this to keep the truncated pages from reappearing when it moves to a newer read point.
   func cut(_ object: ObjectID, to end: UInt64)
 }
 

@@ -5,19 +5,21 @@ import Synchronization
 ///
 /// A database server extends a table with a page of zeros, which uses no space on a volume, and keeps the page's rows
 /// in its buffers until later. Also, a page that is mostly zeros is small as a log record, but occupies a whole page
-/// after coalescing. Neither kind of growth can be refused when it happens, so the decision whether files may grow must
-/// account for both. The mount reports every write and every change of a file's size to this object.
+/// after coalescing. In both cases the disk space is consumed after the file has grown, when it is too late to report a
+/// full disk. So the decision whether files may grow must account for both. The mount reports every write and every
+/// change of a file's size to this object.
 package final class PromisedRoom: Sendable {
   /// The length of a period in seconds; the zeros of a new page are counted for one to two periods.
   ///
-  /// The nodes do not report when they have coalesced a record, but readers delay that by at most 30 seconds.
+  /// After that, the page is assumed to be coalesced and included in the measured disk usage. The nodes do not report
+  /// this, but a reader's read point normally delays coalescing by at most 30 seconds.
   private static let coalescingSeconds: UInt64 = 60
   /// The minimum length in bytes of a run of zeros that is counted, because records save little on shorter runs.
   private static let run = 16
-  /// The number of zero bytes from which a removed file is still counted.
+  /// A removed file's zeros stay in the total until they age out if they amount to at least this many bytes.
   ///
-  /// The nodes coalesce a file's records before they process its removal. Smaller files are exempt, because thousands
-  /// of small temporary tables may be created and dropped.
+  /// The nodes coalesce a file's records before they process its removal, so it still needs the space briefly. Smaller
+  /// files are subtracted at once, or thousands of short-lived temporary tables would make the disk appear full.
   private static let fewZeros: UInt64 = 1 << 20
 
   /// Bytes of zeros in the pages that were first written in the current period, and in the one before.
@@ -42,7 +44,8 @@ package final class PromisedRoom: Sendable {
 
   /// Creates an empty account for a volume with the given page size.
   ///
-  /// - Parameter reserved: Returns the space that the volume's compressed pages need when they are changed.
+  /// - Parameter reserved: Returns the additional space that compressed pages will need once changes make the nodes
+  ///   store them uncompressed.
   package init(pageSize: Int, reserved: @escaping @Sendable () -> UInt64 = { 0 }) {
     (self.pageSize, self.reserved) = (UInt64(pageSize), reserved)
   }
@@ -80,7 +83,7 @@ package final class PromisedRoom: Sendable {
     return 1
   }
 
-  /// Records a write; of a page that it fills for the first time, only the zeros remain outstanding.
+  /// Records a write; after a page's first nonzero write, only its zero bytes still count as space to be consumed.
   package func wrote(_ inode: InodeNumber, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) {
     state.withLock { state in
       guard let file = state.files.index(forKey: inode) else { return }

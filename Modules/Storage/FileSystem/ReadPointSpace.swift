@@ -4,8 +4,8 @@ import BorealisVolumeHost
 
 /// A read-only view of a volume at one LSN.
 ///
-/// It stays readable for the lifetime of this object, or until half of the nodes' `logLimit` has been written since
-/// that LSN, after which reads can fail with `.readPointTooOld`.
+/// It stays readable for the lifetime of this object, or until later records amount to half of a storage node's log
+/// capacity (`logLimit`), after which reads can fail with `.readPointTooOld`.
 ///
 /// The storage nodes retain and serve the old versions of pages that change in the meantime. A long-lived read point
 /// therefore costs disk space and cache misses.
@@ -41,7 +41,8 @@ public final class ReadPointSpace: PageSpace {
 
   /// Reads a page as it was at the read point.
   ///
-  /// - Throws: `.readPointTooOld` if a reader instance has lost its registration, or any error of `Volume.read`.
+  /// - Throws: `.readPointTooOld` if storage no longer keeps page versions for the read point, or any error of
+  ///   `Volume.read`.
   public func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     switch source {
     case .volume(let volume): try volume.read(page, at: readPoint, into: buffer)

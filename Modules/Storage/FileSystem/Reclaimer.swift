@@ -74,7 +74,7 @@ extension VolumeFileSystem {
       }
     }
   }
-  /// Releases the holds on objects whose grace period is over, and returns whether others still wait for readers.
+  /// Allows replaced objects to be freed once their readers have finished or timed out; returns whether any still wait.
   fileprivate func endGracePeriods() -> Bool {
     core.withLock { core in
       var isWaiting = false

@@ -3,9 +3,9 @@ package import BorealisVolume
 
 /// The pages of a file that a large commit wrote to a separate object, until they are merged into the file's object.
 ///
-/// The shadow object begins with a map of runs, sorted by their position in the file, and the pages follow. The map is
-/// immutable: later commits change a page within the shadow, and `live` shrinks as pages are merged.
-/// Documentation/Internals/Formats-FileSystem.md specifies the format.
+/// That separate object is the *shadow*. It begins with a map of runs, sorted by their position in the file, and the
+/// pages follow. The map is immutable: a later commit to one of these pages overwrites it in the shadow, and only
+/// `live` shrinks as pages are merged. Documentation/Internals/Formats-FileSystem.md specifies the format.
 struct ShadowPages: Hashable, Sendable {
   /// Pages that are consecutive both in the file and in the shadow.
   struct Run: Equatable {

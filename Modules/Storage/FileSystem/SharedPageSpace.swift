@@ -14,7 +14,7 @@ extension Volume: SharedPageSpace {
 }
 
 extension VolumeFileSystem {
-  /// Returns the space that the compressed pages of one copy may still need on this machine's disks.
+  /// Returns the disk space that a local storage node reserves because its compressed pages grow when they are changed.
   package var reservedBytes: @Sendable () -> UInt64 {
     guard let volume = target as? Volume else { return { 0 } }
     return volume.access.reservedBytes
@@ -23,8 +23,9 @@ extension VolumeFileSystem {
 
 /// The period for which pages that a commit has replaced are kept for readers at earlier read points.
 ///
-/// A large commit makes every open read point expire. A reader can nevertheless continue for as long as the pages that
-/// it reads are unchanged.
+/// A large commit can write so much log that storage stops keeping old page versions for the open read points. Their
+/// readers can still read pages that have not changed. The commit writes its pages to a new object, so these readers
+/// can continue until the old pages are overwritten or freed.
 package struct ReaderGrace: Sendable {
   /// The maximum length in nanoseconds, so that an abandoned transaction cannot retain the space indefinitely.
   static let duration: Int64 = 600_000_000_000

@@ -11,7 +11,9 @@ struct SliceWriter {
   private static let bytesShared = 128 << 10
   /// The number of slices that stay small after a concurrent commit was seen.
   private static let slicesShared = 256
-  /// The upper limit of the disk space that must stay free, so that the nodes can coalesce and accept discards.
+  /// The disk space that must stay free, so that the nodes can still coalesce and free pages.
+  ///
+  /// For a smaller commit, four times its size suffices.
   private static let reserveMax: UInt64 = 256 << 20
   /// The number of bytes that are written between two checks of the free disk space.
   private static let checkIntervalBytes: UInt64 = 2 << 20

@@ -28,12 +28,12 @@ package final class SpillFile: Sendable {
   /// The size beyond which the file grows only while its disk has enough free space.
   private let grantedBytes: UInt64
 
-  /// The file grows and shrinks in extents of this size.
+  /// The unit in which the file grows and shrinks, called an extent here; it is divided into slots of one page.
   private static let extentBytes = 4 << 20
   private struct Places: Sendable {
     /// The free offsets of each extent.
     var free: [[Int]] = []
-    /// The extents that have both free and used slots, and those that take no space.
+    /// The extents that have free slots, and those whose disk space has been released by punching a hole.
     var (partial, holes) = ([Int](), [Int]())
     var usedBytes: UInt64 = 0
   }
@@ -85,7 +85,8 @@ package final class SpillFile: Sendable {
       places.usedBytes -= UInt64(pageSize)
       if places.free[extent].isEmpty { places.partial.insert(extent, at: 0) }
       places.free[extent].append(offset)
-      // The extent that is being filled stays, so that a small overlay does not punch a hole for every page.
+      // Keep the extent that is being filled even if it is empty, so that a small overlay does not punch a hole for
+      // every page.
       guard places.free[extent].count == Self.extentBytes / pageSize, places.partial.last != extent else {
         return false
       }

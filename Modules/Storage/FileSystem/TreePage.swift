@@ -2,9 +2,10 @@ import BorealisCore
 
 /// A slotted B+ tree page: a header, an array of cell offsets in key order, and a heap of cells that grows downward.
 ///
-/// An insertion writes one cell and shifts only the 2-byte offsets, so that few bytes of the page change. `validate`
-/// checks the bytes once, and all other methods assume that they are valid.
-/// Documentation/Internals/Formats-FileSystem.md specifies the format.
+/// A cell holds one key and its value, which in an inner page (a *branch*) is the index of a child. An insertion writes
+/// one cell and shifts only the 2-byte offsets, so that few bytes of the page change. `validate` checks the bytes once,
+/// and all other methods assume that they are valid. Documentation/Internals/Formats-FileSystem.md specifies the
+/// format.
 struct TreePage: Sendable, Equatable {
   static let magic: UInt32 = 0x4E53_4642
   static let headerSize = 24

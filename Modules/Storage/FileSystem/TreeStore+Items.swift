@@ -112,7 +112,7 @@ extension TreeStore {
     let separator =
       page.isLeaf ? TreeStore.separator(left.key(left.count - 1), right.key(0)) : Array(right.key(0))
     if !page.isLeaf { right.clearFirstKey() }
-    // In that case the left page is unchanged and need not be written.
+    // After an insertion at the end of the tree, the left page is unchanged and need not be written.
     if left != page { put(left) }
     put(right)
     try insertChild(right.index, separator, above: left, path: path)
@@ -165,7 +165,10 @@ extension TreeStore {
     return Array(right.prefix(common + 1))
   }
 
-  /// Frees an empty page, or merges a page that is under a third full with a sibling if they fill at most 80 % of one.
+  /// Rebalances after a removal.
+  ///
+  /// An empty page is freed. A page that is less than a third full is merged with a sibling if the result is at most 80
+  /// % full.
   private mutating func shrink(
     _ index: UInt64, level: Int, used: Int, count: Int, path: [Step]
   ) throws(FileSystemError) {

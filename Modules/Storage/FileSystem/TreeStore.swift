@@ -31,6 +31,8 @@ struct TreeStore: Sendable {
   /// The current operation's writes and discards of file data.
   var transaction: MiniTransaction
   /// The last mini-transaction that was rolled back because its commit would have blocked.
+  ///
+  /// The caller uses it to wait, without holding a lock, until the volume can accept a mini-transaction of that size.
   var refused: MiniTransaction?
   /// The pages read since the last `beginSnapshot`, recorded only if the space can change concurrently.
   private(set) var observed: [Observed] = []

@@ -4,10 +4,11 @@ import Synchronization
 
 /// Moves a copy-on-write view to newer read points while it is in use, and drops private pages that become redundant.
 ///
-/// This is for a server that replays a writer's log into a view of the writer's files, so that each replayed page
-/// matches what the writer has written or will write. The files for which that holds are *followed*. All other files
-/// are copied into the overlay before the view leaves its first read point, so that a new base never changes them.
-/// Files that both sides create later can be added with `follow`.
+/// The view's read point is its *base*, and its private pages are those in the overlay. This type is for a server that
+/// replays the writer's WAL into a view of the writer's files, so that each replayed page matches what the writer has
+/// written or will write. The files for which that holds are *followed*. All other files are copied into the overlay
+/// before the view leaves its first read point, so that a new base never changes them. Files that the writer and the
+/// replay both create later can be added with `follow`.
 ///
 /// ## Contract
 /// The caller may pass a new base to `advance` once its replay has passed everything that the writer had logged when
@@ -83,10 +84,11 @@ public final class ViewFollower {
     try keepRemovedFiles(in: base, most: ViewFollower.keptPagesMax) { true }
     overlay.rebase(on: base)
   }
-  /// Puts a newer read point below the view although replay has not reached it, without changing what the view shows.
+  /// Replaces the base with a read point that replay has not reached yet, without changing what the view shows.
   ///
-  /// The old versions of the pages that the writer has changed are copied into the overlay. Until the next `advance`,
-  /// the base is ahead of replay, so neither `follow` nor `trim` may be called.
+  /// This keeps the base from expiring while replay lags. The old versions of the pages that the writer has changed are
+  /// copied into the overlay. Until the next `advance`, the base is ahead of replay, so neither `follow` nor `trim` may
+  /// be called.
   ///
   /// - Parameters:
   ///   - base: The new read point.

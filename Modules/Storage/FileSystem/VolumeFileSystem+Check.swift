@@ -34,7 +34,8 @@ extension VolumeFileSystem {
         guard error.code == .corrupt else { throw error }
         check.report.problems.append("\(error)")
       }
-      // `query` needs the list of pages that were read, in order to detect concurrent changes.
+      // The check used a copy of the tree. Store it back, because `query` detects concurrent changes by the pages that
+      // the tree has recorded as read.
       core.tree = check.tree
       return check.report
     }

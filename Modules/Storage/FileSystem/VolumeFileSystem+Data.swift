@@ -42,7 +42,8 @@ extension VolumeFileSystem {
       let outcome = Result { () throws(FileSystemError) in
         try readPages(of: attributes, at: offset, into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<count]))
       }
-      // The retry precedes the error check, because a shadow map that was freed during the read looks corrupt.
+      // If pages were removed during the read, retry even after an error: the index of the file's shadow pages may have
+      // been freed, which looks like corruption.
       guard live.state.withLock({ $0.cuts }) == cuts else { continue }
       try outcome.get()
       return count
@@ -64,7 +65,8 @@ extension VolumeFileSystem {
   private static func available(_ size: UInt64, at offset: UInt64, _ count: Int) -> Int {
     offset >= size ? 0 : Int(min(UInt64(count), size - offset))
   }
-  /// Reads from a space that follows a writer, and retries if the file shrank or changed objects during the read.
+  /// Reads from a reader instance, whose pages change concurrently, and retries if the file shrank or changed objects
+  /// during the read.
   private func readMoving(
     _ inode: InodeNumber, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
   ) throws(FileSystemError) -> Int {
@@ -146,7 +148,7 @@ extension VolumeFileSystem {
       let at = offset + UInt64(done)
       let part = options.writeBytesMax.value
       let rest = UInt64(bytes.count - done)
-      // A small write is not split even if it crosses a multiple, because its caller expects it to be atomic.
+      // A write of at most `writeBytesMax` is never split, whatever its offset, because it must be atomic.
       let count = Int(UInt64(bytes.count) <= part ? rest : min(part - at % part, rest))
       lsn = try writePart(live, at: at, UnsafeRawBufferPointer(rebasing: bytes[done..<(done + count)]), target)
       done += count
@@ -181,7 +183,8 @@ extension VolumeFileSystem {
   }
   /// Commits data pages within a file's size, without changing the tree or taking the file system's lock.
   ///
-  /// Under backpressure, it waits without holding the file's lock. Sending may be delayed until the next sync.
+  /// Under backpressure, it waits without holding the file's lock. Sending the records to storage may be delayed until
+  /// the next sync.
   /// - Parameter stage: Adds the pages to the mini-transaction, given the file's object and size. It returns false to
   ///   decline, for example if the write would extend the file.
   /// - Returns: The LSN, or nil if `stage` declined or the file has no object.
@@ -267,7 +270,7 @@ extension VolumeFileSystem {
 }
 
 extension FileSystemCore {
-  /// Stages data and the attributes that go with it, and commits them.
+  /// Commits the data writes of `body` and `then` together with the file's new attributes, in one mini-transaction.
   mutating func writeData(
     _ attributes: inout FileAttributes, needsObject: Bool = true,
     _ body: (inout MiniTransaction, UInt64) -> Void,

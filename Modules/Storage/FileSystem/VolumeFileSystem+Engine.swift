@@ -25,7 +25,8 @@ extension FileAttributes {
   package var dataObject: ObjectID? { object == 0 ? nil : ObjectID(object) }
 }
 
-// The commit interface for page-oriented engines, which change the pages of several files atomically.
+// The commit interface for an engine in this process, such as SQLite, which changes the pages of several files
+// atomically.
 extension VolumeFileSystem {
   /// Writes pages of several files and sets their sizes, all in one mini-transaction.
   ///
@@ -46,8 +47,8 @@ extension VolumeFileSystem {
   }
   /// Frees pages that the engine no longer uses, which then read as zeros.
   ///
-  /// - Returns: The LSN of the mini-transaction, or nil if there was nothing to free, the lease is invalid, or the file
-  ///   still has shadow pages or stale pages.
+  /// - Returns: The LSN of the mini-transaction, or nil if there was nothing to free, another caller has changed the
+  ///   file since `lease` was created, or the file still has shadow pages or stale pages.
   package func discard(_ pages: [Range<UInt64>], _ lease: EngineLease) throws(FileSystemError) -> LSN? {
     let live = try lease.file.check("discard", self)
     guard let target, pages.contains(where: { !$0.isEmpty }) else { return nil }
@@ -57,7 +58,7 @@ extension VolumeFileSystem {
       return true
     }
   }
-  /// Returns the write with the changes of shadowed pages redirected to the shadow object.
+  /// Redirects the changes of pages that have shadow pages to those, because the merge would otherwise overwrite them.
   private func redirected(_ write: EngineWrite) throws(FileSystemError) -> EngineWrite {
     let layout = write.file.live.attributes.layout
     guard write.prepared == nil, layout.shadow != nil, let mainObject = layout.object,
@@ -95,7 +96,7 @@ extension VolumeFileSystem {
 }
 
 extension FileSystemCore {
-  /// Stages the writes recursively, so that the locks of all files are held when they are committed.
+  /// Adds the writes to the mini-transaction recursively, so that the locks of all files are held when it is committed.
   fileprivate mutating func commit(_ writes: ArraySlice<EngineWrite>) throws(FileSystemError) -> LSN {
     guard let write = writes.first else { return try finish() }
     let live = write.file.live
@@ -118,7 +119,7 @@ extension FileSystemCore {
     }
   }
   private func pages(in size: UInt64) -> UInt64 { (size + UInt64(tree.pageSize) - 1) / UInt64(tree.pageSize) }
-  /// Whether a truncation is small enough for the commit to free its pages; otherwise `settleStep` frees them later.
+  /// Whether a truncation is small enough for the commit to free its pages; otherwise they become stale pages.
   private func isCutAtOnce(from old: UInt64, to new: UInt64) -> Bool {
     pages(in: old) <= pages(in: new) + UInt64(options.discardPagesMax)
   }

@@ -33,7 +33,7 @@ package struct PreparedPages: Sendable {
   }
   let kind: Kind
 
-  /// The new object, which stays in the deletion queue until the commit.
+  /// The new object, which stays in the deletion queue until the commit, so that it is freed after a crash.
   var object: UInt64? {
     switch kind {
     case .replacement(let object): object
@@ -44,7 +44,7 @@ package struct PreparedPages: Sendable {
 
 /// Deliberate defects of large commits, with which tests prove that the simulator's checkers work.
 package enum LargeCommitBug: String, CaseIterable, Sendable {
-  /// The commit is logged before the last pages to which its map refers.
+  /// The commit is logged before the last of its pages.
   case mapReadTooEarly
   /// A later commit changes a page in the main object, and merging the shadow overwrites it.
   case movedHomeOverLaterChange
@@ -59,17 +59,17 @@ package enum LargeCommitBug: String, CaseIterable, Sendable {
 // Atomic commits of any size, by shadow paging (Documentation/Guides/SQLite.md, "Large transactions").
 //
 // 1. One mini-transaction marks everything that will be written as garbage: a new object, and pages beyond the file's
-//    end. Anything that a crash leaves behind is therefore freed.
-// 2. The pages are written in slices, to locations that are not visible to reads.
-// 3. `commit` changes the inode and removes the garbage marks, in one mini-transaction.
-// 4. `settleStep` merges the shadow pages into the file's main object and frees what is left over.
+// end. Anything that a crash leaves behind is therefore freed. 2. The pages are written in many small mini-transactions
+// (slices), to locations that are not visible to reads. 3. `commit` changes the inode and removes the garbage marks, in
+// one mini-transaction. 4. `settleStep` merges the shadow pages into the file's main object and frees what is left
+// over.
 //
 // The caller must prevent other changes to the file from step 1 through step 3.
 extension VolumeFileSystem {
   /// Performs steps 1 and 2, and blocks while the pages are written.
   ///
   /// If at least half of the file has changed, the whole file is rewritten, which is cheaper than writing the changed
-  /// pages twice.
+  /// pages twice, first as shadow pages and again in step 4.
   /// - Throws: `.noSpace` before the disks are full, `.tooLarge`, `.volume`. The file's contents are then unchanged.
   package func prepare(_ file: OpenFile, _ change: LargeChange) throws(FileSystemError) -> PreparedPages {
     let live = try file.check("commit", self)
@@ -86,7 +86,7 @@ extension VolumeFileSystem {
     var slices = try inVolume(live) { () throws(VolumeError) in
       try SliceWriter(self, target, total: total, progress: change.progress)
     }
-    // A file has one shadow at a time.
+    // An inode can refer to only one shadow object, so finish merging that of an earlier commit.
     while !replaces, live.attributes.shadow != nil, let lsn = try settleStep(live) { try change.stepped(lsn) }
     let object = try begin(live, needsObject: replaces || inPlace > 0, staleEnd: replaces || added == 0 ? 0 : end)
     let count = ShadowPages.mapPages(runs: runs, pageSize: pageSize) + inPlace
@@ -100,7 +100,7 @@ extension VolumeFileSystem {
     }
     return prepared
   }
-  /// Lets the reclaimer free a prepared object that will not be committed.
+  /// Allows a prepared object that will not be committed to be freed in the background.
   ///
   /// Prepared pages beyond the file's end are freed by `settleStep`.
   package func abandon(_ prepared: PreparedPages) {

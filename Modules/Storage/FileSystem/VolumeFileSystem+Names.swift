@@ -23,7 +23,8 @@ extension VolumeFileSystem {
   }
   /// Lists the entries of a directory after `cookie`, in cookie order; pass 0 to start at the beginning.
   ///
-  /// An entry that exists throughout a series of calls is listed exactly once, regardless of concurrent changes.
+  /// A cookie is an entry's position in the listing. It is a hash of the name, so entries can share one. An entry that
+  /// exists throughout a series of calls is listed exactly once, regardless of concurrent changes.
   /// - Parameter limit: The maximum number of entries, exceeded only to keep entries with the same cookie together.
   /// - Returns: The entries, or an empty array at the end of the directory.
   public func list(

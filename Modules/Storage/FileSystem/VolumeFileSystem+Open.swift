@@ -19,7 +19,8 @@ extension VolumeFileSystem {
   }
   /// Closes a file; the last close writes its in-memory timestamps, or deletes the file if it has no link left.
   ///
-  /// - Throws: `.badHandle` if it is already closed, or an error from those writes, after which it is still closed.
+  /// - Throws: `.badHandle` if it is already closed, or an error from those writes, in which case the handle is closed
+  ///   nevertheless.
   public func close(_ file: OpenFile) throws(FileSystemError) {
     guard file.fileSystem === self, file.markClosed() else {
       throw FileSystemError(.badHandle, operation: "close", inode: file.inode)
@@ -32,7 +33,7 @@ extension VolumeFileSystem {
         if core.live[live.inode] === live, live.state.withLock({ $0.closed() }) == 0 { core.evict(live.inode) }
       }
     }
-    // The count is decremented outside `change`, whose body may run more than once.
+    // The number of handles is decremented outside `change`, which repeats its body if the volume applies backpressure.
     guard live.state.withLock({ $0.closed() }) == 0 else { return }
     try change("close") { core throws(FileSystemError) in try core.retire(live) }
   }
@@ -93,7 +94,8 @@ extension FileSystemCore {
       }
     } catch {
       if error.isBackpressure {
-        // Deleting an orphan waits for the volume. Timestamps stay in memory instead, like those of directories.
+        // For an unlinked file, rethrow, so that `change` waits and retries the deletion. If only timestamps were to be
+        // written, keep the inode in memory for a later operation, so that closing does not block.
         guard attributes.links > 0 else { throw error }
         tree.refused = nil
         closedInodes.append(live.inode)

@@ -2,10 +2,12 @@ package import BorealisCore
 import BorealisVolume
 import Synchronization
 
-/// A token that stays valid until a file is changed through the byte-oriented API instead of by its engine.
+/// A token that stays valid until a file is changed by `write`, `truncate` or a similar call instead of an engine's
+/// commit.
 ///
-/// An engine's background work can outlast its last connection, after which any caller may change the file. The work
-/// uses the lease to detect that its knowledge of the contents is out of date.
+/// An engine's background work on a database file, such as freeing unused pages, can continue after the last connection
+/// to that database has closed, after which any caller may change the file. The work uses the lease to detect that its
+/// knowledge of the contents is out of date.
 package struct EngineLease: Sendable {
   package let file: OpenFile
   private let byteChanges: UInt64
@@ -28,7 +30,7 @@ extension VolumeFileSystem {
   package func settleStep(_ lease: EngineLease) throws(FileSystemError) -> LSN? {
     try settleStep(try lease.file.check("settle", self), lease)
   }
-  /// Invalidates all leases and performs all remaining steps, because byte-oriented changes do not handle shadows.
+  /// Invalidates all leases and performs all remaining steps, because `write` and `truncate` ignore shadow pages.
   func settle(_ live: LiveInode) throws(FileSystemError) {
     let isUnsettled = live.state.withLock { state in
       state.byteChanges += 1
@@ -123,7 +125,7 @@ extension FileSystemCore {
       return try live.cut { () throws(FileSystemError) in try finish() }
     }
   }
-  /// Like `stage`, but for attributes whose record may change its length.
+  /// Adds new attributes to the current operation, allowing for the longer inode record of a file that is not settled.
   mutating func stageLayout(_ attributes: FileAttributes, of live: LiveInode) throws(FileSystemError) {
     guard attributes.isUnsettled != live.isUnsettled else { return try stage(attributes) }
     try tree.remove(TreeKey.attributes(attributes.inode))

@@ -39,7 +39,7 @@ extension VolumeFileSystem {
   }
   /// Extends a file to `size` bytes in one mini-transaction, unless it is already that long.
   ///
-  /// No space is reserved, because a volume has no blocks to reserve.
+  /// No space is reserved, because a volume allocates space only when a page is written.
   public func allocate(_ file: OpenFile, to size: UInt64) throws(FileSystemError) {
     let live = try check(file, mayBe: size, "allocate")
     // The size is compared under the file's lock, because a concurrent write may extend the file beyond `size`.
@@ -137,7 +137,7 @@ extension VolumeFileSystem {
           attributes.accessed = new.accessed ?? attributes.accessed
           attributes.changed = core.time
           if let modified = new.modified {
-            // An explicit mtime may be earlier than the in-memory one, which `LiveInode.applied` would keep.
+            // A commit normally keeps the later of the in-memory and the new mtime. `retimed` lets it move backward.
             attributes.modified = modified
             core.retimed.append(inode)
           }
@@ -220,7 +220,7 @@ extension FileSystemCore {
       PageID(object: ObjectID(object), index: index), at: Int(begin % page),
       [UInt8](repeating: 0, count: Int(end - begin)))
   }
-  /// Stages the truncation that ends an atomic write; its writes must already be staged.
+  /// Adds a truncation to the current mini-transaction, which must already contain the writes in `written`.
   mutating func stageCut(
     _ object: UInt64, from size: UInt64, to old: UInt64, _ most: Int, written: [FileWrite]
   ) throws(FileSystemError) {

@@ -2,6 +2,8 @@ public import BorealisCore
 import BorealisVolume
 import Synchronization
 
+// Changes are committed to the volume when they are made, so a sync mostly waits for their LSN to become durable. The
+// exception is timestamps, which many operations update only in memory, and which a sync must commit first.
 extension VolumeFileSystem {
   /// The scope of a sync.
   public enum SyncKind: Sendable {
@@ -46,7 +48,7 @@ extension VolumeFileSystem {
     guard target != nil else { return }
     try wait(try writeTimes(of: inode), "sync", inode)
   }
-  /// Starts a sync of an inode, and calls `body` under the same rules as the sync of a file.
+  /// Starts a sync of an inode; unless it throws, it calls `body`, which must not block, once on completion.
   public func sync(
     _ inode: InodeNumber, then body: @escaping @Sendable (FileSystemError?) -> Void
   ) throws(FileSystemError) {
@@ -66,7 +68,8 @@ extension VolumeFileSystem {
     guard target != nil else { return }
     try wait(try writeAllTimes(), "syncAll", nil)
   }
-  /// Starts a sync of the whole file system, and calls `body` under the same rules as the sync of a file.
+  /// Starts a sync of the whole file system; unless it throws, it calls `body`, which must not block, once on
+  /// completion.
   public func syncAll(then body: @escaping @Sendable (FileSystemError?) -> Void) throws(FileSystemError) {
     guard target != nil else { return body(nil) }
     whenDurable(try writeAllTimes(), "syncAll", nil, body)

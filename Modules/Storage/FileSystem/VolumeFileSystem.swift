@@ -29,11 +29,11 @@ public final class VolumeFileSystem: Sendable {
   let options: FileSystemOptions
   let target: (any WritablePageSpace)?
   let core: Mutex<FileSystemCore>
-  /// The highest LSN of a write that did not need `core`.
+  /// The highest LSN of a write that changed only data pages, and so bypassed `core` and its `lastCommit`.
   let lastDirect = Atomic<UInt64>(0)
-  /// The LSN of the last engine commit, from which a large commit detects concurrent ones.
+  /// The LSN of the last `commit` by an engine, which a large commit watches in order to slow down for concurrent ones.
   let lastEngineCommit = Atomic<UInt64>(0)
-  /// The slice that `LargeCommitBug.mapReadTooEarly` delays.
+  /// The mini-transaction that the test defect `LargeCommitBug.mapReadTooEarly` delays.
   let lateSlices = Mutex<MiniTransaction?>(nil)
   let reclaimer: Reclaimer
 
@@ -103,8 +103,8 @@ public final class VolumeFileSystem: Sendable {
 
   /// Mounts the file system of a reader instance, a read point or any other space for reading.
   ///
-  /// If the space follows a writer, every call reads the current attributes and data. Changes fail with `.readOnly`,
-  /// and the mount itself writes and deletes nothing.
+  /// If the pages change with the writer's commits, as on a reader instance, every call reads the current attributes
+  /// and data. Changes fail with `.readOnly`, and the mount itself writes and deletes nothing.
   /// - Throws: `.notFound` if the space has no file system yet, `.corrupt`, `.volume`.
   public static func readOnly(
     on space: any PageSpace, options: FileSystemOptions = FileSystemOptions()
@@ -166,9 +166,9 @@ public final class VolumeFileSystem: Sendable {
   ///
   /// The lock is never held while waiting for the volume, which can take until a write quorum is available again. If
   /// the commit would block, the change is rolled back, and `body` runs again when the volume can accept it. Any effect
-  /// of `body` other than staging must therefore be safe to repeat.
-  /// - Parameter isReclaiming: Whether the change removes objects from the deletion queue, and so must not wake the
-  ///   reclaimer.
+  /// of `body` that the rollback does not undo must therefore be safe to repeat.
+  /// - Parameter isReclaiming: Whether the caller is itself emptying the deletion queue, so that the background thread
+  ///   for that need not be woken.
   func change<T: Sendable>(
     _ operation: StaticString, isReclaiming: Bool = false,
     _ body: (inout FileSystemCore) throws(FileSystemError) -> T

@@ -3,7 +3,8 @@ import BorealisWire
 
 /// Loads the catalog from storage when a volume is opened or a reader attaches.
 ///
-/// The superblock is read first, and then the entry pages in parallel. The owner performs the reads.
+/// Page 0 of the catalog, its superblock, gives the number of entries and is read first. The pages with the entries are
+/// then read in parallel. This type only chooses and decodes the pages; the writer or reader performs the reads.
 struct CatalogLoader: Sendable {
   /// The maximum number of concurrent page reads.
   static let parallelMax = 16

@@ -2,11 +2,11 @@ import BorealisCore
 
 /// The pages that a reader's stream has changed, each with the LSN of its last change.
 struct ChangedPages: Sendable {
-  /// The number of pages above which the list is reset, which bounds its memory if it is never consumed.
+  /// The number of pages above which all changes are forgotten, which bounds the memory if `forget` is never called.
   private static let countMax = 1 << 20
 
   private var last: [PageID: LSN] = [:]
-  /// The list has every change after this LSN; nil while the stream is interrupted.
+  /// The LSN after which every change is recorded in `last`, or nil while the stream is interrupted.
   private var since: LSN?
 
   init(since: LSN?) { self.since = since }

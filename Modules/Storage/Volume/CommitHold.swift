@@ -1,21 +1,23 @@
 import BorealisCore
 
-/// Implements group commit by delaying open batches until the clients that were just woken have committed again.
+/// Implements group commit by delaying unsent batches until the clients that were just woken have committed again.
 ///
-/// A flush costs nearly the same for one commit as for thirty. When a quorum wakes n clients, most of them return
-/// immediately with their next commit. If a batch is sent before they do, the clients split into two halves that use
-/// alternate batches. With 32 clients, this gave 15 commits per batch and 14,400-17,800 commits/s, compared with 31 per
-/// batch and 24,400-31,100 commits/s with the delay.
+/// A flush costs nearly the same for one commit as for thirty. When a batch reaches its write quorum and its n waiting
+/// clients are woken, most of them return immediately with their next commit. If a batch is sent before they do, the
+/// clients split into two halves that use alternate batches. With 32 clients, this gave 15 commits per batch and
+/// 14,400-17,800 commits/s, compared with 31 per batch and 24,400-31,100 commits/s with the delay.
 ///
-/// Waking n clients therefore holds the open batches until n new waits have been registered or a deadline has passed.
-/// The deadline is a fraction of the quorum latency. It shrinks whenever clients do not return, so that clients with
-/// think time do not delay the others. A single client is never delayed, because its own wait ends the hold.
+/// Waking n clients therefore starts a *hold*, which is unrelated to the holds of a backup: batches that are not full
+/// stay unsent until n clients wait for a commit again or a deadline has passed. A hold lasts at most a fraction of the
+/// quorum latency, the time from sending a batch to its write quorum. That fraction shrinks whenever clients do not
+/// return, so that clients with think time do not delay the others. A single client is never delayed, because its own
+/// wait ends the hold.
 struct CommitHold: Sendable {
-  /// The number of parts into which the quorum latency is divided; the longest hold lasts for all of them.
+  /// The highest value of `parts`, at which a hold may last for the whole quorum latency.
   private static let partsMax = 8
   /// The cap on a latency sample, because a longer time indicates a failed node rather than the cost of a flush.
   private static let nanosecondsMax: UInt64 = 2_000_000
-  /// The number of wake-ups between two trial holds while `parts` is zero.
+  /// While `parts` is zero, one wake-up in this many still starts a hold, to detect that clients return quickly again.
   private static let probeInterval = 64
 
   private var expected = 0

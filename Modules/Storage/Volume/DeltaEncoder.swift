@@ -1,7 +1,8 @@
 import BorealisCore
 import BorealisWire
 
-/// Computes the byte ranges of a page that a write changes, which form the payload of a delta record.
+/// Computes the byte ranges of a page that a write changes, so that its log record (a *delta*) need not hold the whole
+/// page.
 struct DeltaEncoder: Sendable {
   /// The minimum number of equal bytes that separates two ranges.
   ///

@@ -1,7 +1,8 @@
 import BorealisCore
 import BorealisWire
 
-/// The storage nodes that have rejected requests of a recovery or creation because their disks are full or have failed.
+/// The storage nodes that have rejected requests of a volume's recovery or creation because their disks are full or
+/// have failed.
 package struct DiskRefusals: Sendable {
   private var nodes: [(node: NodeID, reason: RejectReason)] = []
 

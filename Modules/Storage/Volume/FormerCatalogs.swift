@@ -8,7 +8,7 @@ import BorealisCore
 struct FormerCatalogs: Sendable {
   private struct Former: Sendable {
     let catalog: VolumeCatalog
-    /// The LSN up to which the stream was applied to this catalog.
+    /// The applied VDL at which the reader lost the stream and stopped updating this catalog.
     let end: LSN
   }
   /// The catalogs, oldest first.

@@ -10,13 +10,14 @@ public enum MembershipPhase: String, Sendable, Hashable {
   case proposing
   /// The group is in a transition, and its new members are copying their data.
   case hydrating
-  /// The new rule is in force; the old one is about to be dropped.
+  /// The group is in a handover: the new quorum rule is in force, and the old one is about to be dropped.
   case handedOver
 }
 
 /// The state machine with which the writer changes the members of one protection group (protocol §8).
 ///
-/// In this diagram, r is the original quorum rule and p is the proposed one:
+/// In this diagram, r is the original quorum rule and p is the proposed one. Braces show a configuration, with the rule
+/// in force first:
 ///
 ///     stable       {r}            -- propose --> proposing
 ///     proposing                   -- decided --> what was proposed
@@ -24,13 +25,16 @@ public enum MembershipPhase: String, Sendable, Hashable {
 ///     handedOver   {p, leaving r} -- immediately --> proposing {p}
 ///
 /// Each proposal starts a new membership epoch. While the new members copy, commits and recoveries need only the rule
-/// in force, so a copy never lowers fault tolerance. In a handover they need both rules.
+/// in force, so hydration never lowers fault tolerance. In a handover they need both rules. The members that a commit
+/// needs are a *commit quorum*. To *count by* a rule is to treat a record as durable only once a write quorum of that
+/// rule has acknowledged it.
 ///
 /// - M1: A proposal is *decided* when it is durable both on a write quorum of the last decided configuration's rule in
 ///   force and on its own commit quorum. A recovery that knows only the previous configuration therefore finds it.
-/// - M2: When the new members have nearly caught up, acknowledgements are counted by both rules, so that the new
-///   members stop falling behind. If the handover does not follow within `jointCountingMax`, only the rule in force
-///   counts again. A proposal that ends a transition changes the counting when it is decided.
+/// - M2: When the new members have nearly caught up, acknowledgements are counted by both rules, so that commits wait
+///   for the new members and these stop falling behind. If the handover does not follow within `jointCountingMax`, only
+///   the rule in force counts again. A proposal that drops one of two rules affects the counting only once it is
+///   decided.
 /// - M3: The new rule comes into force only when a write quorum of it, and every new member, has the volume's
 ///   truncation list and all records that were counted without that rule. Otherwise a read quorum of new and lagging
 ///   members could miss acknowledged records or restore void ones.
@@ -55,7 +59,7 @@ struct GroupMembership: Sendable {
 
   /// The interval at which unanswered requests are resent, in nanoseconds.
   static let resendInterval: UInt64 = 50_000_000
-  /// The longest time for which commits may wait for a new member that is not in force yet.
+  /// The longest time for which acknowledgements are counted by both rules before the handover (M2), in nanoseconds.
   static let jointCountingMax: UInt64 = 2_000_000_000
 
   /// The last decided configuration.
@@ -104,7 +108,7 @@ struct GroupMembership: Sendable {
 
   /// Starts, changes or reverts a transition.
   ///
-  /// The caller must adopt `counted` afterwards.
+  /// The caller must switch to the configuration in `counted` afterwards.
   ///
   /// - Throws: `.conflict` if another change must finish first, or `.invalidArgument` if the policy rejects the plan.
   mutating func propose(
@@ -153,7 +157,8 @@ struct GroupMembership: Sendable {
 
   /// Records that a node holds a configuration durably.
   ///
-  /// - Returns: Whether this decided the proposal, in which case the caller must adopt `counted`.
+  /// - Returns: Whether this decided the proposal, in which case the caller must switch to the configuration in
+  ///   `counted`.
   mutating func configured(
     _ configuration: GroupConfiguration, by node: NodeID, envelope: MessageHeader, now: Instant,
     into out: inout [Outgoing]
@@ -174,13 +179,15 @@ struct GroupMembership: Sendable {
 
   /// Records the status that a member reports during hydration.
   ///
-  /// - Returns: Whether the counting may have changed, in which case the caller must adopt `counted`.
+  /// - Returns: Whether the counting may have changed, in which case the caller must switch to the configuration in
+  ///   `counted`.
   mutating func receiveStatus(
     _ status: SegmentStatus, from node: NodeID, at membershipEpoch: MembershipEpoch, envelope: MessageHeader,
     now: Instant, into out: inout [Outgoing]
   ) -> Bool {
     guard phase == .hydrating, let index = decided.index(of: node) else { return false }
-    // A status from before the node joined describes an earlier segment, which the node may have dropped since.
+    // Ignore a new member's status from before the transition. It describes a segment from an earlier membership of
+    // that node, which the node may have deleted since.
     guard membershipEpoch >= decided.epoch || !newMembers.contains(MemberSet(member: index)) else { return false }
     if let i = reports.firstIndex(where: { $0.node == node }) {
       reports[i].scl = max(reports[i].scl, status.scl)

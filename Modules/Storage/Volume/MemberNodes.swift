@@ -2,17 +2,21 @@ import BorealisCore
 import BorealisWire
 
 /// The protection groups of each storage node, so that periodic work depends on the number of nodes and not of groups.
+///
+/// The writer sends each node one periodic heartbeat, which is addressed to each of the node's groups in turn. It
+/// otherwise stops contacting a group that has no work (an *idle* group), so it must remember the groups whose last
+/// messages an unreachable node has missed.
 struct MemberNodes: Sendable {
   private struct Entry: Sendable {
     let node: NodeID
-    /// The groups that it is a member of, in ascending order.
+    /// The groups of which the node is a member, in ascending order.
     var groups: [Int] = []
-    /// The lowest group that its next heartbeat may name.
+    /// The group number from which to search for the group of the node's next heartbeat.
     var heartbeatCursor = 0
-    /// The groups that became idle while it did not respond, in ascending order.
+    /// The groups that became idle while the node did not respond, in ascending order.
     var missed: [Int] = []
   }
-  /// In ascending order of the nodes.
+  /// One entry for each node, sorted by node ID.
   private var entries: [Entry] = []
   /// The number of entries with missed groups.
   private var absentCount = 0

@@ -6,9 +6,9 @@ package struct MirroredTransaction: Sendable {
   package struct Record: Hashable, Sendable {
     package let lsn: LSN
     package let page: PageID
-    /// The kind of change, or nil if the record frees the page's extent, which contains only zeros by then.
+    /// The kind of change, or nil if the record frees the page's extent after earlier records have discarded its pages.
     package let kind: RecordKind?
-    /// The range of the payload in `contents`, which the creator has validated.
+    /// The range of the payload in `contents`; the writer does not validate the payload, so the caller must.
     package let payload: Range<Int>
 
     package init(lsn: LSN, page: PageID, kind: RecordKind?, payload: Range<Int>) {

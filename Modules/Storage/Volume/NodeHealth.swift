@@ -4,7 +4,8 @@ import BorealisWire
 
 /// The failure detector for storage nodes, which provides the input of `RepairPlanner`.
 ///
-/// It performs no I/O. Its owner reports each received message, calls `tick` regularly and supplies the time.
+/// It performs no I/O. Its owner, the writer, reports each received message, calls `tick` regularly and supplies the
+/// time.
 ///
 /// - A node that has never responded has an uptime of zero, and its timeout runs from the creation of the tracker.
 /// - Time during which the owner was paused, as shown by missing ticks, does not count toward any node's timeout.

@@ -5,7 +5,7 @@ public import BorealisWire
 public struct OpenedGroup: Hashable, Sendable {
   /// The group's members and quorum rules.
   public var configuration: GroupConfiguration
-  /// The LSN of the group's last retained record, which is at or below the VDL.
+  /// The LSN of the group's last record at or below the VDL.
   public var tail: LSN
   /// SCL of each member, by its index in the configuration.
   public var scls: [LSN]
@@ -24,19 +24,20 @@ public struct OpenedVolume: Hashable, Sendable {
   public var volume: VolumeID
   /// The volume epoch of the new writer.
   public var epoch: VolumeEpoch
-  /// The ID of the recovery or creation attempt to which the nodes have promised the epoch.
+  /// The random ID of this recovery or creation, by which nodes distinguish two attempts that were given the same
+  /// epoch.
   public var opening: OpeningID
   /// The volume durable LSN; the log is complete up to it, and all records above it are void.
   public var vdl: LSN
   /// The first LSN that the writer may issue, which is above every LSN issued before.
   public var nextLSN: LSN
-  /// The LSN of the volume's last retained record, to which the first new record links back.
+  /// The LSN of the volume's last record that is not void, to which the first new record links back.
   public var lastRecord: LSN
   /// The groups, by number.
   public var groups: [OpenedGroup]
   /// The truncation ranges that the segments store.
   public var truncation: TruncationList
-  /// The visible history and the pins that the segments store.
+  /// The setting, stored by the segments, that says which LSN ranges are visible and which old page versions to keep.
   public var retention: Retention
   /// Whether the volume was just created, so that its catalog has yet to be written.
   public var isNew: Bool

@@ -2,10 +2,12 @@ import BorealisCore
 
 /// The buffer pool of a writer or a reader.
 ///
-/// Frames are allocated in slabs, located through an open-addressing hash table, and evicted by a clock sweep.
+/// Each page occupies a frame. Frames are allocated in large blocks (slabs), located through an open-addressing hash
+/// table, and evicted by a clock sweep.
 ///
-/// Invariant I11: A page is evicted only if its LSN is at or below the VDL, so that all its changes are durable. If no
-/// page can be evicted, the new page is not cached. Source: P17 §4.2.3 as corrected by P18 §3.1.
+/// Invariant I11: A page is evicted only if its LSN is at or below the VDL, so that all its changes are durable and it
+/// can be fetched again. A page above the VDL is *dirty*; pages are never written back. If no page can be evicted, the
+/// new page is not cached. Source: P17 §4.2.3 as corrected by P18 §3.1.
 struct PageCache: ~Copyable, @unchecked Sendable {
   // `@unchecked Sendable` is safe because this noncopyable value is the only owner of the slabs.
 

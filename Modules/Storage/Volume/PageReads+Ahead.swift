@@ -1,8 +1,8 @@
 import BorealisCore
 import BorealisWire
 
-// Read-ahead requests runs of consecutive pages before they are needed. Each page is registered as pending, like any
-// other page being fetched, so that concurrent changes are applied to it.
+// Read-ahead requests *runs* of consecutive pages before they are needed; `ahead` detects scans and chooses the pages.
+// Each page is registered in `pending`, so that changes made while it is being fetched are applied when it arrives.
 extension PageReads {
   /// Returns the next pages to prefetch, or nil if there are none or no request can be sent now.
   mutating func nextRun(isOpen: Bool) -> Range<PageID>? {
@@ -14,10 +14,11 @@ extension PageReads {
     return ahead.next()
   }
 
-  /// Requests the first run of pages in a range that must be fetched, and returns the remainder to `ahead`.
+  /// Requests the first run in `pages` that is neither cached nor pending, and leaves the rest for `ahead` to offer
+  /// again.
   ///
   /// - Parameter isFirstPending: Whether the caller has already registered the first page for a waiting read.
-  /// - Returns: A failed run if no node can serve it, which the owner must pass to `complete`.
+  /// - Returns: A failed run if no node can serve it, which the caller must pass to `complete`.
   mutating func askForRun<Group>(
     _ pages: Range<PageID>, isFirstPending: Bool, of storage: Storage<Group>, now: Instant, into e: inout VolumeEffects
   ) -> Answer? {
@@ -58,7 +59,7 @@ extension PageReads {
     readPoints.close(run.readPoint)
     run.pages?.forEach { number, lsn, image in
       guard let waiting = takeAwaited(run.page(number), at: run.readPoint) else { return }
-      // Do not spend a frame on a prefetched page that was never written.
+      // Do not cache a prefetched page that was never written.
       if lsn == .zero, waiting.ids.isEmpty { return }
       install(waiting, lsn: lsn, image, at: run.readPoint, head: storage.head, into: &e)
     }
@@ -77,6 +78,8 @@ extension PageReads {
 
 extension VolumeCatalog {
   /// Whether a page is certainly all zero because it was never written, which only a writer's catalog can tell.
+  ///
+  /// The writer tracks the highest written page of each extent that it has mapped, and readers do not.
   func isKnownZero(_ page: PageID) -> Bool {
     guard page.object != .catalog else { return false }
     guard let entry = entry(of: page) else { return true }

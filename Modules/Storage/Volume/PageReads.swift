@@ -4,10 +4,10 @@ import BorealisWire
 /// The read path of a writer or a reader, which serves pages from the cache and fetches misses from storage.
 ///
 /// The *head* is the LSN at which the latest version of a page is fetched: the VDL for a writer, and the applied VDL
-/// for a reader. The owner applies changes to the pages in `cache`, and queues changes to pages that are being fetched
-/// in `pending`.
+/// for a reader. The *owner*, which is that writer or reader, applies changes to the pages in `cache`, and queues
+/// changes to pages that are being fetched in `pending`.
 struct PageReads: ~Copyable, Sendable {
-  /// The owner's current view of storage, which is built for a single call and never for a cache hit.
+  /// The owner's catalog, groups and head, which it passes to each call that may have to contact storage.
   struct Storage<Group: ReadableGroup> {
     let catalog: VolumeCatalog
     let groups: [Group]
@@ -29,7 +29,7 @@ struct PageReads: ~Copyable, Sendable {
   enum Leftover {
     /// The read of a catalog page has succeeded or failed.
     case catalog(SegmentReads.Completion)
-    /// Storage no longer serves the read point at which it was asked for the newest version of a page.
+    /// Storage rejected a read of a page's latest version, because the head at the time of the request is now too old.
     case headTooOld(PageID, at: LSN)
   }
   private struct BlindWrite: Sendable {
@@ -42,7 +42,8 @@ struct PageReads: ~Copyable, Sendable {
   var ahead: ReadAhead
   var workingSet = WorkingSet()
   var segments: SegmentReads
-  /// The read points that hold back garbage collection, for the owner's callers and for reads in progress.
+  /// The read points that hold back garbage collection: those that users have opened, and one for each read in
+  /// progress.
   var readPoints = ReadPoints()
   /// The last LSN of each page with a blind write, which is a change above the head to an uncached page.
   ///
@@ -242,6 +243,8 @@ struct PageReads: ~Copyable, Sendable {
   /// Whether any read is waiting, so that ticks must check its deadlines.
   var isReading: Bool { segments.count > 0 || !segments.runs.isEmpty || !pending.isEmpty }
   /// Fails the reads that timed out before a request could be sent, with `reason` as the error detail.
+  ///
+  /// A writer delays a request until the page's last change is durable, and a reader delays it until it is attached.
   mutating func failUnasked(_ reason: String, now: Instant, into e: inout VolumeEffects) {
     let waitMax = min(now.nanoseconds, segments.timeout)
     while let waiting = pending.takeExpired(begunBefore: Instant(nanoseconds: now.nanoseconds - waitMax)) {

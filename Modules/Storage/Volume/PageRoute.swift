@@ -1,19 +1,22 @@
 import BorealisCore
 import BorealisWire
 
-/// The information needed to request a run of pages at a read point directly from storage, bypassing the cache.
+/// The information needed to request consecutive pages (a *run*) at a read point directly from storage, bypassing the
+/// cache.
 package struct PageRoute: Sendable {
-  /// The envelope of the request, whose sender the caller replaces.
+  /// The header for the request, in which the caller must set itself as the sender in order to get the response.
   package var header: MessageHeader
   package let requiredSCL: LSN
   /// The nodes that may have the pages.
   package let nodes: [NodeID]
-  /// The number of pages that one request can cover, which end with their extent.
+  /// The number of pages to request, which is limited so that the run does not cross the end of an extent.
   package let count: Int
 }
 
 extension PageReads {
-  /// Returns the route of a run and counts its pages as read, or returns nil if most of them are in the cache.
+  /// Returns the route of a run, and adds its pages to the read statistics.
+  ///
+  /// It returns nil if the pages belong to no group, or if most of them are cached and `evenIfCached` is false.
   fileprivate mutating func route<Group: ReadableGroup>(
     from first: PageID, count wanted: Int, at readPoint: LSN, evenIfCached: Bool, _ catalog: VolumeCatalog,
     _ groups: [Group]
@@ -34,7 +37,7 @@ extension PageReads {
 }
 
 extension VolumeWriter {
-  /// Returns the route of a run at an open read point, or nil if its pages are to be read as usual.
+  /// Returns the route of a run at an open read point, or nil if the caller must use `read` instead.
   package mutating func route(from first: PageID, count: Int, at readPoint: LSN, evenIfCached: Bool) -> PageRoute? {
     guard isOpen, !isFenced, readPoint >= minReadPoint, readPoint <= vdl else { return nil }
     return pages.route(from: first, count: count, at: readPoint, evenIfCached: evenIfCached, catalog, groups)
@@ -42,7 +45,7 @@ extension VolumeWriter {
 }
 
 extension VolumeReader {
-  /// Returns the route of a run at an open read point, or nil if its pages are to be read as usual.
+  /// Returns the route of a run at an open read point, or nil if the caller must use `read` instead.
   package mutating func route(from first: PageID, count: Int, at readPoint: LSN, evenIfCached: Bool) -> PageRoute? {
     guard isAttached, readPoint >= lowestReadPoint, readPoint <= appliedVDL,
       formerCatalogs.catalog(at: readPoint) == nil

@@ -18,8 +18,8 @@ struct PendingPages: Sendable {
     var needed: LSN
     /// The read point of the request, or nil if none has been sent.
     ///
-    /// A response for another read point must not be used, because it may belong to an earlier entry whose queued
-    /// changes are gone.
+    /// A response for another read point must not be used, because it may answer an earlier fetch of the same page, and
+    /// the changes since that older read point are not all queued here.
     var askedAt: LSN?
     /// The time at which the page was registered.
     var begun: Instant
@@ -37,7 +37,7 @@ struct PendingPages: Sendable {
   var count: Int { places.count }
   func contains(_ page: PageID) -> Bool { !places.isEmpty && places[page] != nil }
 
-  /// Registers a page; `askedAt` tells whether storage is being asked already, and at which read point.
+  /// Registers a page; `askedAt` is the read point of its request, or nil if the request will be sent later.
   mutating func begin(_ page: PageID, group: ProtectionGroupID, needed: LSN, askedAt: LSN?, id: ReadID?, now: Instant) {
     precondition(places[page] == nil)
     let ids = id.map { [$0] } ?? []
@@ -66,7 +66,7 @@ struct PendingPages: Sendable {
   /// Queues a change if the page is pending.
   mutating func queue(_ page: PageID, lsn: LSN, kind: RecordKind, payload: UnsafeRawBufferPointer) {
     guard let at = places[page] else { return }
-    // An image or a discard supersedes all earlier changes.
+    // A full-page image or a discard, which zeroes the page, supersedes all earlier changes.
     if kind != .delta { pages[at].changes.removeAll(keepingCapacity: true) }
     pages[at].changes.append(Change(lsn: lsn, kind: kind, payload: Array(payload)))
   }
@@ -114,14 +114,13 @@ struct PendingPages: Sendable {
       waitingCount += 1
     }
   }
-  /// Removes and returns a page that has been waiting for the VDL, or for the reader to attach, since before
-  /// `deadline`.
+  /// Removes and returns a page that was registered before `deadline` and has still not been requested.
   mutating func takeExpired(begunBefore deadline: Instant) -> Page? {
     guard waitingCount > 0 else { return nil }
     for entry in pages where entry.isUsed && entry.askedAt == nil && entry.begun < deadline { return take(entry.page) }
     return nil
   }
-  /// Removes and returns all pages, in slot order.
+  /// Removes and returns all pages, in a deterministic order.
   mutating func takeAll() -> [Page] {
     let all = pages.filter(\.isUsed)
     pages.removeAll()

@@ -2,14 +2,15 @@ import BorealisCore
 
 /// Detects sequential scans and determines which pages to prefetch for them.
 ///
-/// It tracks a few access streams and replaces the least recently used one. A stream counts as sequential after
-/// `threshold` accesses in ascending order. Small gaps, such as the inner pages of a B-tree, are ignored. The next
-/// `window` pages are then requested in runs, and the window is refilled when half of it has been consumed. If read
-/// latency is high, the window of a long scan grows so that the pages in flight cover a round trip.
+/// It tracks a few sequences of accesses (`Stream`, unrelated to the log stream) and replaces the least recently used
+/// one. A stream counts as sequential after `threshold` accesses in ascending order. Small gaps, such as the inner
+/// pages of a B-tree, are ignored. The next `window` pages are then requested in runs, and the window is refilled when
+/// half of it has been consumed. If read latency is high, the window of a long scan grows so that the pages in flight
+/// cover a round trip.
 ///
-/// Sequential overwrites of uncached pages are tracked in the same way, so that their old versions are available for
-/// computing deltas. This helps a scan that is served from the kernel's cache and changes a few bytes of each page, as
-/// PostgreSQL's first scan after a bulk load does.
+/// Sequential overwrites of uncached pages are tracked in the same way, because the writer needs a page's old version
+/// to log only the changed bytes (a delta) instead of a full image. This matters when PostgreSQL sets hint bits after a
+/// bulk load: it reads the pages from the kernel's cache, so the volume sees only the writes.
 struct ReadAhead: Sendable {
   /// How a page that is overwritten completely compares with its cached version.
   enum Overwrite { case uncached, similar, unlike }
@@ -23,6 +24,8 @@ struct ReadAhead: Sendable {
     var usedAt: UInt64
     var isWriting: Bool
     /// A counter that rises for each overwrite logged as an image and falls for each one logged as a delta.
+    ///
+    /// At `runMax`, prefetching stops, because the old versions do not make the records smaller.
     var unlike = 0
   }
   /// The number of ascending accesses after which a stream counts as sequential.
@@ -32,15 +35,15 @@ struct ReadAhead: Sendable {
   private static let streamsMax = 8
   /// The maximum number of pages in one request.
   static let runMax = 32
-  /// The read latency that one `window` covers, in nanoseconds, and the maximum number of windows per stream.
+  /// The prefetch distance grows by one `window` per `windowLatency` nanoseconds of read latency, up to `windowsMax`.
   private static let (windowLatency, windowsMax): (UInt64, UInt64) = (500_000, 4)
 
   /// The prefetch distance in pages; 0 disables read-ahead.
   private(set) var window = 0
   private let windowMax: Int
-  /// An eighth of the pages of the cache, which is the most that reading ahead may take.
+  /// The upper limit of the prefetch distance in pages, which is an eighth of the cache.
   private var share = 0
-  /// The multiple of `window` that the latency of reads calls for.
+  /// The factor by which the prefetch distance of long scans exceeds `window`, given the current read latency.
   private var windows = 1
   private var streams: [Stream] = []
   private var clock: UInt64 = 0
@@ -53,7 +56,7 @@ struct ReadAhead: Sendable {
     windowMax = window
     fit(capacity: capacity)
   }
-  /// Fits the window to the pages of the cache.
+  /// Limits the window for a cache of `capacity` pages.
   mutating func fit(capacity: Int) {
     share = capacity / 8
     window = min(windowMax, share)

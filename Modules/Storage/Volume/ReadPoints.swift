@@ -1,6 +1,9 @@
 import BorealisCore
 
 /// The open read points in LSN order, with a reference count for each.
+///
+/// A read point that falls too far behind *expires*: storage stops keeping old page versions for it, although its user
+/// has not closed it.
 struct ReadPoints: Sendable {
   private struct Point: Sendable {
     var lsn: LSN
@@ -83,7 +86,7 @@ struct TailHistory: Sendable {
   mutating func advance(to lsn: LSN, points: borrowing ReadPoints) {
     if let highest = points.highest {
       if highest >= current { older.append(Former(tail: current, end: lsn)) }
-      // Read points close in any order, so unused tails are removed once they are the majority.
+      // Read points close in any order, so unneeded tails are removed in bulk, once they outnumber the needed ones.
       if older.count > 2 * points.count + 8 { compact(points) }
     } else if !older.isEmpty {
       older.removeAll(keepingCapacity: true)
@@ -100,6 +103,8 @@ struct TailHistory: Sendable {
     older.removeLast(older.count - kept)
   }
   /// Returns the SCL that a segment needs to serve `readPoint`: the exact tail if it is known, or else a later one.
+  ///
+  /// A later tail is safe, because it only asks more of the segment.
   func required(at readPoint: LSN) -> LSN {
     if readPoint >= current { return current }
     for former in older.reversed() where former.tail <= readPoint {

@@ -20,9 +20,10 @@ package struct StorageMachine: Hashable, Sendable {
 
 /// Decides which segments move between the machines of a zone, to drain a machine or to fill the disks evenly.
 ///
-/// It is a pure function. A move is an ordinary membership change, so the old segment counts until the new one is
-/// complete. A segment moves for balance only if its target then holds fewer segments per byte of disk than its source
-/// did. Every such move lowers the sum of n(n + 1) / capacity over all machines, so the moves come to an end.
+/// It is a pure function. A move is an ordinary membership change, so the old segment counts toward quorums until the
+/// new one is complete. A segment moves for balance only if its target then holds fewer segments per byte of disk than
+/// its source did. Every such move lowers the sum of n(n + 1) / capacity over all machines, where n is a machine's
+/// number of segments, so the moves come to an end.
 struct Rebalancer {
   struct Move: Hashable {
     var group: ProtectionGroupID
@@ -123,7 +124,8 @@ extension VolumeWriter {
           && health.configuration.members.allSatisfy { isUp($0.node) }
           && health.members.allSatisfy { !$0.isDamaged && $0.lag <= settings.lagMax }
       }, isReady: isUp)
-    // Further moves may have to follow, even if these are complete before the next check.
+    // The periodic health check skips planning while all groups are healthy. Make it plan again, because more moves may
+    // be needed after these.
     if !moves.isEmpty { repair?.reviewAllGroups() }
     for move in moves {
       let action = RepairPlanner.Action(

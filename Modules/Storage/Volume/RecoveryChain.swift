@@ -1,7 +1,10 @@
 import BorealisCore
 import BorealisWire
 
-/// The response of one segment to `prepare`, which describes its state when it was fenced.
+/// The response of one segment to recovery's fencing request (`prepare`), with the segment's state at that moment.
+///
+/// A *link* is the summary of one record: its LSN, its back-links and whether it is a CPL. The *known VDL* is the
+/// highest VDL that the segment has received from a writer. A record is *retained* if it is part of the recovered log.
 struct RecoveryAnswer: Sendable {
   var node: NodeID
   var status: SegmentStatus
@@ -23,7 +26,8 @@ struct RecoveryAnswer: Sendable {
     return low < links.count && links[low].lsn == lsn ? links[low] : nil
   }
 
-  /// Returns the segment's SCL, or the lower end of the truncation range of `list` that contains the SCL.
+  /// Returns the segment's *completeness*: its SCL, or the lower end of the truncation range of `list` that contains
+  /// the SCL.
   ///
   /// A segment holds every record of its group up to its SCL, and therefore every record up to the lower end of that
   /// range. Its records above that are void. The result is a bound, and not necessarily the LSN of a record of the
@@ -46,7 +50,7 @@ struct RecoveryAnswer: Sendable {
   }
 }
 
-/// `lsn`, or the lower end of the void range that it lies in.
+/// Returns `lsn`, or the lower end of the truncation range that contains it.
 func clip(_ lsn: LSN, under list: TruncationList) -> LSN {
   guard let last = list.ranges.last, lsn <= last.through else { return lsn }
   for range in list.ranges where range.contains(lsn) { return range.after }
@@ -55,7 +59,7 @@ func clip(_ lsn: LSN, under list: TruncationList) -> LSN {
 
 /// The end of the volume's log, computed from the responses of a read quorum of every group (protocol §6, steps 3-5).
 struct RecoveredChain: Sendable, Equatable {
-  /// Volume complete LSN: the volume chain has no hole up to here.
+  /// The VCL, up to which the back-links between the volume's records form an unbroken chain.
   var vcl: LSN
   /// Volume durable LSN: the last consistency point at or below VCL.
   var vdl: LSN
@@ -81,8 +85,8 @@ struct RecoveredChain: Sendable, Equatable {
     samples: [[RecoveryAnswer]], list: TruncationList, isReadQuorum: (_ group: Int, _ subset: [NodeID]) -> Bool
   ) throws(Obstacle) {
     // Start at a VDL that some writer reached, because all records up to it are on write quorums. The lower end of the
-    // last truncation range also qualifies, because a list is sent only after step 6 has put all records below it on
-    // write quorums.
+    // last truncation range also qualifies, because a recovery sends its truncation list only after it has put all
+    // records below the new range on write quorums.
     var start = list.ranges.last?.after ?? .zero
     for sample in samples {
       for answer in sample { start = max(start, clip(answer.status.knownVDL, under: list)) }
@@ -139,8 +143,8 @@ struct RecoveredChain: Sendable, Equatable {
   /// - The most complete segment yields a result. It holds all records up to the recovered PGCL, including the tail.
   /// - The segments that yield a result form a read quorum. The most complete segment yields none if its SCL is void
   ///   under a list that it has not received and its earlier log is gone. The tail is then below a truncation range,
-  ///   because a segment with a record above the range would be the most complete. Step 6 of the recovery that wrote
-  ///   the range put the tail on a write quorum, which intersects every read quorum.
+  ///   because a segment with a record above the range would be the most complete. The recovery that wrote the range
+  ///   first put the tail on a write quorum, which intersects every read quorum.
   ///
   /// Otherwise the function throws, and recovery waits for more responses.
   private static func tail(
@@ -175,8 +179,9 @@ extension TruncationList {
   /// Returns the list that a recovery at `epoch` writes, which also voids every LSN that may have been issued above
   /// `vdl`.
   ///
-  /// The previous writer issued LSNs above the last range even before its VDL had passed that range. The new range
-  /// therefore ends LAL above the higher of `vdl` and the end of the last range. Otherwise LSNs could be reused (I16).
+  /// A writer's first LSN follows the last range, and it may issue LAL records from there while its VDL is still below
+  /// that range. The new range therefore ends LAL above the higher of `vdl` and the end of the last range. Otherwise
+  /// LSNs could be reused (I16).
   func extended(above vdl: LSN, allocationLimit: UInt64, epoch: VolumeEpoch) -> TruncationList {
     var result = TruncationList(epoch: epoch, ranges: ranges)
     guard allocationLimit > 0 else { return result }

@@ -3,12 +3,15 @@ import BorealisReplicationPolicy
 package import BorealisWire
 
 /// The state of one protection group during recovery.
+///
+/// Recovery first collects each member's promise to reject older volume epochs. It then *repairs* the group, which here
+/// means copying the recovered log to a write quorum. Finally it stores the truncation list and the configuration.
 struct RecoveryGroup: Sendable {
   /// The newest known configuration, or nil if none is known yet.
   var configuration: GroupConfiguration?
-  /// The configuration that excludes the permanently lost copies, whose rule the repair step must satisfy.
+  /// The configuration without the copies that an operator has declared permanently lost, or nil if none is needed.
   ///
-  /// It is not sent to any node until all retained records are on one of its write quorums.
+  /// It is not sent to any node until the recovered log is on one of its write quorums.
   var successor: GroupConfiguration?
   /// The configuration that was in force before `successor` was proposed.
   var predecessor: GroupConfiguration?
@@ -22,9 +25,9 @@ struct RecoveryGroup: Sendable {
   var configured: [NodeID] = []
   /// The nodes that have reported that they have no segment of the group.
   var lacking: [NodeID] = []
-  /// The nodes that promised the epoch after reporting their state; used only by the planted bug `sampleBeforeFencing`.
+  /// The nodes that promised the epoch after reporting their state; only the test defect `sampleBeforeFencing` uses it.
   var fencedAfterSampling: [NodeID] = []
-  /// Whether the group meets the present phase's condition.
+  /// Whether the group has the quorum that the current phase of `VolumeRecovery` needs.
   var isReady = false
   /// A counter that rotates the source from which lagging members catch up.
   var sourceTurn = 0
@@ -53,8 +56,8 @@ struct RecoveryGroup: Sendable {
   }
   /// Whether enough nodes hold the new configuration that no recovery can complete with `predecessor`.
   ///
-  /// Such a recovery would need a write quorum of `predecessor`, and every one of those then includes a member that
-  /// reports the new configuration.
+  /// Such a recovery would need a write quorum of `predecessor`, but once a read quorum of `predecessor` holds the new
+  /// configuration, each write quorum has a member that reports it.
   var isPredecessorSuperseded: Bool {
     guard let predecessor else { return true }
     return predecessor.isOpeningQuorum(predecessor.set { configured.contains($0) })
@@ -101,8 +104,9 @@ extension GroupConfiguration {
   package func isCommitQuorum(_ set: MemberSet) -> Bool { isHydrating ? rule.isWriteQuorum(set) : isWriteQuorum(set) }
   /// Whether the responses of these members are sufficient for recovery.
   ///
-  /// They must be a read quorum of the rule in force, and in a handover of both rules. The handover may be undecided,
-  /// and a configuration that was decided instead is on a write quorum of the old rule.
+  /// They must be a read quorum of the rule in force, and in a handover of both rules. The old rule is needed because
+  /// the handover may never have been decided. Another configuration may have been decided in its place, and only a
+  /// read quorum of the old rule is certain to report that one.
   package func isOpeningQuorum(_ set: MemberSet) -> Bool {
     guard rule.isReadQuorum(set) else { return false }
     return isHandedOver ? pending?.isReadQuorum(set) ?? true : true

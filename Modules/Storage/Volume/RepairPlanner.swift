@@ -5,7 +5,8 @@ public import BorealisWire
 /// Plans the membership changes that replace failed members, remove a lost zone and restore a zone that has returned.
 ///
 /// The plan is a pure function of its inputs. The caller runs it about once per second and passes the actions to
-/// `VolumeWriter.change`. Safety does not depend on it: a wrong decision causes needless copying and can be reverted.
+/// `VolumeWriter.change`. Safety does not depend on it: a wrong decision only causes needless copying and can be
+/// reverted.
 ///
 /// - Groups with the fewest healthy copies come first, and among them those without a reachable write quorum.
 /// - I18: A member that is up is replaced only if all other members are healthy and the group has no change in
@@ -110,8 +111,9 @@ public struct RepairPlanner: Sendable {
   public var policy: any ReplicationPolicy
   /// Whether a lost zone stays in its groups, which is right if each zone is one machine.
   ///
-  /// The copies on one machine fail together, so the rule for a lost zone would tolerate no further failure. It would
-  /// only keep the machine from counting when it returns.
+  /// Removing a zone normally changes the write quorum from four of six to three of four, which tolerates one more
+  /// failed copy. That gains nothing if the two copies of each zone fail together, and the returning machine would not
+  /// count toward quorums until it had been added again.
   package var keepsLostZones = false
 
   /// Creates a planner for a replication policy.
@@ -151,7 +153,8 @@ public struct RepairPlanner: Sendable {
     for entry in urgency {
       let group = groups[entry.index]
       guard let (plan, reason) = decide(group, view, load: load) else { continue }
-      // A group that is already in a transition is never held back, because it may be unable to finish without this.
+      // A group in a transition is exempt from `concurrentRepairsMax`, because the transition may be unable to finish
+      // until a failed new member is replaced.
       let isBelowLimit = plan.added.allSatisfy { node in
         view.index(of: node).map { copying[$0] < settings.concurrentRepairsMax } ?? true
       }
@@ -188,7 +191,7 @@ public struct RepairPlanner: Sendable {
       }
       return (.loseZone(lost), "zone \(lost) is unavailable")
     }
-    // Replace one member that is down per check, including a new member that failed during hydration.
+    // Replace one member that is down per call, including a new member that failed during hydration.
     for (i, member) in configuration.members.enumerated()
     where target.contains(MemberSet(member: i)) && !up.contains(MemberSet(member: i)) {
       if let spare = view.spare(in: member.zone, for: configuration, load: load) {
@@ -238,7 +241,7 @@ public struct RepairPlanner: Sendable {
     return nil
   }
 
-  /// The members in a zone, of those that the group will have.
+  /// Returns the members in `zone` that the group will have after any transition in progress.
   private func zone(_ zone: ZoneID, of configuration: GroupConfiguration) -> MemberSet {
     configuration.targetMembers.filter(configuration.members) { $0.zone == zone }
   }

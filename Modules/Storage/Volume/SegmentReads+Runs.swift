@@ -2,7 +2,8 @@ import BorealisCore
 import BorealisWire
 
 // A run is a range of consecutive pages that is requested in one message. It is tried once, on one segment. If it
-// fails, the pages for which reads are waiting are requested individually, with hedging and retries.
+// fails, the pages for which reads are waiting are requested individually, and those requests are repeated on other
+// segments if a response is late.
 extension SegmentReads {
   /// The limit on concurrent runs, which bounds the number of pending pages during a network outage.
   static let runsMax = 16
@@ -55,7 +56,8 @@ extension SegmentReads {
     for i in members.indices where members[i].kind == .full && group.mayServe(member: i, upTo: requiredSCL) {
       let node = members[i].node
       let latency = latency(of: node)
-      // Twice the lowest latency plus 100 µs admits all nodes in the same process, but excludes slower zones.
+      // The margin of 100 µs keeps timing noise from excluding nodes in this process, whose latencies are close to
+      // zero. Nodes in slower zones are still excluded.
       guard latency <= 2 * fastest + 100_000 else { continue }
       let count = runs.reduce(0) { $0 + ($1.node == node ? 1 : 0) }
       if let known = best, (known.runs, known.latency) <= (count, latency) { continue }
@@ -67,7 +69,8 @@ extension SegmentReads {
   /// Handles the response to a run, and returns nil if the run is no longer in flight.
   mutating func receiveRun(request: UInt64, pages: PageRun, pageSize: Int, now: Instant) -> CompletedRun? {
     guard let at = runs.firstIndex(where: { $0.request == request }) else {
-      // The node is slow and not down. Without a longer timeout, every page would be transferred twice.
+      // The run has timed out, but its node was only slow. Double the timeout, or the pages of each run would be
+      // transferred twice: in the late response, and again individually.
       if hedgeAfter << (runBackoff + 1) <= timeout / 4, runBackoff < 16 { runBackoff += 1 }
       return nil
     }

@@ -9,7 +9,8 @@ protocol ReadableGroup {
   func mayServe(member: Int, upTo lsn: LSN) -> Bool
 }
 
-/// Sends page reads to individual segments, and handles hedging, retries and timeouts.
+/// Sends page reads to individual segments, and handles hedging (asking a second node before the first has answered),
+/// retries and timeouts.
 ///
 /// A read needs no quorum, because any full segment that is complete up to `requiredSCL` can serve it. It goes to the
 /// node with the lowest recent latency, and occasionally also to the second fastest to keep the estimates current.
@@ -23,7 +24,7 @@ struct SegmentReads: Sendable {
   enum Purpose: Sendable, Equatable {
     /// The newest version of a page for the cache.
     case head
-    /// A version for one caller.
+    /// The version at a read point, which goes to one caller and is not cached.
     case point(ReadID)
     /// A page of the catalog.
     case catalog
@@ -66,16 +67,16 @@ struct SegmentReads: Sendable {
   let hedgeAfter: UInt64
   /// The single-page reads in flight, sorted by request number.
   private var pending: [Pending] = []
-  /// The runs in flight, sorted by request number.
+  /// The requests for several consecutive pages (*runs*) that are in flight, sorted by request number.
   var runs: [Run] = []
-  /// How often the timeout of a run is doubled, because replies have arrived after it.
+  /// The number of times that the timeout of runs has been doubled because responses arrived too late.
   var runBackoff: UInt64 = 0
   private var latencies: [Latency] = []
   var nextRequest: UInt64
   private(set) var asks: UInt64 = 0
   private(set) var hedges: UInt64 = 0
   private(set) var probes: UInt64 = 0
-  /// One read in this many also goes to the second choice.
+  /// One read in this many also goes to the second fastest node.
   private static let probeInterval: UInt64 = 64
   /// The latency assumed for an unmeasured node, which is zero so that the node is chosen and measured.
   private static let latencyUnknown: UInt64 = 0

@@ -39,7 +39,7 @@ package struct StreamBuffer: Sendable {
   var waitingCount: Int { waiting.count }
   func readyRecord(_ index: Int) -> Ready { ready[index] }
 
-  /// Discards all records, and buffers later batches until `start` is called.
+  /// Discards all records; batches that arrive afterwards are stored unprocessed until `start` is called.
   mutating func stop() {
     self = StreamBuffer()
   }

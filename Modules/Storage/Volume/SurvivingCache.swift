@@ -2,9 +2,10 @@ import BorealisCore
 
 /// The page cache of a stopped writer, which the next writer in the same process can reuse.
 ///
-/// A promoted reader could keep its own cache, but the previous writer's is more useful: it holds the pages that the
-/// new engine reads first, and they cannot have missed a record (protocol §10). A cached page is current unless it was
-/// changed above the recovered VDL or another writer has changed the volume since.
+/// After a failover within one process, this cache is used instead of the promoted reader's. It holds the pages that
+/// the write workload uses. It also reflects every record that was issued, whereas a reader may not have received the
+/// last ones. A cached page is current unless it was changed above the recovered VDL or another writer has changed the
+/// volume since.
 public struct SurvivingCache: ~Copyable, Sendable {
   var cache: PageCache
   /// The last LSN that the writer issued; if recovery retains a later record, another writer has changed the volume.

@@ -18,7 +18,10 @@ package struct Timing: Hashable, Sendable {
 }
 
 extension VolumeWriter {
-  /// For each storage node, the time from sending a batch to its acknowledgement; a change of members can lower it.
+  /// The total time from sending batches to their acknowledgement, for each member of each group.
+  ///
+  /// A node appears once per group. Its entry disappears when it leaves the group, so sums over the entries can
+  /// decrease.
   package var acknowledgementTimes: [(node: NodeID, timing: Timing)] {
     groups.flatMap { group in zip(group.configuration.members, group.members).map { ($0.node, $1.timing) } }
   }

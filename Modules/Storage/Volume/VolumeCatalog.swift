@@ -3,8 +3,8 @@ import BorealisWire
 
 /// The in-memory copy of the catalog (object 0), which maps the extents of all objects to protection groups.
 ///
-/// Page 0 is the superblock, and the following pages hold entries of 32 bytes. The writer logs an entry in the
-/// mini-transaction that first writes to the extent, and readers apply the records of object 0. When an extent is
+/// Page 0 is a header, the superblock, and the following pages hold entries of 32 bytes. The writer logs an entry in
+/// the mini-transaction that first writes to the extent, and readers apply the records of object 0. When an extent is
 /// discarded, its entry enters the state `dying`, and is freed once no read point can need it.
 struct VolumeCatalog: Sendable {
   /// The size of an entry in bytes.
@@ -29,14 +29,15 @@ struct VolumeCatalog: Sendable {
     /// The LSN of the record that discarded the extent, if the state is `dying`.
     var diedAt = LSN.zero
     var group: UInt32 = 0
-    /// The page offset within the extent from which no page has ever been written.
+    /// The offset within the extent, in pages, at and after which no page has ever been written.
     var touched: UInt32 = 0
     /// The number of the object's next entry plus 1, or 0 at the end of the list.
     var nextOfObject: UInt32 = 0
     var state = State.free
     /// Whether this writer has written to the extent since the last `forgetRecords`.
     ///
-    /// If it has not, a secondary Region may still have to map the extent, so the next write needs an LSN gap.
+    /// If it has not, a secondary Region may lack the extent in its own catalog. The next write must then follow an LSN
+    /// gap, in which the secondary can log the entry.
     var hasRecords = false
   }
   let pageSize: Int
@@ -90,7 +91,7 @@ struct VolumeCatalog: Sendable {
   mutating func forgetRecords() { for number in entries.indices { entries[number].hasRecords = false } }
   /// The objects that have extents, in ascending order.
   var objects: [ObjectID] { heads.keys.sorted().map { ObjectID($0) } }
-  /// The first entry of an object; follow `nextOfObject`.
+  /// Returns the head of the list of an object's entries, which are linked by `nextOfObject`.
   func firstEntry(of object: ObjectID) -> Int? { heads[object.value].map { Int($0) - 1 } }
 
   /// Returns the first page range of `object`, at or after `index`, whose extent is mapped or needed by a read point.
@@ -229,7 +230,7 @@ struct VolumeCatalog: Sendable {
       next = (next + 1) & mask
     }
     slots[hole] = 0
-    // The object's list is short, and the newest entry is its head.
+    // Unlink the entry from its object's list.
     if heads[entry.object] == UInt32(number + 1) {
       heads[entry.object] = entry.nextOfObject == 0 ? nil : entry.nextOfObject
     } else if var at = heads[entry.object] {
@@ -320,7 +321,8 @@ struct VolumeCatalog: Sendable {
       if old.state == .live { markDying(number, at: lsn) }
       return
     }
-    // A different group means a new mapping: the writer has freed the old one, which this reader still holds.
+    // If the same extent is written again before its entry is freed, the entry only becomes live again. If any field
+    // differs, the writer has freed and reused the entry, so the old mapping is replaced below.
     if old.state != .free, old.object == object, old.extent == extent, old.group == group {
       entries[number].state = .live
       return

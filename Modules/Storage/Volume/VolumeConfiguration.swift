@@ -27,7 +27,7 @@ public struct VolumeWriterConfiguration: Sendable {
   public var allocationLimit: UInt64 = 10_000_000
   /// The size at which a batch is sent even if another batch of its group is in flight.
   public var batchBytesMax = 256 << 10
-  /// Whether group commit briefly delays batches for clients that were just woken; see `CommitHold`.
+  /// Whether a batch waits briefly for the next commits of the clients whose last commits were just acknowledged.
   public var holdsForWoken = true
   /// The maximum size of the records above the VDL, beyond which a commit fails with `.wouldBlock`.
   ///
@@ -67,7 +67,7 @@ public struct VolumeWriterConfiguration: Sendable {
   public var topology: [NodePlacement] = []
   /// The settings for automatically replacing members and for removing and restoring zones, or nil to disable this.
   public var repair: RepairPlanner.Settings?
-  /// Whether records contain deltas, or a whole image for every change to a cached page.
+  /// Whether a change to a cached page is logged as the changed bytes or as an image of the whole page.
   public var payload: ReplicationPayload { policy.payload }
   /// The number of pages to prefetch for a sequential scan, or 0 to disable read-ahead.
   ///
@@ -75,9 +75,13 @@ public struct VolumeWriterConfiguration: Sendable {
   public var readAheadPages = 0
   /// Whether page images are compressed, which needs format level 2.
   package var compressesImages = false
-  /// The base length of an LSN gap, in which a secondary Region can write its own records; 0 disables gaps.
+  /// The length of the LSN gap before the first write to an extent, to which two LSNs per such extent are added.
+  ///
+  /// A secondary Region logs its own catalog entries in the gap. With 0, the writer leaves no gaps.
   package var gap: UInt64 = 0
-  /// Whether recovery voided fewer than LAL LSNs, so that the volume may only continue to mirror the primary's log.
+  /// Whether the volume belongs to a secondary Region and stores the primary's records with their original LSNs.
+  ///
+  /// Its recovery voids fewer than LAL LSNs, so ordinary commits are refused: they could reuse an LSN.
   package var isMirroring = false
   /// A deliberate bug, with which tests verify the simulator's checkers.
   package var plantedBug: PlantedBug?
@@ -102,7 +106,8 @@ public struct VolumeReaderConfiguration: Sendable {
   public var reportInterval: UInt64 = 100_000_000
   /// How often an unchanged read point is reported once the reader is idle; 0 means at every `reportInterval`.
   package var idleReportInterval: UInt64 = 0
-  /// Whether the reader also reports expired read points that are still open.
+  /// Whether the reader also reports expired read points that are still open, so that the writer can delay freeing
+  /// pages.
   package var reportsExpiredReadPoints = false
   /// The time after which an unanswered `attach` request is resent.
   public var attachRetryAfter: UInt64 = 200_000_000

@@ -7,8 +7,9 @@ public import BorealisWire
 /// able to find all of them. After a crash, another attempt with the same groups and a higher epoch resumes the
 /// creation.
 ///
-/// Each node is first asked for its inventory. A configuration that a writer has changed shows that the volume is
-/// already in use, and it must not be overwritten with a higher epoch.
+/// Each node is first asked for its inventory. An additional group or a later membership epoch there shows that the
+/// volume is already in use. The creation then fails, because its higher volume epoch would otherwise overwrite the
+/// existing configurations.
 public struct VolumeCreation: ~Copyable, Sendable {
   /// The phases of a creation.
   public enum Phase: String, Sendable, Hashable {

@@ -32,7 +32,7 @@ public struct CompletedRead: Sendable {
   }
 }
 
-/// A notification for operators or the control plane, on whose delivery correctness does not depend.
+/// A notification for operators or the control plane; ignoring it does not affect correctness.
 public enum VolumeEvent: Sendable, Hashable {
   /// A node refused this instance because of a higher volume epoch.
   case fenced(by: VolumeEpoch)
@@ -40,11 +40,11 @@ public enum VolumeEvent: Sendable, Hashable {
   case grown(ProtectionGroupID)
   /// A new group is needed, but the policy cannot place it or its members do not respond.
   case growthStalled(ProtectionGroupID, reason: String)
-  /// A configuration is in force: decided on a write quorum, or learnt from a node.
+  /// A new configuration of a group has been decided.
   case configured(GroupConfiguration)
   /// A reader attached.
   case readerAttached(PeerID)
-  /// A reader's registration expired, so its read point no longer holds back garbage collection.
+  /// A reader has not reported in time or has fallen too far behind, so storage no longer keeps page versions for it.
   case readerExpired(PeerID)
   /// The read points below this LSN expired because more than `readPointBytesMax` was written after them.
   case readPointsExpired(below: LSN)

@@ -8,7 +8,7 @@ public struct VolumeError: Error, Hashable, Sendable, CustomStringConvertible {
     ///
     /// This writer is permanently fenced.
     case fenced
-    /// The mini-transaction exceeds a fixed limit, such as the LSN allocation limit or the limit on bytes in flight.
+    /// The mini-transaction exceeds a fixed limit, such as the LSN allocation limit or `transactionBytesMax`.
     case tooLarge
     /// No segment served the request before the timeout.
     case unavailable

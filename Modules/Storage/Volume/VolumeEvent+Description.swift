@@ -5,7 +5,8 @@ import BorealisWire
 extension VolumeEvent: CustomStringConvertible {
   /// A sentence for operators that describes the event and, unless it is obvious, its consequence.
   ///
-  /// An event that affects many groups alike mentions only nodes and zones, so that listeners can remove duplicates.
+  /// The text names nodes and zones but no groups. When one cause affects many groups, their events therefore have the
+  /// same text, and a log can omit the duplicates.
   public var description: String {
     switch self {
     case .fenced(let epoch):

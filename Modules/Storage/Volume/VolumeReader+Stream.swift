@@ -1,6 +1,9 @@
 import BorealisCore
 package import BorealisWire
 
+// How a reader follows the writer. It attaches, loads the catalog, and then applies the stream up to the *known VDL*,
+// which is the latest that the writer has sent. It regularly reports its lowest read point. The writer keeps that in a
+// *registration*, which holds back garbage collection and expires if the reports stop.
 extension VolumeReader {
   /// Handles a message from the writer or a node, and drops it if it is malformed or belongs to another volume.
   public mutating func receive(_ bytes: [UInt8], now: Instant, into e: inout VolumeEffects) {
@@ -56,8 +59,8 @@ extension VolumeReader {
     case .attached(let vdl, let lowest, let tails, let configurations):
       guard phase == .attaching else { return }
       attached(at: vdl, tails: tails, configurations: configurations, header, now: now, into: &e)
-      // Read points below `lowest` have expired, and storage rejects reads at them. They must no longer be reported, or
-      // newer read points would expire with them.
+      // Read points below `lowest` have expired, and storage rejects reads at them. Stop reporting them as the lowest:
+      // the registration would never advance, and would expire again together with the newer read points.
       if phase == .loading { _ = pages.readPoints.removeAll(below: lowest) }
     case .stream(let vdl, let batch):
       guard phase == .attaching || header.volumeEpoch == epoch else { return }
@@ -182,7 +185,7 @@ extension VolumeReader {
       if number < groups.count {
         if c.supersedes(groups[number].configuration) { groups[number].configuration = c }
       } else if number == groups.count {
-        // A group is announced before its first record.
+        // The writer announces a new group before it issues a record to it, so the tail is zero.
         groups.append(ReaderGroup(configuration: c, tail: TailHistory(.zero)))
       }
     }
@@ -222,7 +225,8 @@ extension VolumeReader {
       }
     }
     if applicableCount > 0 {
-      // Purge first, because the next records may reuse the entries of discarded extents that no read point needs.
+      // Free the catalog entries of discarded extents that no read point needs, because the next records may reuse
+      // them.
       catalog.purge(upTo: lowestReadPoint)
       formerCatalogs.purge(pages.readPoints)
       guard applyReady(now: now, into: &e) else { return }
@@ -307,8 +311,8 @@ extension VolumeReader {
   private var isReportOutdated: Bool { lowestReadPoint != lastReport.lowest || appliedVDL != lastReport.applied }
   /// The time of the next read point report.
   ///
-  /// The reader counts as idle only after three identical reports. Each makes the writer resend its VDL if the reader
-  /// is behind, which reveals a loss at the end of the stream.
+  /// The reader counts as idle only after three identical reports. The writer answers a report from a lagging reader
+  /// with its VDL, so the repetitions let the reader notice that the last messages of the stream were lost.
   private var nextReport: Instant {
     let isIdle = lastReport.repeats >= 2 && !isReportOutdated
     return reportedAt.advanced(

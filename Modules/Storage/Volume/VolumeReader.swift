@@ -1,7 +1,7 @@
 public import BorealisCore
 public import BorealisWire
 
-/// A reader's view of a protection group, which has no SCLs, so any full segment is a candidate for a read.
+/// A reader's state for a protection group; readers do not learn SCLs, so they may try any full segment for a read.
 struct ReaderGroup: ReadableGroup, Sendable {
   var configuration: GroupConfiguration
   var tail: TailHistory
@@ -52,7 +52,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   public internal(set) var knownVDL = LSN.zero
   var lastAppliedIsConsistencyPoint = true
   var buffer = StreamBuffer()
-  /// The number of ready records that have been found to be at or below `knownVDL`.
+  /// The number of records at the front of `buffer` that have been found to be at or below `knownVDL`.
   var scannedCount = 0
   /// The number of scanned records up to and including the last consistency point.
   var applicableCount = 0
@@ -64,7 +64,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   var loader = CatalogLoader()
   var pages: PageReads
   var counters = VolumeReaderStatistics()
-  /// Nil until `trackChanges` is called.
+  /// The pages that the stream has changed, or nil until `trackChanges` is called.
   var changes: ChangedPages?
 
   /// A reader named `instance` that will attach to `writer`.
@@ -102,7 +102,7 @@ public struct VolumeReader: ~Copyable, Sendable {
     sendAttach(now: now, into: &e)
   }
 
-  /// Stops the reader and frees its cache, because the value itself may be retained for much longer.
+  /// Stops the reader and frees its cache, because its driver may stay allocated long after it is closed.
   public mutating func close() {
     phase = .idle
     _ = pages.takeCache()
@@ -127,12 +127,12 @@ public struct VolumeReader: ~Copyable, Sendable {
   package mutating func trackChanges() {
     if changes == nil { changes = ChangedPages(since: phase == .attached ? appliedVDL : nil) }
   }
-  /// Forgets the changes that no open read point precedes.
+  /// Forgets the recorded changes at or below the lowest open read point.
   package mutating func forgetChanges() {
     let lowest = lowestReadPoint
     changes?.forget(upTo: lowest)
   }
-  /// Returns all pages that were changed after an open read point, or nil if the stream has had a gap since then.
+  /// Returns all pages that were changed after an open read point, or nil if those changes are not all known.
   package mutating func pagesChanged(after readPoint: LSN) -> [PageID]? {
     forgetChanges()
     return changes?.pages(after: readPoint)
@@ -235,7 +235,8 @@ public struct VolumeReader: ~Copyable, Sendable {
     let leftover = pages.complete(answer, of: storage, now: now, into: &e)
     switch leftover {
     case .catalog(let read): completeCatalog(read, now: now, into: &e)
-    // The writer has expired this reader's registration, or never learned of its read point.
+    // Storage no longer serves the applied VDL, so the writer has stopped holding back garbage collection for this
+    // reader.
     case .headTooOld: lose("a read point has expired", now: now, into: &e)
     case nil: break
     }

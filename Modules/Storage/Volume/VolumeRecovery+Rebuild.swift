@@ -5,13 +5,13 @@ import BorealisWire
 // Recovery after the permanent loss of a zone and one more copy (P17 §2.1, "AZ+1"), which leaves a read quorum but no
 // write quorum.
 //
-// Aurora guarantees that a write quorum can be rebuilt from a read quorum. With the policy's rule for a lost zone, this
-// needs no new copy: three of the four members outside the zone remain, and that rule requires three of four. Normal
-// repair then restores the other copies.
+// Aurora guarantees that a write quorum can be rebuilt from a read quorum. Here, recovery removes the lost zone from
+// each group, which changes the write quorum from four of six to three of the other four members. Three of those
+// remain, so the volume can open without a new copy. Normal repair then restores the other copies.
 //
 // An operator must declare the nodes lost, because a timeout proves nothing. Two read quorums of three can be disjoint,
-// so unreachable nodes may have continued on their own. If the declared disks really never return, these conditions
-// make the recovery safe:
+// so another recovery could otherwise do the same with the other three nodes, and the volume would diverge. If the
+// declared disks really never return, these conditions make the recovery safe:
 //
 // - Every other node has responded, so no remaining node can hold an unseen acknowledged record or a later
 //   configuration.

@@ -2,6 +2,10 @@ import BorealisCore
 import BorealisWire
 
 // The requests that recovery sends in each phase, and its progress messages.
+//
+// In `learning`, recovery discovers the groups. In `preparing`, it fences their members with `prepare` and finds the
+// end of the log. In `repairing`, lagging members fetch the log up to there. In `truncating`, the members store the new
+// truncation list and the configuration.
 extension VolumeRecovery {
   /// The maximum number of groups, which bounds the effect of a corrupt inventory.
   ///
@@ -12,7 +16,7 @@ extension VolumeRecovery {
   mutating func resend(into out: inout [Outgoing]) {
     for node in nodes where !inventoried.contains(node) { send(.inventoryRequest, to: node, into: &out) }
     if phase == .learning {
-      // A group may become known through a node that did not hold it when it was asked first.
+      // Ask again, because a node may have received a group's configuration since it sent its inventory.
       for node in nodes where inventoried.contains(node) { send(.inventoryRequest, to: node, into: &out) }
     }
     for id in groups.indices { ask(id, into: &out) }
@@ -41,8 +45,9 @@ extension VolumeRecovery {
           send(.truncate(list, vdl: chain.vdl, tail: chain.tails[id]), to: member.node, group: id, into: &out)
         }
       }
-      // A node that responded but is no longer a member may have missed its removal, and would not accept it from a
-      // peer at this point.
+      // A node that responded but is no longer a member may have missed its removal. Send it the configuration
+      // directly, because after promising this epoch it may ignore an earlier writer's removal that arrives through
+      // gossip.
       for answer in groups[id].answers where isProposed && configuration.index(of: answer.node) == nil {
         send(.configure(configuration), to: answer.node, group: id, into: &out)
       }
@@ -71,9 +76,10 @@ extension VolumeRecovery {
   /// Sends the newest truncation list found to the members that have an older one.
   ///
   /// A member that missed an earlier recovery may have an SCL inside a truncation range, and the records from its peers
-  /// would never link to it. Gossip must not deliver the list after a member has responded to `prepare`. Recovery may
-  /// deliver it, because its own list will include all ranges of the one that it found. The message carries the
-  /// member's own known VDL, lowered to the start of any range that contains it.
+  /// would never link to it. After responding to `prepare`, it accepts no older list through gossip, which could void
+  /// records that it has just reported. Recovery can safely send the list that it found, because it has computed the
+  /// end of the log under that list. The message repeats the VDL that the member reported, lowered to the start of any
+  /// range that contains it.
   private func sendFoundList(_ id: Int, into out: inout [Outgoing]) {
     guard id < geometry, let chain else { return }
     for answer in groups[id].answers where answer.truncation.epoch < found.epoch {
@@ -108,7 +114,8 @@ extension VolumeRecovery {
     }
   }
 
-  /// Asks the members that are behind the tail to fetch records from a complete member, rotating the source (step 6).
+  /// Asks the members that are behind the tail to fetch records from a complete member, rotating the source on each
+  /// call.
   private mutating func askToCatchUp(_ id: Int, _ configuration: GroupConfiguration, into out: inout [Outgoing]) {
     guard let chain, id < geometry, plantedBug != .skipRepairBeforeOpening else { return }
     let tail = chain.tails[id]
@@ -118,7 +125,8 @@ extension VolumeRecovery {
     groups[id].sourceTurn += 1
     var turn = groups[id].sourceTurn
     for (index, member) in configuration.members.enumerated() where !complete.contains(MemberSet(member: index)) {
-      // Skip members that have not promised the epoch, because they may hold a list that would void the records again.
+      // Skip members that have not promised the epoch, because they may hold a truncation list that recovery has not
+      // seen and that voids the fetched records.
       guard groups[id].answers.contains(where: { $0.node == member.node }) else { continue }
       let source = configuration.members[sources[turn % sources.count]].node
       turn += 1

@@ -1,8 +1,11 @@
 import BorealisCore
 import BorealisWire
 
-// The response handlers and phase transitions of recovery. The step numbers refer to protocol §6, and the rules R1 to
-// R8 are listed on `VolumeRecovery`.
+// The response handlers and phase transitions of recovery. It discovers the groups (`learning`), fences them and
+// computes the VDL (`preparing`), copies the log up to the VDL to write quorums (`repairing`), and voids the rest
+// (`truncating`). A segment's *completeness* is the LSN up to which it is known to hold all records that are not void.
+//
+// The step numbers refer to protocol §6, and the rules R1 to R8 are listed on `VolumeRecovery`.
 extension VolumeRecovery {
   // MARK: Responses
 
@@ -24,7 +27,8 @@ extension VolumeRecovery {
     if id == 0 { geometry = min(Int(configuration.geometry), VolumeRecovery.groupsMax) }
     while groups.count < geometry { groups.append(RecoveryGroup()) }
     if phase == .repairing || phase == .preparing && !isEveryGroupKnown { startOver() }
-    // Only group 0 changes the number of groups. Counting all of them for each one would take quadratic time.
+    // Only group 0 can change the number of groups. Reevaluating all groups for every configuration would take
+    // quadratic time.
     if id == 0 { recount() } else { refresh(id) }
     ask(id, into: &out)
   }
@@ -161,12 +165,14 @@ extension VolumeRecovery {
     enter(isEveryGroupKnown ? .preparing : .learning)
   }
 
-  /// Whether every group that group 0 counts has a known configuration that may be the decided one (R8).
+  /// Whether `isKnown` holds for all groups, whose number is stored in the configuration of group 0.
   private var isEveryGroupKnown: Bool {
     for id in 0..<geometry where !isKnown(id) { return false }
     return geometry > 0
   }
-  /// Whether the group's configuration that is known may be the decided one (R8).
+  /// Whether a configuration of the group has been found whose ballot is at least that of group 0.
+  ///
+  /// Group 0 is always decided last, so a configuration with a lower ballot is outdated or was never decided (R8).
   func isKnown(_ id: Int) -> Bool {
     guard let first = groups[0].configuration, let configuration = groups[id].configuration else { return false }
     return configuration.proposedBy >= first.proposedBy
@@ -271,8 +277,9 @@ extension VolumeRecovery {
   /// Builds this epoch's truncation list, after which the recovered VDL must not change (R2).
   private mutating func settleList() {
     guard let chain else { return }
-    // An epoch that has left no list is normally that of a failed attempt. If a disk was rolled back, however, it may
-    // have had a writer, whose LSNs an absent node still holds and which must not be issued again.
+    // An epoch after that of the newest list found is normally a failed recovery, which issued no LSNs. If a node's
+    // disk was restored from an old copy, however, the epoch may have had a writer whose records are on an unreachable
+    // node. To avoid reusing its LSNs, void another LAL for each such epoch, up to three.
     let lastKnown = max(1, found.epoch.value)
     let unknown = voidsUnknownWriters && epoch.value > lastKnown ? min(3, epoch.value - lastKnown - 1) : 0
     list = found.extended(above: chain.vdl, allocationLimit: allocationLimit * UInt64(1 + unknown), epoch: epoch)
@@ -281,8 +288,8 @@ extension VolumeRecovery {
 
   /// Proposes the group's configuration, or its `successor`, with this epoch as the ballot (R4).
   ///
-  /// Only the members of the rule in force may have the records up to the tail, so the hydration target rises to the
-  /// tail.
+  /// During a transition, recovery has ensured the records up to the tail only on the old members. The new members must
+  /// therefore reach the tail (`hydrationTarget`) before the handover.
   private mutating func propose(in id: Int) {
     adoptSuccessor(of: id)
     guard var configuration = groups[id].configuration else { return }

@@ -16,8 +16,8 @@ public import BorealisWire
 ///
 /// - R1: A response counts only if its node had already promised this epoch. Otherwise a commit that was acknowledged
 ///   between the response and the fencing would be voided.
-/// - R2: A late response can change VDL' during repair. VDL' is fixed once this epoch's truncation list has been sent,
-///   because one epoch must never have two different lists.
+/// - R2: A late response can change VDL' in the phase `repairing`. VDL' is fixed once this epoch's truncation list has
+///   been sent, because one epoch must never have two different lists.
 /// - R3: The new list is not sent until step 6 is complete for every group. The log up to the lower end of any
 ///   truncation range is therefore on write quorums.
 /// - R4: Recovery decides each configuration again, by storing it on a write quorum with this epoch as its ballot
@@ -25,14 +25,15 @@ public import BorealisWire
 ///   spreads it even if a later recovery missed it and continued without it.
 /// - R5: Nothing is inferred from a missing response. Without a read quorum, recovery waits and reports the missing
 ///   nodes.
-/// - R6: If repair makes no progress, recovery restarts at step 2, because a node that has become unreachable may be
-///   the only one with the end of the log. A record that a whole read quorum lacks was never acknowledged.
+/// - R6: If the phase `repairing` makes no progress, recovery restarts at step 2, because a node that has become
+///   unreachable may be the only one with the end of the log. The restart may find a shorter log. That is safe, because
+///   a record that a whole read quorum lacks was never acknowledged.
 /// - R7: Copies are abandoned only if an operator has declared their disks permanently lost and all other nodes have
 ///   responded; see `VolumeRecovery+Rebuild`.
-/// - R8: Group 0 is proposed after all other groups are decided under the same ballot, as in creation and growth. Every
-///   group that group 0 counts therefore has a decided configuration with at least the ballot of group 0. A
-///   configuration with a lower ballot is ignored even if a read quorum of its own members holds it, because a writer
-///   that crashed while adding a group may have left it behind.
+/// - R8: Group 0 is proposed after all other groups are decided under the same ballot, as when a volume is created or a
+///   group is added. Every group within the number that group 0 stores therefore has a decided configuration with at
+///   least the ballot of group 0. A configuration with a lower ballot is ignored even if a read quorum of its own
+///   members holds it, because a writer that crashed while adding a group may have left it behind.
 ///
 /// Every request is idempotent and is resent until it is answered. A node that has lost its disk must not return with
 /// the same ID, because it would count toward a read quorum without the records that it had acknowledged. A member that
@@ -58,7 +59,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   static let resendInterval: UInt64 = 50_000_000
   /// The number of ticks to wait for further responses once every group has a read quorum.
   static let graceTicks = 4
-  /// The number of ticks without progress in repair after which recovery restarts at step 2 (R6).
+  /// The number of ticks without progress in the phase `repairing` after which recovery restarts at step 2 (R6).
   static let stallTicks = 400
 
   let volume: VolumeID
@@ -78,7 +79,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   var geometry = 0
   /// The number of groups below `geometry` that meet the current phase's condition.
   var readyCount = 0
-  /// The truncation list to write, which is set when repair is complete.
+  /// The truncation list to write, which is set when the phase `repairing` ends.
   var list = TruncationList()
   /// The truncation list with the highest epoch among the responses.
   var found = TruncationList()
@@ -93,13 +94,14 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   var obstacle: RecoveredChain.Obstacle?
   /// The nodes that reject requests because their disks are full or have failed.
   package private(set) var refusals = DiskRefusals()
-  /// The highest volume epoch in any response, and its opening ID; used only by the planted bug `sampleBeforeFencing`.
+  /// The highest volume epoch in any response, and its `opening`; only the test defect `sampleBeforeFencing` uses them.
   var highestEpochSeen = VolumeEpoch.zero
   var openingSeen = OpeningID.none
-  /// Whether the planted bug `sampleBeforeFencing` has collected its responses and started fencing.
+  /// Whether the test defect `sampleBeforeFencing` has collected its responses and started fencing.
   var isFencingSampled = false
   package var plantedBug: PlantedBug?
-  /// Whether the LSNs of a writer whose truncation list was not found are voided too: see `settleList`.
+  /// Whether to void additional LSNs for earlier epochs whose truncation lists were not found, in case they had
+  /// writers.
   package var voidsUnknownWriters = false
 
   /// The current phase.
@@ -120,7 +122,8 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   ///   - instance: The peer to which nodes send their responses.
   ///   - nodes: All storage nodes that may hold segments.
   ///   - allocationLimit: The number of LSNs to void, which must be at least the LAL of every earlier writer. Only a
-  ///     secondary Region may pass less, because it reissues exactly the same records.
+  ///     secondary Region may pass less, because it stores the primary's records, so a reused LSN always has the same
+  ///     contents.
   ///   - rebuild: The permanently lost nodes, which are removed if no write quorum is possible otherwise.
   public init(
     volume: VolumeID, epoch: VolumeEpoch, instance: PeerID, nodes: [NodeID], allocationLimit: UInt64,

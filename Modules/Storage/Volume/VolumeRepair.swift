@@ -9,8 +9,8 @@ import BorealisWire
 /// damaged. A node that is in no group is asked for its inventory. This shows whether a spare is up, and finds nodes
 /// that were removed from a group while they were down.
 ///
-/// The planner examines all groups, so it is skipped if its last run found every group healthy and nothing has changed
-/// since.
+/// A run of the planner (a *review*) examines all groups, so it is skipped if the last one found every group healthy
+/// and nothing has changed since.
 struct VolumeRepair: Sendable {
   typealias Request = (message: Message, group: Int, node: NodeID)
 
@@ -24,7 +24,7 @@ struct VolumeRepair: Sendable {
   var planner: RepairPlanner
   var nodes: NodeHealthTracker
   private var nextCheck: Instant
-  /// The states of the nodes at the last review, if that found every group healthy and is still valid.
+  /// The states of the nodes at the last review, or nil if that found a problem or `reviewAllGroups` was called since.
   private var healthyWith: [NodeState]?
   /// The next group whose status to request from each node, indexed like `nodes`.
   private var cursors: [UInt32]
@@ -147,7 +147,7 @@ extension WriterGroup {
 }
 
 extension VolumeWriter {
-  /// Sets `RepairPlanner.keepsLostZones` until the topology changes.
+  /// Sets whether repair leaves an unreachable zone in its groups; a change of the topology resets this to false.
   package mutating func keepLostZones(_ keeps: Bool) { repair?.planner.keepsLostZones = keeps }
 
   /// Replaces the set of available nodes; added nodes become spares, and removed nodes count as down.

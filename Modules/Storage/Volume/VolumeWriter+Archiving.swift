@@ -3,7 +3,8 @@ import BorealisWire
 
 /// Retains the durable batches that the writer no longer needs, for the archiver or for other Regions.
 ///
-/// The batches are not copied.
+/// The buffer shares the batches' memory instead of copying it. Its consumer can also place a *log hold*, which keeps
+/// the storage nodes from discarding records that it has not processed yet.
 struct ArchiveTap: Sendable {
   /// The limit on the memory of the retained batches.
   ///
@@ -46,9 +47,10 @@ extension VolumeWriter {
   }
   /// Makes the nodes retain the unarchived records above `lsn`, or releases them if `lsn` is nil.
   ///
-  /// Commits take priority over the backup (I22), so the hold expires like a read point, and also ends when a node
-  /// reports a full or failed disk. Records of earlier writers are retained by keeping the PGMRPL at the recovered VDL
-  /// (see `StorageNode+Coalesce`).
+  /// Commits take priority over the backup (I22), so the hold expires after `readPointBytesMax` of further log, and
+  /// also ends when a node reports a full or failed disk. After a recovery, `lsn` may lie below the PGMRPL, which
+  /// cannot decrease. The hold then keeps the PGMRPL at the recovered VDL, and the nodes retain the earlier writers'
+  /// records until it advances (see `StorageNode+Coalesce`).
   package mutating func holdLog(after lsn: LSN?) {
     tap.archive.hold = lsn.flatMap { $0 >= minReadPoint || minReadPoint < firstLSN ? max($0, minReadPoint) : nil }
     updateMinReadPoint()

@@ -1,6 +1,10 @@
 public import BorealisCore
 import BorealisWire
 
+// A commit has two stages. *Planning* (`admit`) tentatively maps new extents in the catalog and checks all limits; it
+// can fail and be undone. *Issuing* cannot fail. It appends records to each group's *open batch*, the one that is still
+// being filled. A record is a full-page *image*, a *delta* with the changed bytes, or a *discard*, which zeroes the
+// page. A record is *sealed* by filling in its size and checksum.
 extension VolumeWriter {
   /// Assigns consecutive LSNs to a mini-transaction, applies it to the cache, and sends its records.
   ///
@@ -21,7 +25,9 @@ extension VolumeWriter {
   ) throws(VolumeError) -> LSN {
     try commit(mtr, afterGap: 0, isAwaited: isAwaited, timestamp: timestamp, now: now, into: &e)
   }
-  /// Commits a mini-transaction after an LSN gap of at least `wanted`, which must not exceed half of the LAL.
+  /// Commits a mini-transaction after an LSN gap of at least `wanted`.
+  ///
+  /// The gap counts toward the LAL together with the records, so callers keep it within half of the LAL.
   package mutating func commit(
     _ mtr: borrowing MiniTransaction, afterGap wanted: UInt64, isAwaited: Bool, timestamp: UInt64, now: Instant,
     into e: inout VolumeEffects
@@ -142,8 +148,8 @@ extension VolumeWriter {
   }
   /// The maximum number of records that one mini-transaction may have in one group.
   ///
-  /// During recovery, a node lists its records above the VDL in one `prepared` message, which holds 2,000,000 links. If
-  /// any were missing from it, the volume could not be opened.
+  /// During recovery, a node lists its records above the VDL in one `prepared` message, which can describe 2,000,000
+  /// records. If any were missing from it, the volume could not be opened.
   package static var recordsMax: Int { 1_500_000 }
 
   func checkRecordsPerGroup() throws(VolumeError) {
@@ -171,8 +177,8 @@ extension VolumeWriter {
     if configuration.plantedBug != .ignoreAllocationLimit, last > allocationBound.value {
       throw block("commit", detail: "LAL")
     }
-    // A mini-transaction that exceeds the limit by itself is admitted in addition to the bytes in flight. No other is
-    // then accepted until it is durable.
+    // A mini-transaction that exceeds the limit by itself could never be admitted, so its own size is ignored. No other
+    // is then accepted until it is durable.
     let ahead = bytes > configuration.bytesInFlightMax ? 0 : bytes
     if bytesInFlight + ahead > configuration.bytesInFlightMax {
       throw block("commit", detail: "too many bytes are in flight")
@@ -185,7 +191,8 @@ extension VolumeWriter {
 
   // MARK: Records of the catalog
 
-  /// Logs the entries of the extents that this mini-transaction maps, and the superblock with the new entry count.
+  /// Logs the entries of the extents that this mini-transaction maps, and the catalog's header page with the new entry
+  /// count.
   private mutating func emitCatalog(now: Instant, into e: inout VolumeEffects) {
     guard !newEntries.isEmpty else { return }
     for i in newEntries.indices {
@@ -239,7 +246,7 @@ extension VolumeWriter {
   private mutating func emitMinimal(_ mtr: borrowing MiniTransaction, now: Instant, into e: inout VolumeEffects) {
     for i in mtr.entries.indices where planned[i] >= 0 && !mtr.entries[i].isDiscard {
       let entry = mtr.entries[i]
-      // The page was cached when it was compared. If it has been evicted since, this is a blind write.
+      // The page was cached when `emitWrite` found it unchanged, but may have been evicted since.
       let frame = pages.cache.find(entry.page)
       delta.set(offset: Int(entry.offset), count: 1)
       mtr.contents.withUnsafeBytes { raw in
@@ -298,7 +305,8 @@ extension VolumeWriter {
     delta.compare(old: old + offset, new: new, count: bytes.count, at: offset)
     if delta.spans.isEmpty {
       counters.identicalWrites += 1
-      // Log one byte anyway if the extent has no record yet, or every further write to it would need another LSN gap.
+      // In a global database, an LSN gap precedes each write to an extent until the extent has a record. Log one byte
+      // in that case, so that unchanged writes do not keep causing gaps.
       guard configuration.gap > 0, !catalog.entries[entry].hasRecords else { return }
       delta.set(offset: offset, count: 1)
     }
@@ -344,7 +352,8 @@ extension VolumeWriter {
     let group = Int(catalog.entries[entry].group)
     let previous = frame.map { pages.cache.lsn($0) } ?? .zero
     let image = UnsafeRawBufferPointer(rebasing: bytes[..<DeltaEncoder.trimmedCount(bytes)])
-    // A short image is typical of a small commit, whose latency matters more than its bytes.
+    // An image of less than half a page is not compressed. It is typical of a small commit, for which the time matters
+    // more than the bytes saved.
     let isCompressed = image.count >= bytes.count / 2 && images?.compress(image) == true
     let kind: RecordKind = isCompressed ? .delta : .image
     let start = beginRecord(

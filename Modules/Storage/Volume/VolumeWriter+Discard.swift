@@ -39,7 +39,7 @@ extension VolumeWriter {
       let address = PageID(object: object, index: catalog.firstPage(ofEntry: number) + page)
       emitDiscard(address, entry: number, now: now, into: &e)
     }
-    // The catalog record comes next and ends the mini-transaction, so its LSN is `nextLSN`.
+    // `emitEntry` logs the freeing of the extent as the next record, so that record's LSN is `nextLSN`.
     catalog.markDying(number, at: nextLSN)
     emitEntry(number, now: now, into: &e)
     finishTransaction(timestamp: timestamp, now: now, into: &e)

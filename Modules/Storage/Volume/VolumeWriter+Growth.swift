@@ -65,9 +65,9 @@ extension VolumeWriter {
   }
   /// Places a new group, preferably on nodes that are up, because a write quorum of its members must respond.
   ///
-  /// If too few nodes are up, it also uses members of other groups, in preference to failed nodes that have been
-  /// replaced. Soon after recovery, such failed nodes have not timed out yet, so a non-member counts only once it has
-  /// responded.
+  /// If too few are up, it adds the nodes that are down but still members of some group, and finally all nodes. A node
+  /// that is in no group may have failed and been replaced long ago. It counts as up only once it has responded to this
+  /// writer, because a new writer assumes that every node is up until a timeout has passed.
   private func firstConfiguration(
     of group: ProtectionGroupID, now: Instant
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
@@ -120,7 +120,8 @@ extension VolumeWriter {
     growth.isDelayReported = true
     let silent = proposal.members.map(\.node).filter { !growth.answered.contains($0) }
     let names = silent.map(\.description).joined(separator: ", ")
-    // Only a new volume epoch can safely place the group elsewhere: a recovery could otherwise find either placement.
+    // This writer cannot choose other nodes: both configurations would have the same ballot, so a recovery could not
+    // tell which one is valid. The next writer has a higher ballot.
     let reason = "no response from \(names); start these nodes, or fail over to place the new group on others"
     e.events.append(.growthStalled(proposal.group, reason: reason))
   }

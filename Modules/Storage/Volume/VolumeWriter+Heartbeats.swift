@@ -7,13 +7,13 @@ import BorealisWire
 // its last record and has been sent a VDL and a PGMRPL that cover that record. Ticks visit only active groups, and only
 // those get heartbeats.
 //
-// Each node also gets one heartbeat per round, regardless of its number of groups. That heartbeat carries the VDL and
-// the PGMRPL for all of the node's segments. Its acknowledgement shows that the node is up, and its rejection shows
-// that this writer is fenced.
+// Each node also gets one heartbeat per *round*, a period of `roundIntervals` heartbeat intervals, regardless of its
+// number of groups. That heartbeat carries the VDL and the PGMRPL for all of the node's segments. Its acknowledgement
+// shows that the node is up, and its rejection shows that this writer is fenced.
 extension VolumeWriter {
   /// The number of heartbeat intervals in a round.
   static var roundIntervals: UInt64 { 8 }
-  /// The number of unanswered heartbeats after which a member no longer keeps its group active, until it responds.
+  /// The number of unanswered heartbeats after which a group may become idle without a member's acknowledgement.
   private static var unansweredMax: Int { 4 }
 
   /// The number of groups that are not idle.
@@ -66,11 +66,12 @@ extension VolumeWriter {
 
   /// Sends the VDL and the PGMRPL to the members of an active group.
   ///
-  /// All members get them after a relevant change and while batches are outstanding. Members that have not confirmed
-  /// the group's last record get them once per round.
+  /// All members get them when either has passed further records of the group, and while the group has batches above
+  /// the VDL. Members that have not confirmed the group's last record get them once per round.
   mutating func heartbeat(_ group: Int, isRound: Bool, now: Instant, into e: inout VolumeEffects) {
     guard now.nanoseconds(since: groups[group].positionsSentAt) >= configuration.heartbeatInterval else { return }
-    // While commits wait for a quorum, a member that restarts must soon learn which writer to acknowledge.
+    // Heartbeats continue while batches are outstanding, because a member that has restarted does not know where to
+    // send its acknowledgements until the writer contacts it.
     let isForAll = hasUnsentPositions(group) || !groups[group].batches.isEmpty
     guard isForAll || isRound else { return }
     let bytes = heartbeatMessage(group)

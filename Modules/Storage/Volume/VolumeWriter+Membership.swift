@@ -6,8 +6,9 @@ extension VolumeWriter {
   /// Starts, changes, reverts or completes a membership change of a group.
   ///
   /// The change replaces a member, or removes or restores a zone. It proceeds automatically while reads and commits
-  /// continue: the new members hydrate, and then the new rule comes into force. Automatic repair does not revert it
-  /// merely because the old members are healthy, but it does restore the copies in a removed zone that is up.
+  /// continue: the new members hydrate, and then the new rule comes into force. Automatic repair reverts its own
+  /// changes when the old members recover, but not a change made by this call. If this call removes a zone whose nodes
+  /// are up, however, repair later adds that zone again.
   ///
   /// - Throws: `.conflict` if another change must finish first; `.invalidArgument` if the policy rejects the plan;
   ///   `.notFound`, `.fenced` or `.closed`.
@@ -80,7 +81,9 @@ extension VolumeWriter {
     groups[number].membership.tick(envelope: envelope(number), now: now, into: &e.sends)
     adoptCounted(number, now: now, into: &e)
   }
-  /// Adopts `membership.counted` for counting acknowledgements, resends missing batches, and notifies the readers.
+  /// Switches the group to the configuration that its `GroupMembership` now requires for acknowledgements.
+  ///
+  /// If the configuration has changed, it also resends the batches that members lack and notifies the readers.
   mutating func adoptCounted(_ number: Int, now: Instant, into e: inout VolumeEffects) {
     let counted = groups[number].membership.counted
     if groups[number].membership.phase != .stable { activate(number) }

@@ -13,9 +13,9 @@ extension VolumeWriter {
 
   /// Issues a mini-transaction from the primary's log, after which local writes are possible only in LSN gaps.
   ///
-  /// Apart from their epoch, the records depend only on the mini-transaction and the preceding log. After a recovery
-  /// that voided nothing, it is therefore safe to reissue a record that some nodes already have. The records are not
-  /// durable on return.
+  /// Apart from their epoch, the records depend only on the mini-transaction and the preceding log. It is therefore
+  /// safe to reissue a record that some nodes already have. That happens after a crash, because the recovery of a
+  /// secondary leaves the primary's LSNs usable instead of voiding them. The records are not durable on return.
   ///
   /// - Returns: False, with nothing applied, if an LSN is already used, an extent is not mapped, or the
   ///   mini-transaction is too large.
@@ -76,7 +76,8 @@ extension VolumeWriter {
   /// All earlier records must be durable. The commit has no timestamp, so it is not a restore point.
   ///
   /// - Parameters:
-  ///   - recordsMax: The record limit, which is the number of LSNs that the next recovery will void.
+  ///   - recordsMax: The record limit. Local records cannot be reissued identically, so it must not exceed the number
+  ///     of LSNs that a recovery within this gap would void.
   ///   - mapsOnly: Whether to map the extents of the pages without changing the pages.
   /// - Throws: The same errors as `commit`.
   package mutating func commitInGap(
@@ -101,12 +102,12 @@ extension VolumeWriter {
 
   // MARK: The primary's side
 
-  /// Makes an LSN gap precede the next write to each extent, as it does after a recovery.
+  /// Makes an LSN gap precede the next write to each extent, in case a secondary Region has not mapped that extent.
   package mutating func leaveGapsAnew() { catalog.forgetRecords() }
-  /// Returns the number of LSNs to skip before the mini-transaction that was planned last.
+  /// Returns the number of LSNs to skip before the mini-transaction that was last passed to `admit`.
   ///
   /// A secondary Region may need LSNs to map each extent that is written for the first time. It also needs one LSN per
-  /// second to record the time.
+  /// second for a record of its own that stores the primary's commit time.
   func gap(before mtr: borrowing MiniTransaction, isNewSecond: Bool) -> UInt64 {
     guard configuration.gap > 0 else { return 0 }
     var (extents, last): (UInt64, Int32) = (0, -1)

@@ -1,16 +1,16 @@
 public import BorealisCore
 import BorealisWire
 
-/// A sample of the last LSN issued and the cumulative size of the log at that point.
+/// A *mark*: the last LSN issued and the cumulative size of the log at one moment, for estimating a read point's age.
 struct LogMark: Sendable {
   var last: LSN
   var bytes: UInt64
 }
 
 extension VolumeWriter {
-  /// The overhead of a record in a node's log, for its chunk index entry (Documentation/Internals/Formats-Node.md).
+  /// The bytes that a storage node adds to its log to index one record (Documentation/Internals/Formats-Node.md).
   static var logBytesOfRecord: UInt64 { 66 }
-  /// The maximum overhead of a batch in a node's log, for the flush header and the padding of the last sector.
+  /// The most bytes that a node adds to its log when it flushes one batch: a header, and padding to a whole sector.
   static var logBytesOfBatch: UInt64 { 64 + 511 }
 
   /// Opens a read point at the current VDL, which holds back garbage collection until it is closed.
@@ -27,8 +27,9 @@ extension VolumeWriter {
   }
   /// The oldest open read point on any instance, including expired ones, or the VDL if there is none.
   ///
-  /// It does not hold back garbage collection. Callers that can postpone overwriting or discarding pages wait for it to
-  /// advance, so that long-running reads can continue.
+  /// Storage keeps no old page versions for an expired read point, but its user can still read pages that have not
+  /// changed. Callers that can postpone overwriting or discarding pages wait for it to advance, so that long-running
+  /// reads can continue.
   package var oldestReadPoint: LSN {
     let own = min(pages.readPoints.lowest ?? vdl, pages.readPoints.lowestExpired ?? vdl)
     return (readers + expiredReaders).reduce(own) { min($0, $1.lowest) }
@@ -45,10 +46,11 @@ extension VolumeWriter {
     catalog.purge(upTo: lowest)
   }
 
-  /// Expires the read points and log holds that are more than `readPointBytesMax` of log behind.
+  /// Expires the read points that are more than `readPointBytesMax` of log behind.
   ///
   /// Nodes cannot coalesce records above the lowest read point, and they reject writes when their logs are full. Every
-  /// commit would then wait for the holder of that read point, which may itself be waiting for a commit.
+  /// commit would then wait for the holder of that read point, which may itself be waiting for a commit. The LSNs from
+  /// which the archiver and other Regions retain the log (`hold`) expire for the same reason.
   mutating func expireReadPoints(into e: inout VolumeEffects) {
     let most = configuration.readPointBytesMax
     if marks.last.map({ logBytes - $0.bytes >= most / 16 }) ?? true {
@@ -58,7 +60,7 @@ extension VolumeWriter {
     // A read point between two marks is treated as if it were at the earlier mark.
     while marks.count > 1, logBytes - marks[0].bytes >= most {
       bound = min(marks[1].last, vdl)
-      // Keep the mark until the next one is durable, so that the remaining read points between them also expire.
+      // `bound` was capped at the VDL, so keep the first mark. A later call then expires the rest of its interval.
       if marks[1].last > vdl { break }
       marks.removeFirst()
     }

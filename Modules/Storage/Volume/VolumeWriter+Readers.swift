@@ -1,6 +1,9 @@
 public import BorealisCore
 import BorealisWire
 
+// The writer keeps a *registration* for each attached reader, with the reader's lowest read point, which holds back the
+// PGMRPL. The reader renews it with periodic reports. A report whose applied VDL is zero names an expired read point
+// that is still in use; `expiredReaders` tracks those only so that freeing pages can be postponed.
 extension VolumeWriter {
   /// The maximum number of attached readers, each of which is sent the whole stream.
   static var readersMax: Int { 64 }
@@ -58,9 +61,9 @@ extension VolumeWriter {
     send(
       .attached(vdl: vdl, lowest: held ?? vdl, tails: tails, configurations: configurations),
       to: peer, into: &e)
-    // A large mini-transaction could overflow the reader's buffer and make it attach again immediately. Without these
-    // batches, the reader serves reads at the VDL. It attaches again only when the mini-transaction becomes durable and
-    // its records turn out to be missing.
+    // Skip the batches of a very large mini-transaction, which could overflow the reader's buffer and make it attach in
+    // a loop. The reader can serve reads at the current VDL without them. When they become durable, it notices that
+    // they are missing and attaches once more.
     guard bytesInFlight <= configuration.bytesInFlightMax else { return }
     for group in activeGroups {
       for i in 0..<groups[group].sentCount where groups[group].batches[i].last > vdl {

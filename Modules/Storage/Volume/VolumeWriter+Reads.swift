@@ -92,6 +92,8 @@ extension VolumeWriter {
     PageReads.Storage(catalog: catalog, groups: groups, head: vdl, knowsUntouched: true)
   }
   /// Requests the pending pages whose last change has become durable.
+  ///
+  /// Storage serves pages only up to the VDL, so the read of an uncached page with a later change has had to wait.
   mutating func issueWaitingReads(now: Instant, into e: inout VolumeEffects) {
     var cursor = 0
     while let waiting = pages.pending.nextReady(vdl: vdl, askingAt: vdl, from: &cursor) {
@@ -104,7 +106,7 @@ extension VolumeWriter {
     pages.failUnasked("the latest change of the page is not durable", now: now, into: &e)
   }
 
-  /// Handles the result of a request to storage, and releases its read point.
+  /// Handles the result of a request to storage, and closes the read point that the request kept open.
   mutating func complete(_ answer: PageReads.Answer, now: Instant, into e: inout VolumeEffects) {
     let leftover = pages.complete(answer, of: storage, now: now, into: &e)
     switch leftover {

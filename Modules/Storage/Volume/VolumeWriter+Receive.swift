@@ -119,7 +119,7 @@ extension VolumeWriter {
       e.durable.append(id)
     }
   }
-  /// The end of the mini-transaction that contains the VCL; used only by the planted bug `wakeOnVCLNotVDL`.
+  /// The end of the mini-transaction that contains the VCL; used only by the test defect `wakeOnVCLNotVDL`.
   private var consistencyPointAfterVCL: LSN {
     guard coveredCount > 0 else { return vdl }
     for i in (coveredCount - 1)..<outstanding.count where outstanding[i].isConsistencyPoint {
@@ -143,9 +143,10 @@ extension VolumeWriter {
         becomeFenced(by: header.volumeEpoch, into: &e)
         return false
       }
-      // A delayed rejection from before this recovery is ignored. A node that promised this epoch to a losing attempt
-      // switches to this writer when it receives this writer's truncation list (`StorageNode.follow`). A new volume has
-      // no such list, so only a newer epoch can regain the node.
+      // A rejection that names an older epoch, or this writer's own recovery attempt (`opening`), is a delayed message.
+      // Otherwise two attempts were given the same epoch, and the node promised it to the one that lost. The node
+      // accepts this writer once it receives this writer's truncation list (`StorageNode.follow`). A new volume has no
+      // such list, so the writer fences itself, and the volume must be opened again with a higher epoch.
       guard header.volumeEpoch == epoch, header.opening != opening else { return false }
       if openedIsNew {
         becomeFenced(by: epoch, into: &e)

@@ -17,7 +17,7 @@ extension VolumeWriter {
 
   private mutating func perform(_ action: RepairPlanner.Action, now: Instant, into e: inout VolumeEffects) {
     let number = Int(action.group.value)
-    // A change that an operator started is still treated as the operator's after repair has modified it.
+    // Repair may revert only the changes that it started. Modifying an operator's change must not make it one of those.
     let isRepair = groups[number].configuration.pending == nil || groups[number].isRepair
     do throws(VolumeError) {
       try begin(action.group, action.plan, now: now, into: &e)

@@ -1,10 +1,14 @@
 import BorealisCore
 import BorealisWire
 
+// Each group collects new records in one *open* batch. When that is due, it is closed and queued. Queued batches are
+// sent as far as the *send window* allows, which limits the bytes that are *in flight*: sent, but without a write
+// quorum. Sent batches are retained for resending until the VDL covers them.
 extension VolumeWriter {
   /// The maximum number of batches that are resent to one member at a time.
   static var resendBatchesMax: Int { 16 }
-  /// The shortest time between two batches of a group that are neither full nor awaited.
+  /// The time after a group's last send for which its open batch is delayed, if it is not full and no caller waits for
+  /// it.
   static var deferralNanoseconds: UInt64 { 20_000_000 }
 
   func envelope(_ group: Int) -> MessageHeader {
@@ -19,8 +23,8 @@ extension VolumeWriter {
   }
   /// Sends the queued batches that fit in the send window, and the open batch if it is due.
   ///
-  /// A full batch is always due. Any other waits while a batch of the group is in flight, while it is deferred, and
-  /// while group commit holds it.
+  /// A full batch is always due. Any other waits while a batch of the group is in flight, while `isDeferred` is true,
+  /// and while `CommitHold` expects more commits to join it.
   mutating func sendIfDue(_ group: Int, now: Instant, into e: inout VolumeEffects) {
     if groups[group].queued > 0 { sendQueued(group, now: now, into: &e) }
     guard !groups[group].open.isEmpty else { return }
@@ -35,7 +39,7 @@ extension VolumeWriter {
     }
     sendBatch(group, now: now, into: &e)
   }
-  /// Whether an open batch that nothing waits for collects more records, because the group's last one was just sent.
+  /// Whether to delay the open batch, because nothing waits for it and the group's previous batch was sent recently.
   ///
   /// Each batch costs every copy a flush, and a bulk load would otherwise send a small one with each acknowledgement.
   private func isDeferred(_ group: Int, now: Instant) -> Bool {

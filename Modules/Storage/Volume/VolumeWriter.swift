@@ -27,7 +27,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
     var size: Int { Int(sizeAndFlag & 0x7FFF_FFFF) }
     var isConsistencyPoint: Bool { sizeAndFlag >> 31 == 1 }
   }
-  /// The record that is being encoded, which is sealed when the next record starts or the mini-transaction ends.
+  /// The record that is being encoded, whose size and checksum are filled in when the next record starts or the
+  /// mini-transaction ends.
   struct Unsealed: Sendable {
     var group: Int
     var start: Int
@@ -67,7 +68,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   /// The PGMRPL, below which no read is served.
   public internal(set) var minReadPoint: LSN
   var groups: [WriterGroup]
-  /// The groups that are not idle, in ascending order; see `VolumeWriter+Heartbeats`.
+  /// The groups that ticks must visit because they have unfinished work, in ascending order.
   var activeGroups: [Int]
   var memberNodes = MemberNodes()
   /// When each node gets its next heartbeat.
@@ -79,7 +80,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var unsealed: Unsealed?
   /// Whether the volume mirrors the log of a primary Region, which assigns the LSNs.
   package internal(set) var isMirroring: Bool
-  /// The second of the wall clock in which the last commit was made.
+  /// The time of the last commit in whole seconds; in a global database, an LSN gap precedes each second's first
+  /// commit.
   var lastSecond: UInt64 = 0
 
   // State
@@ -100,14 +102,16 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var waiters = WaiterQueue()
   var wakeCount: UInt64 = 0
   var hold = CommitHold()
-  /// Whether a deferred commit may still be unsent, in which case the next wait sends it.
+  /// Whether a commit with `isAwaited: false` may still be unsent, in which case the next call of `wait` sends it.
   var hasUnsent = false
-  /// The highest LSN that a caller waits for, or has said it will wait for.
+  /// The highest LSN that was passed to `wait` or committed with `isAwaited: true`.
   var awaited = LSN.zero
 
   // Pages
   var pages: PageReads
-  /// The pending pages that the current mini-transaction has overwritten completely, whose reads complete after it.
+  /// The pages that were being fetched when the current mini-transaction overwrote them completely.
+  ///
+  /// Their waiting reads are served from the cache once the whole mini-transaction is applied.
   var overwrittenPending: [PendingPages.Page] = []
   /// Samples of the log size for expiring read points, oldest first and at least `readPointBytesMax / 16` apart.
   var marks: [LogMark] = []
@@ -121,7 +125,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   /// The last VDL that was sent to the readers.
   var streamedVDL: LSN
   var tap = LogTaps()
-  /// The LSN below which read points have expired.
+  /// The LSN below which read points have expired, because more than `readPointBytesMax` of log has followed them.
   var expiredBelow = LSN.zero
 
   // Scratch buffers, which are reused so that a commit does not allocate.
@@ -213,9 +217,10 @@ public struct VolumeWriter: ~Copyable, Sendable {
     Int(group.value) < groups.count ? groups[Int(group.value)].scls : []
   }
 
-  /// Stops the writer and frees its cache, because the value itself may be retained for much longer.
+  /// Stops the writer and frees its cache, because its driver may stay allocated long after it is closed.
   ///
-  /// - Parameter keepsCache: Whether to keep the cache for `surrenderCache` instead.
+  /// - Parameter keepsCache: Whether to keep the cache instead, so that `surrenderCache` can pass it to the next
+  ///   writer.
   public mutating func close(keepsCache: Bool = false) {
     loader.cancel()
     if !keepsCache { _ = pages.takeCache() }

@@ -44,7 +44,7 @@ public struct VolumeWriterStatistics: Sendable, Hashable {
   public var readsHedged: UInt64 = 0
   /// Membership changes that repair has started or reverted.
   public var repairs: UInt64 = 0
-  /// Waiters at the moment.
+  /// Callers that are waiting for a commit to become durable.
   public var waiters = 0
   /// Records above VDL at the moment.
   public var recordsInFlight = 0
@@ -56,7 +56,7 @@ public struct VolumeWriterStatistics: Sendable, Hashable {
   public var cachedPages = 0
   /// Protection groups at the moment.
   public var groups = 0
-  /// Extents of objects that are mapped at the moment.
+  /// Extents that are currently assigned to protection groups.
   public var extents = 0
 
   /// Creates statistics in which all values are zero.

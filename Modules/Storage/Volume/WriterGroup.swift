@@ -2,7 +2,8 @@ import BorealisCore
 import BorealisReplicationPolicy
 import BorealisWire
 
-/// A closed batch, which is retained for sending and resending until the VDL reaches its last record.
+/// A batch that takes no more records (a *closed* batch), which is retained for sending and resending until the VDL
+/// reaches its last record.
 struct SentBatch: Sendable {
   /// The whole message.
   var bytes: [UInt8]
@@ -20,12 +21,15 @@ struct WriterMember: Sendable {
   var lastResent = Instant.zero
   /// Doublings of the resend interval, for a member that does not answer.
   var backoff = 0
-  /// The heartbeats since its last acknowledgement; a member that has never responded starts at 1.
+  /// The number of heartbeats since the member's last acknowledgement; it starts at 1, because 0 means it has
+  /// responded.
   var unanswered = 1
-  /// The time at which the SCL last advanced; `latency` is a decaying maximum of the nanoseconds that this took.
+  /// The time at which the SCL last advanced.
+  ///
+  /// `latency` is a decaying maximum of the time that the writer has waited for such an advance, in nanoseconds.
   var lastProgress = Instant.zero
   var latency: UInt64 = 0
-  /// The one batch whose acknowledgement is being timed, regardless of how far the member is behind.
+  /// The batch whose acknowledgement time is being sampled; the next sample starts only after it is acknowledged.
   var timed: (last: LSN, sentAt: Instant)?
   /// The acknowledgements that were timed.
   var timing = Timing()
@@ -37,7 +41,7 @@ struct WriterMember: Sendable {
 
 /// The writer's state for one protection group: its members, their progress, and the batches that are not yet durable.
 struct WriterGroup: ReadableGroup, Sendable {
-  /// The last adopted value of `membership.counted`, which is used for requests and for counting acknowledgements.
+  /// The configuration for requests and for evaluating quorums, copied from `membership.counted` by `adopt`.
   private(set) var configuration: GroupConfiguration
   var membership: GroupMembership
   private(set) var quorum: QuorumTable
@@ -57,7 +61,8 @@ struct WriterGroup: ReadableGroup, Sendable {
   private(set) var batches = Ring(filler: SentBatch(bytes: [], first: .zero, last: .zero, epoch: .zero, sentAt: .zero))
   /// The number of batches at the front of `batches` that are known to have a write quorum.
   private var covered = 0
-  /// The number of batches at the end of `batches` that are unsent because the send window is full.
+  /// The number of batches at the end of `batches` that are unsent because the bytes in flight are at their limit (the
+  /// *send window*).
   private(set) var queued = 0
   /// The total size of the batches in flight.
   private var inFlightBytes = 0
@@ -71,7 +76,7 @@ struct WriterGroup: ReadableGroup, Sendable {
   var positionsSentAt: Instant
   /// Whether automatic repair started the membership change in progress.
   var isRepair = false
-  /// Whether the group is in `VolumeWriter.activeGroups`.
+  /// Whether the group is in `VolumeWriter.activeGroups`, the groups with unfinished work.
   var isActive = true
   private let plantedBug: PlantedBug?
 
@@ -183,7 +188,7 @@ struct WriterGroup: ReadableGroup, Sendable {
     let next = sentCount
     return inFlightBytes == 0 || inFlightBytes + batches[next].bytes.count <= window ? next : nil
   }
-  /// Sets the membership epoch of a batch, and lets `body` update and seal its bytes in place.
+  /// Sets the membership epoch of a batch, and lets `body` update its header and checksum in place.
   mutating func restamp(_ index: Int, epoch: MembershipEpoch, _ body: (inout [UInt8]) -> Void) {
     var batch = batches[index]
     // Drop the second reference to the bytes to avoid a copy-on-write.
@@ -209,7 +214,8 @@ struct WriterGroup: ReadableGroup, Sendable {
     members[member].timing += Timing(count: 1, nanoseconds: now.nanoseconds(since: timed.sentAt))
     members[member].timed = nil
   }
-  /// Removes the batches at or below the VDL and passes them to `tap`.
+  /// Removes the batches at or below the VDL and passes them to `tap`, which keeps them for the backup and other
+  /// Regions.
   mutating func purge(vdl: LSN, into tap: inout LogTaps) {
     while let first = batches.first, first.last <= vdl {
       ensure(first.last <= pgcl, "a batch would be forgotten before it has a write quorum")

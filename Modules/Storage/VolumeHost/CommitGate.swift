@@ -18,12 +18,17 @@ package final class CommitGate: Sendable {
 
   package init() {}
 
-  /// Whether the pages are temporarily inconsistent, so that commits get no timestamp and are not restore points.
+  /// Whether a secondary Region has applied only part of a change from the primary.
+  ///
+  /// Its commits then get no timestamp, so that the backup does not offer them as restore points.
   package var hidesCommits: Bool {
     get { isInconsistent.load(ordering: .acquiring) }
     set { isInconsistent.store(newValue, ordering: .releasing) }
   }
-  /// Whether the next recovery voids the full LAL without first checking whether the volume mirrors a log.
+  /// Whether the next recovery voids LAL LSNs unconditionally, as it does outside a global database.
+  ///
+  /// Otherwise it first checks whether the volume *mirrors* the primary's log, which means that it stores the primary's
+  /// records with their original LSNs. Such a volume must keep those LSNs usable.
   var voidsAll: Bool {
     get { isOrdinary.load(ordering: .acquiring) }
     set { isOrdinary.store(newValue, ordering: .releasing) }
@@ -39,7 +44,8 @@ package final class CommitGate: Sendable {
       return false
     }
   }
-  /// Modifies the `RecoveryGate`, and releases the waiting commits that it then admits.
+  /// Modifies the `RecoveryGate`, which decides what the RPO allows, and releases the waiting commits that it then
+  /// admits.
   package func update(_ change: (inout RecoveryGate) -> Void) {
     let admitted = state.withLock { state in
       change(&state.gate)
@@ -53,7 +59,7 @@ package final class CommitGate: Sendable {
   }
   /// Resets the gate after the volume was closed, which has already failed all waiters with an unknown outcome.
   ///
-  /// Before the volume is opened here again, another host may use it and start to mirror a log.
+  /// It clears `voidsAll`, because another host may start mirroring on the volume before it is opened here again.
   package func reset() {
     state.withLock { $0.waiting = [] }
     voidsAll = false

@@ -5,7 +5,7 @@ import Synchronization
 
 /// The threads and callbacks that wait for commits, keyed by waiter ID.
 ///
-/// A waiter is registered here *before* its ID is passed to the state machine, so that no wake-up is lost.
+/// A waiter is registered here *before* its ID is passed to `VolumeWriter`, so that no wake-up is lost.
 final class CommitWaiters: Sendable {
   /// How a wait ended.
   enum Outcome: Sendable {

@@ -6,8 +6,10 @@ import BorealisWire
 
 /// Sends one scan's requests for filtered pages, which are spread over all copies and bypass the cache.
 ///
-/// The requests are best-effort. If no node returns a run, the caller falls back to ordinary reads, which also report
-/// any error. Only one thread may use this object, and that thread must keep the read point open.
+/// Storage nodes apply a `PageFilter` to the pages, so that they return only the data that the scan needs. Each request
+/// covers a *run* of consecutive pages. The requests are best-effort. If no node returns a run, the caller falls back
+/// to ordinary reads, which also report any error. Only one thread may use this object, and that thread must keep the
+/// read point open.
 package final class FilteredReads {
   /// A run that has been requested.
   package final class Request {
@@ -72,7 +74,7 @@ package final class FilteredReads {
   }
   deinit { access.transport.unregister(peer) }
 
-  /// Asks for up to 64 pages from `first` on, one for each bit of `wanted`; nil if they are to be read as usual.
+  /// Requests page `first + i` for each set bit i of `wanted`, or returns nil if the caller must use ordinary reads.
   package func request(from first: PageID, wanted: UInt64) -> Request? {
     guard let route = route(first, 64 - wanted.leadingZeroBitCount) else { return nil }
     let request = Request(first, wanted: wanted, route)
@@ -80,7 +82,7 @@ package final class FilteredReads {
     send(request)
     return request
   }
-  /// Sends a request to the node with the fewest requests among those that it has not tried, if there is one.
+  /// Sends a request to the node with the fewest unanswered requests, among those not yet tried for this one.
   private func send(_ request: Request) {
     lastNumber += 1
     let nodes = request.route.nodes.filter {
@@ -104,7 +106,7 @@ package final class FilteredReads {
     access.transport.send([Outgoing(to: .node(chosen), bytes: filtered.encoded(read, request.route.header))])
   }
 
-  /// Waits for the first pages of a request, and returns nil if no node has sent any.
+  /// Waits for a response, which may hold only a prefix of the run, and returns nil if all nodes have failed.
   package func wait(for request: Request) -> PageRun? {
     while let (number, node, sentAt) = request.attempt {
       let (run, respondedAt) = replies.state.withLock { ($0.runs.removeValue(forKey: number), $0.respondedAt[node]) }
@@ -127,7 +129,7 @@ package final class FilteredReads {
 }
 
 extension VolumeWriterHost {
-  /// Returns the requests of a scan at an open read point, or nil if the nodes cannot filter its pages.
+  /// Creates the `FilteredReads` for a scan at an open read point, or nil if the nodes cannot filter its pages.
   package func filteredReads(at readPoint: LSN, _ filter: some PageFilter, evenIfCached: Bool) -> FilteredReads? {
     guard inheritedSlot.active(at: readPoint) == nil else { return nil }
     return FilteredReads(access, at: readPoint, filter) { [self] first, count in

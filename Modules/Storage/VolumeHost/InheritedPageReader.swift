@@ -5,6 +5,9 @@ import BorealisVolume
 import Synchronization
 
 /// Reads the pages of a cloned, restored or backtracked volume, which inherits some from a backup (see `Inheritance`).
+///
+/// A page of the volume, the *inheritance header*, names the backup. The volume *owns* each page that it has changed
+/// since, and records that with an ownership bit. The inheritance ends when all other pages have been copied.
 package final class InheritedPageReader: Sendable {
   package let inheritance: Inheritance
   package let pages: any InheritedPages
@@ -68,7 +71,8 @@ package final class InheritedPageReader: Sendable {
       return PageImage(lsn: lsn, bytes: bytes)
     })
   }
-  /// Returns `own` or the first inherited page range from `index` on, whichever starts first.
+  /// Returns the first inherited page range from `index` on, or the range `own` on the storage nodes if that starts
+  /// first.
   func pagesInUse(of object: ObjectID, from index: UInt64, own: Range<UInt64>?) throws(VolumeError) -> Range<UInt64>? {
     guard own?.lowerBound != index, let inherited = try pages.pagesInUse(of: object, from: index) else { return own }
     return own.map { $0.lowerBound <= inherited.lowerBound ? $0 : inherited } ?? inherited

@@ -5,6 +5,7 @@ import BorealisVolume
 package protocol InheritedPages: Sendable {
   /// Returns a whole page, or nil if it does not exist; the call blocks.
   func page(_ page: PageID) throws(VolumeError) -> [UInt8]?
-  /// Returns the first page range that may hold data, like `PageSpace.pagesInUse`; the call blocks.
+  /// Returns the first page range of `object`, from `index` on, that may hold data, or nil if none does; the call
+  /// blocks.
   func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>?
 }

@@ -15,7 +15,7 @@ extension VolumeReader: PageMachine {}
 
 // The driver supplies `step`, which calls its argument with the state machine locked and then performs the effects.
 extension PageMachine where Self: ~Copyable {
-  /// Delivers a message, which is decoded before the lock is taken because decoding reads every byte.
+  /// Delivers a message, which is decoded before the lock is taken because verifying its checksum takes time.
   static func deliver(_ bytes: [UInt8], by step: ((inout Self, inout VolumeEffects) -> Void) -> Void) {
     guard let (header, message) = try? Message.decode(bytes) else {
       // The state machine decodes the message again, and counts it as dropped.

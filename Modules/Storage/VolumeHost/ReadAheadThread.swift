@@ -4,7 +4,8 @@ import Synchronization
 
 /// A thread that prefetches pages for sequential scans, and that is started on first use.
 ///
-/// Storage nodes in the same process also serve their in-memory pages on this thread, in parallel with the scan.
+/// A storage node in the same process answers a request for in-memory pages on the requesting thread. Sending the
+/// requests from here lets that work run in parallel with the scan.
 final class ReadAheadThread: Sendable {
   /// The prefetch distance, in bytes.
   static let bytes = 1 << 20

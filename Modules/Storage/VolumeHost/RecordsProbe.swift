@@ -7,7 +7,8 @@ import BorealisWire
 
 /// Checks whether storage nodes hold records of a volume that, according to the metadata store, does not exist yet.
 final class RecordsProbe: MessageReceiver {
-  /// The time in milliseconds after which a majority of responses suffices, so that a hung disk cannot block creation.
+  /// The time in milliseconds after which a majority of responses suffices, so that a hung disk cannot block creating a
+  /// volume.
   private static let majorityAfter: UInt64 = 2000
   private let answers = Guarded<[NodeID: Bool]>([:])
   private let answered = ThreadSignal()

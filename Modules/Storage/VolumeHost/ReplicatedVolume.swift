@@ -9,7 +9,8 @@ import BorealisWire
 
 /// Adapts an open volume for replication between Regions.
 ///
-/// It is not thread-safe.
+/// *Shared* objects are replicated, and all others are local to a Region. A secondary *mirrors* the log when it stores
+/// the primary's records with their original LSNs. Only the replication thread may use this object.
 package final class ReplicatedVolume: RegionVolume {
   /// The cache size of the separate reader that keeps page comparisons between Regions out of the writer's cache.
   private static let cacheBytes = ByteCount.mebibytes(16)
@@ -17,10 +18,12 @@ package final class ReplicatedVolume: RegionVolume {
   private var volume: Volume
   /// Stops the readers of this process, and returns whether other processes may have readers at this epoch.
   private let onStopReaders: (VolumeEpoch) -> Bool
-  /// Whether the volume must be reopened before the next commit, so that no reader in another process sees it.
+  /// Whether the volume must be reopened before the next commit, which fences the readers in other processes.
+  ///
+  /// Their caches may hold pages that do not match those that the primary is about to send.
   private var hasOtherReaders = false
   private let onReopen: () throws(VolumeError) -> Volume
-  /// The reader, and when it was used last.
+  /// The reader for page comparisons, and the time of its last use.
   private var reader: (host: VolumeReaderHost, usedAt: Instant)?
   private var logs: [() -> Log?] = []
   /// The shared objects that had pages when the last comparison began.
@@ -42,7 +45,8 @@ package final class ReplicatedVolume: RegionVolume {
   package func stopReaders() { hasOtherReaders = onStopReaders(volume.epoch) }
 
   package func span(from page: PageID) -> PageSpan? {
-    // The list can be cached, because all pages of an object created during a comparison are in the subsequent log.
+    // The list can be cached, because all pages of an object created during a comparison reach the secondary through
+    // the log.
     if objects == nil || page <= PageID(object: ObjectID(1), index: 0) { objects = volume.objects.filter(\.isShared) }
     let all = objects ?? []
     for object in all[firstPlace(all.count) { all[$0] >= page.object }...] {
@@ -56,7 +60,8 @@ package final class ReplicatedVolume: RegionVolume {
   {
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: pageSize, alignment: 16)
     defer { buffer.deallocate() }
-    // The Region's own pages are written by this thread alone, and are durable when it reads them.
+    // The writer's latest version of a local page is durable, because only this thread writes it and waits for each
+    // commit.
     guard span.first.object.isShared else {
       for page in span.pages {
         _ = try volume.driver.read(page, at: nil, into: buffer)
@@ -136,7 +141,7 @@ package final class ReplicatedVolume: RegionVolume {
     tick()
     return log
   }
-  /// Passes newly durable batches to the logs and closes an idle reader; call it before each replication step.
+  /// Passes newly durable batches to each open `Log` and closes an idle reader; call it before each replication step.
   package func tick() {
     logs.removeAll { $0() == nil }
     let batches = volume.driver.withWriter { $0.takeBatchesForRegions(wantingMore: !logs.isEmpty) }

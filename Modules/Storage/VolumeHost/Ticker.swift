@@ -27,11 +27,12 @@ final class Ticker: Sendable {
           let early = timer.load(ordering: .acquiring)
           let due = min(Instant(nanoseconds: early), isResting ? max(rest, regular) : regular)
           if SystemClock.now >= due {
-            // A later request may have been made since.
+            // Clear the request, unless `request(at:)` has replaced it in the meantime.
             _ = timer.compareExchange(expected: early, desired: .max, ordering: .acquiringAndReleasing)
             break
           }
-          // New work has just ended an idle period, and an immediate tick would only compete with it for the lock.
+          // New work has just ended an idle period, and an immediate tick would only compete with that work for the
+          // state machine's lock.
           if signal.wait(until: due), due > regular {
             regular = SystemClock.now.advanced(byMilliseconds: Self.intervalMilliseconds)
           }
@@ -39,12 +40,13 @@ final class Ticker: Sendable {
       }
     }
   }
-  /// Records the state machine's `restsUntil`, and returns the time until which the thread may sleep.
+  /// Takes the next deadline of an idle state machine, or nil for a busy one, and returns the time to sleep until.
   ///
   /// The caller must hold the state machine's lock, so that every later step sees the new value of `isResting`.
   func rest(until deadline: Instant?) -> Instant {
     resting.store(deadline != nil, ordering: .relaxed)
-    // A fenced state machine has no deadline, but the thread must still notice when its owner is deallocated.
+    // A fenced state machine has no deadline, but the thread must still notice when the writer or reader is
+    // deallocated.
     return deadline.map { min($0, SystemClock.now.advanced(byMilliseconds: 1000)) } ?? .zero
   }
   /// Returns to regular ticks.

@@ -46,26 +46,27 @@ public struct VolumeAccess: Sendable {
   public var whyDown: @Sendable (NodeID) -> String? = { _ in nil }
   /// Returns the free disk space in bytes that a majority of the nodes each have, or nil if it is unknown.
   package var freeBytes: @Sendable () -> UInt64? = { nil }
-  /// The space that the compressed pages of one copy may still need on nodes of this process; never blocks.
+  /// Returns the most disk space that a node in this process reserves for its compressed pages, without blocking.
   ///
-  /// `freeBytes` and the reports of other machines already exclude it, but a direct measurement of a disk does not.
+  /// Such a page takes its full size again when it is changed. `freeBytes` has already subtracted the reserve, but a
+  /// caller that measures a disk's free space itself must subtract it.
   package var reservedBytes: @Sendable () -> UInt64 = { 0 }
   /// The read timeout in nanoseconds for a storage backend that can stall longer than a disk, or nil for the default.
   package var readTimeout: UInt64?
-  /// Opens the backup that a volume's inheritance header refers to, and blocks until it is open.
+  /// Opens the backup from which a volume inherits pages, given its encoded origin, and blocks until it is open.
   ///
   /// It is nil if this process has no access to backups.
   package var openInherited: (@Sendable ([UInt8]) throws(VolumeError) -> any InheritedPages)?
   let peers = PeerNumbers()
   /// The nodes for which a recovery in this process was last seen waiting.
   let recoveryWait = Guarded((nodes: [NodeID](), at: Instant.zero))
-  /// The nodes for which a recovery is waiting; a report stays valid for 10 s to cover the pause between attempts.
+  /// The nodes for which a recovery is waiting; the list stays valid for 10 s, to cover the pause between attempts.
   package var awaitedNodes: [NodeID]? {
     let (nodes, at) = recoveryWait.withLock { $0 }
     return nodes.isEmpty || SystemClock.now > at.advanced(byMilliseconds: 10_000) ? nil : nodes
   }
 
-  /// Returns a peer ID that is unique on the transport, for a client of the storage nodes.
+  /// Returns a new address (peer ID) on the transport, for a client of the storage nodes.
   package func newPeer() -> PeerID { peers.next() }
 
   /// Creates the access to a volume's storage nodes.

@@ -36,7 +36,7 @@ struct VolumeOpener: Sendable {
       volume: access.volume, epoch: .zero, pageSize: pageSize, extentPages: options.extentPages,
       groupPages: groupPages, policy: options.policy.name, allocationLimit: options.allocationLimit)
     metadata.isBeingCreated = true
-    // Separate storage machines decide the level themselves, because some may run an earlier release.
+    // Storage nodes on other machines may run an earlier release, so their transport supplies the format level instead.
     if !(access.transport is any FormatLevelSource) { metadata.formatLevel = FormatLevel.supported }
     let epoch: VolumeEpoch
     let first: GroupConfiguration
@@ -147,8 +147,9 @@ struct VolumeOpener: Sendable {
         .invalidArgument, operation: "open",
         detail: "\(node) was declared permanently lost but is still running; stop it first")
     }
-    // Whether a Region's volume mirrors a log is recorded only in its pages. The first recovery therefore voids
-    // nothing, and is repeated if the pages show that LSNs must be voided.
+    // A secondary Region stores the primary's records with their original LSNs, so its recovery must not void the LSNs
+    // that are still to come. Only the volume's pages say whether that applies, and reading them needs a recovery. In a
+    // global database, the first recovery therefore voids nothing, and is repeated if the pages require more.
     var (voided, former): (UInt64?, Volume?) = (options.gate?.voidsAll == false ? 0 : nil, former)
     while true {
       guard let volume = try open(voiding: voided, succeeding: former, lost: lost) else {
@@ -167,7 +168,8 @@ struct VolumeOpener: Sendable {
   }
   /// Runs one recovery that voids `count` LSNs, or the LAL if `count` is nil.
   ///
-  /// It returns nil if `count` is given and the volume has no records.
+  /// It returns nil if `count` is given and the volume has no records. Such a volume does not replicate a primary yet,
+  /// so the caller repeats the recovery with the full LAL.
   private func open(voiding count: UInt64?, succeeding former: Volume?, lost: [NodeID]) throws(VolumeError) -> Volume? {
     var metadata: VolumeMetadata
     var epoch: VolumeEpoch

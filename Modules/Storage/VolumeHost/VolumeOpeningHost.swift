@@ -6,7 +6,7 @@ import BorealisVolume
 import BorealisWire
 import Synchronization
 
-/// Runs the state machine of a creation or a recovery to completion, blocking the calling thread.
+/// Runs the state machine that creates or recovers a volume until it ends, blocking the calling thread.
 ///
 /// It fails before the timeout if nodes keep reporting full or failed disks, because that requires an operator.
 final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageReceiver {

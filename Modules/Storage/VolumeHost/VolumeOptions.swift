@@ -34,7 +34,7 @@ public struct VolumeOptions: Sendable {
   ///
   /// The writer makes these decisions while it is open, and reports each one through `Volume.onEvent`.
   public var repair: RepairPlanner.Settings? = RepairPlanner.Settings()
-  /// The gate of the Region that opens the volume; without one, a secondary Region's volume cannot be opened.
+  /// Applies the rules of a global database, such as the RPO; if it is nil, opening a secondary Region's volume fails.
   package var gate: CommitGate?
 
   /// Creates the default options: six copies in three zones, and protection groups of 10 GiB.

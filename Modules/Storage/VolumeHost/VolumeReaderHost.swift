@@ -10,7 +10,8 @@ import Synchronization
 /// A thread-safe read replica of a volume, which shows the volume at a recent VDL of the writer.
 ///
 /// It drives a `VolumeReader`, which follows the writer's stream and fetches uncached pages from storage.
-/// Mini-transactions become visible atomically.
+/// Mini-transactions become visible atomically. The *main cache* holds the latest versions of pages, and `points` holds
+/// older versions for open read points. A reader that misses part of the stream attaches to the writer again.
 public final class VolumeReaderHost: MessageReceiver {
   /// The page size, in bytes.
   public let pageSize: Int
@@ -209,7 +210,8 @@ public final class VolumeReaderHost: MessageReceiver {
     return image
   }
 
-  /// Fetches the next old versions together if the two pages before this one were needed as old versions, too.
+  /// Fetches this page and the following ones at `readPoint`, if `points` holds the two before it, which indicates a
+  /// scan.
   private func readRun(from page: PageID, at readPoint: LSN) -> PageImage? {
     guard (2..<UInt64.max / 2).contains(page.index) else { return nil }
     func neighbor(_ distance: Int) -> PageID { PageID(object: page.object, index: UInt64(Int(page.index) + distance)) }
@@ -244,8 +246,8 @@ public final class VolumeReaderHost: MessageReceiver {
 
   /// Calls `body` with a read point at the current applied VDL.
   ///
-  /// The read point is valid until `body` returns or until half of the nodes' `logLimit` has been written. After that,
-  /// reads fail with `.readPointTooOld`.
+  /// The read point is valid until `body` returns or until later records amount to half of a storage node's log
+  /// capacity (`logLimit`). After that, reads fail with `.readPointTooOld`.
   public func withReadPoint<T, E: Error>(_ body: (LSN) throws(E) -> T) throws(E) -> T {
     let point = openReadPoint()
     defer { closeReadPoint(point) }
@@ -269,7 +271,7 @@ public final class VolumeReaderHost: MessageReceiver {
   /// Closes a read point that `openReadPoint` returned.
   public func closeReadPoint(_ point: LSN) { step { reader, _ in reader.closeReadPoint(point) } }
 
-  /// Returns the requests of a scan at an open read point, or nil if the nodes cannot filter its pages.
+  /// Prepares a scan whose pages the storage nodes filter (Parallel Query), or returns nil if they cannot.
   package func filteredReads(at readPoint: LSN, _ filter: some PageFilter, evenIfCached: Bool) -> FilteredReads? {
     guard inheritedSlot.active(at: readPoint) == nil else { return nil }
     return FilteredReads(access, at: readPoint, filter) { [self] first, count in
@@ -281,11 +283,12 @@ public final class VolumeReaderHost: MessageReceiver {
   package var readPointBytes: UInt64 { access.limits.logBytes / 2 }
   /// Records from now on which pages the stream changes; call it before you open the first read point.
   package func trackChanges() { reader.withLock { $0.trackChanges() } }
-  /// Forgets the changes that no open read point precedes.
+  /// Forgets the changes at or below the lowest open read point.
   package func forgetChanges() { reader.withLock { $0.forgetChanges() } }
   /// Returns at least the pages that were changed after an open read point, except for those of discarded objects.
   ///
-  /// The result is nil if the stream has had a gap since then, or if the volume has stopped inheriting pages. Blocks.
+  /// The result is nil if the stream has had a gap since then, or if the volume has stopped inheriting pages, or if a
+  /// read fails. The call blocks.
   package func pagesChanged(after readPoint: LSN) -> [PageID]? {
     guard let changed = reader.withLock({ $0.pagesChanged(after: readPoint) }) else { return nil }
     guard let base = inheritedSlot.active(at: readPoint) else { return changed }
@@ -295,12 +298,14 @@ public final class VolumeReaderHost: MessageReceiver {
       }.bytes
     }
     do throws(VolumeError) {
-      // Discarding an inherited page only sets its bit in a map.
+      // Discarding an inherited page logs no record for it. It only sets the page's bit in the bitmap (`map`) of the
+      // pages that are no longer inherited, so compare the two versions of each changed bitmap.
       var owned: [PageID] = []
       for map in changed where map.object > Inheritance.firstReserved {
         owned += base.inheritance.pagesOwned(in: map, old: try raw(map, at: readPoint), new: try raw(map, at: nil))
       }
-      // The header is read last, because the maps are removed after it has changed.
+      // When the inheritance ends, its header page changes and the bitmaps are then removed. An unchanged header at
+      // this point therefore proves that the bitmaps above were valid.
       let isSame = try raw(Inheritance.headerPage, at: readPoint) == raw(Inheritance.headerPage, at: nil)
       return isSame ? changed + owned : nil
     } catch { return nil }

@@ -4,11 +4,14 @@ import BorealisGlobal
 import BorealisSystem
 import BorealisVolume
 
-// The write path of a cloned, restored or backtracked volume, which inherits pages from a backup. All methods block.
+// The write path of a cloned, restored or backtracked volume, which inherits pages from a backup. A page of the volume,
+// the *inheritance header*, names the backup. The volume *owns* each page that it has changed since, and sets an
+// ownership bit in the same mini-transaction. A background task may copy the other pages to the storage nodes, after
+// which the inheritance ends. All methods block.
 extension VolumeWriterHost {
   /// The reader of the inherited pages, or nil if the volume no longer depends on a backup.
   package var heir: InheritedPageReader? { inheritedSlot.active() }
-  /// Identifies the restore, clone or backtrack from which the volume has inherited pages since it was opened.
+  /// The random ID of the latest inheritance, even if that has ended since the volume was opened.
   package var inheritanceGeneration: UInt64? { inheritedSlot.any?.inheritance.generation }
   private func readHead(_ page: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     try driver.read(page, at: nil, into: buffer)
@@ -53,7 +56,8 @@ extension VolumeWriterHost {
   }
   /// Discards all pages of an object, including the inherited ones.
   func discard(_ object: ObjectID, as base: InheritedPageReader) throws(VolumeError) -> LSN? {
-    // Discard the stored pages first. Otherwise a crash could expose pages from before a backtrack.
+    // Discard the stored pages first. After a backtrack, the nodes still hold outdated pages, which marking them as
+    // owned would expose if a crash followed.
     _ = try discardRaw(object)
     let lsn = try commitLocked(of: base) { transaction throws(VolumeError) in
       try base.inheritance.ownAll(of: object, into: &transaction, readHead)
@@ -83,7 +87,7 @@ extension VolumeWriterHost {
   package func hasBegunCopy(as base: InheritedPageReader) throws(VolumeError) -> Bool {
     try base.inheritance.hasCursor(readHead)
   }
-  /// Records that the inherited pages are to be copied, without moving a copy in progress; durable on return.
+  /// Durably records that the inherited pages are to be copied; a copy that is in progress keeps its position.
   package func beginCopy(as base: InheritedPageReader) throws(VolumeError) {
     let lsn = try commitLocked(of: base) { transaction throws(VolumeError) in
       try base.inheritance.copy([], goingOnAt: base.inheritance.cursor(readHead), into: &transaction, readHead)
@@ -101,7 +105,7 @@ extension VolumeWriterHost {
       try base.inheritance.copy(pages, goingOnAt: next, into: &transaction, readHead)
     }
   }
-  /// Durably ends the inheritance, which requires that every page that differs from the backup has been copied.
+  /// Durably ends the inheritance, which requires that the storage nodes now hold the contents of every inherited page.
   package func endInheriting(_ base: InheritedPageReader) throws(VolumeError) {
     let lsn = try commitLocked(of: base) { base.inheritance.end(into: &$0) }
     base.end(at: lsn)

@@ -16,7 +16,7 @@ extension VolumeWriterHost {
     try VolumeOpener(access, options, timeoutMilliseconds: timeoutMilliseconds).create()
   }
 
-  /// Whether there is no volume on the nodes of `access` yet, so that it is to be created; blocks.
+  /// Returns whether the volume was never created or its creation was interrupted; the call blocks.
   package static func isMissing(on access: VolumeAccess) throws(MetadataStoreError) -> Bool {
     guard let found = try access.metadataStore.load() else { return true }
     guard found.isBeingCreated else { return false }

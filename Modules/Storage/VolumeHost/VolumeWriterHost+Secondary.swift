@@ -5,7 +5,9 @@ import BorealisMetadataStore
 import BorealisSystem
 import BorealisVolume
 
-// Operations on the volume of a secondary Region. All methods block.
+// Operations on the volume of a secondary Region. Such a volume normally *mirrors* the primary's log: it stores the
+// primary's records with their original LSNs, and can write its own only in LSN gaps. Its recovery must leave the
+// primary's LSNs usable, so a page of the volume, the `MirrorMark`, says how many LSNs to void. All methods block.
 extension VolumeWriterHost {
   private func ownPage(_ page: PageID) throws(VolumeError) -> [UInt8] {
     try Inheritance.whole(page, size: pageSize) { page, buffer throws(VolumeError) in
@@ -27,7 +29,9 @@ extension VolumeWriterHost {
     let next = driver.withWriter { $0.nextLSN }
     return try MirrorMark.load(ownPage)?.lsnsToVoid(vdl: vdl, next: next, allocationLimit: metadata.allocationLimit)
   }
-  /// Ends mirroring, which must happen after a recovery that voided the full LAL and before any other write.
+  /// Records in the `MirrorMark` that mirroring has ended, after a recovery that voided the full LAL.
+  ///
+  /// It must precede any other write, or the next recovery would void too few LSNs.
   func endMirroring() throws(VolumeError) {
     guard let gate else { return }
     if let ending = try MirrorMark.ending(at: vdl, pageSize: pageSize, ownPage) {

@@ -63,7 +63,7 @@ public final class VolumeWriterHost: MessageReceiver {
   /// Applies a mini-transaction atomically and returns the LSN of its consistency point.
   ///
   /// The call does not wait for durability; use `waitUntilDurable` for that. It blocks while the LSN allocation limit
-  /// or the limit on bytes in flight is reached.
+  /// or the limit on the size of records that are not yet durable is reached (*back-pressure*).
   ///
   /// - Throws: `.fenced` if this writer was replaced, in which case nothing was applied; `.tooLarge`,
   ///   `.invalidArgument` or `.closed`.
@@ -161,7 +161,8 @@ public final class VolumeWriterHost: MessageReceiver {
   /// Blocks until `lsn` is durable in this Region, regardless of the lag of secondary Regions.
   package func waitUntilStored(_ lsn: LSN) throws(VolumeError) {
     try durability.waitUntilStored { id throws(VolumeError) in
-      // This sends the batch. If it is the only client, the calling thread then writes and flushes the nodes' logs.
+      // Beginning the wait sends any deferred batch. If storage nodes run in this process and no other commit is in
+      // progress, this thread then flushes their logs itself, which saves waking other threads.
       try access.transport.flushingOnThisThread { () throws(VolumeError) in try driver.beginWait(lsn, id) }
     }
   }
@@ -171,14 +172,14 @@ public final class VolumeWriterHost: MessageReceiver {
     try await durability.suspend(for: lsn) { id throws(VolumeError) in try self.driver.beginWait(lsn, id) }
   }
 
-  /// Calls `body` exactly once: with nil when everything up to `lsn` is durable, or with an error if that is unknown.
+  /// Calls `body` exactly once: with nil when everything up to `lsn` is durable, or with the error that ended the wait.
   ///
   /// `body` runs on the calling thread or on one of the volume's shared threads, and must not block.
   ///
   /// - Parameters:
   ///   - lsn: The LSN to wait for.
-  ///   - mayFlush: Whether the calling thread may block to flush the logs itself when no flush is in progress, as
-  ///     `waitUntilDurable` does.
+  ///   - mayFlush: Whether the calling thread may block to flush the logs of storage nodes in this process when no
+  ///     flush is in progress, as `waitUntilDurable` does.
   ///   - body: The completion handler.
   public func whenDurable(
     _ lsn: LSN, mayFlush: Bool = false, _ body: @escaping @Sendable (VolumeError?) -> Void
@@ -231,8 +232,8 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Calls `body` with a read point at the current volume durable LSN.
   ///
-  /// The read point is valid until `body` returns or until half of the nodes' `logLimit` has been written. After that,
-  /// reads fail with `.readPointTooOld`.
+  /// The read point is valid until `body` returns or until later records amount to half of a storage node's log
+  /// capacity (`logLimit`). After that, reads fail with `.readPointTooOld`.
   public func withReadPoint<T, E: Error>(_ body: (LSN) throws(E) -> T) throws(E) -> T {
     let point = openReadPoint()
     defer { closeReadPoint(point) }
@@ -302,7 +303,7 @@ public final class VolumeWriterHost: MessageReceiver {
   public var isFenced: Bool { driver.withWriter { $0.isFenced } }
   /// Whether the running nodes form a write quorum of every group.
   ///
-  /// A node that is unresponsive or unreachable counts as running.
+  /// Only nodes that the transport knows to have stopped are excluded, so an unresponsive node counts as running.
   public var hasWriteQuorum: Bool {
     configurations.allSatisfy { group in
       var running = MemberSet(rawValue: 0)

@@ -2,7 +2,7 @@ import BorealisTransport
 
 /// Forwards messages to a receiver without retaining it, so that releasing the last reference to a volume closes it.
 ///
-/// It suits only receivers that do all their work in `receive`.
+/// Only `receive` is forwarded, so the receiver must not rely on `MessageReceiver.endOfBurst`.
 final class WeakReceiver: MessageReceiver {
   private let receiver: @Sendable () -> (any MessageReceiver)?
 

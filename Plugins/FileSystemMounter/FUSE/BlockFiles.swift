@@ -1,7 +1,10 @@
 import BorealisFileSystem
 import Synchronization
 
-/// Tracks the files that are written in whole blocks, based on the names that the kernel looks up.
+/// Tracks the files of a mount whose blocks must never be torn, such as PostgreSQL's relation files.
+///
+/// `WholeBlocks` selects them by path, but FUSE reads and writes carry no path. Each file is therefore classified when
+/// the kernel looks up its name.
 final class BlockFiles: Sendable {
   private struct State: Sendable {
     var places: DirectoryMatcher
@@ -49,7 +52,8 @@ final class BlockFiles: Sendable {
 /// Reassembles block writes that the kernel has split into several requests.
 ///
 /// The kernel sends the parts serially under the inode lock, so no other write, truncation or sync comes between them.
-/// A read can, because the kernel unlocks the page in which the parts meet.
+/// A read can come between them, because it takes only page locks, which the kernel releases after each part. Reads
+/// must therefore see the buffered part.
 final class BlockAssembler: Sendable {
   /// The beginning of a block.
   struct Part: Sendable {

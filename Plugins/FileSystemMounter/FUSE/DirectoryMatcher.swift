@@ -1,6 +1,8 @@
 import BorealisFileSystem
 
 /// Matches directories against path patterns incrementally, as the kernel looks up their names.
+///
+/// A FUSE request gives only a parent inode and one name, never a path, so each directory remembers how far it matches.
 struct DirectoryMatcher: Sendable {
   /// A pattern's index and the number of its components that a directory has matched.
   private struct Step: Equatable, Sendable {
@@ -36,14 +38,15 @@ struct DirectoryMatcher: Sendable {
     let old = directories[inode]
     directories[inode] = steps.isEmpty ? nil : Directory(parent: directory, name: name, steps: steps)
     guard let old, old.steps != steps else { return }
-    // Match the descendants again, because the kernel has cached their names and will not look them up.
+    // A rename has changed what the directory matches. Update its descendants now, because the kernel has cached their
+    // names and will not look them up again.
     for (below, known) in directories where known.parent == inode && below != .root {
       found(known.name, in: inode, below)
     }
   }
   mutating func removed(_ inode: InodeNumber) { directories[inode] = nil }
 
-  /// The names that lead from the top to a directory; nil if it is not known.
+  /// Returns the path components from the root of the mount to a directory, or nil if the directory is not tracked.
   func path(of directory: InodeNumber) -> [FileName]? {
     var (names, at): ([FileName], InodeNumber) = ([], directory)
     while at != .root {

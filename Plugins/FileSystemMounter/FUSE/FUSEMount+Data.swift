@@ -63,6 +63,9 @@ extension FUSEMount {
     return information
   }
   /// Closes a file and ignores errors, which the kernel cannot report to the process.
+  ///
+  /// No data depends on the close. An error loses at most the latest timestamps, or leaves the deletion of an unlinked
+  /// file to the next mount.
   func release(_ number: UInt64) {
     if let own = localFiles?.file(number) {
       localFiles?.close(own)
@@ -85,7 +88,8 @@ extension FUSEMount {
       return .bytes(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
     }
     let handle = try handle(number)
-    // Get the partial block first. If it is completed in the meantime, the read below includes it.
+    // `BlockAssembler` may be buffering the first part of a block write that the kernel has split. Get that part before
+    // reading the file: if the block is completed in between, the read then includes it.
     let begun = handle.blocks?.begun
     var count = try files.read(handle.file, at: offset, into: buffer)
     if handle.blocks != nil { prefetcher?.noteRead(handle.file, at: offset, count: count) }
@@ -148,8 +152,9 @@ extension FUSEMount {
 
   /// Rejects the growth of a large file when free space is low.
   ///
-  /// Accepted growth counts as promised space unless it leaves a hole. Log segments are sized in that way, and the log
-  /// has its own reserve.
+  /// Accepted growth is reported to `options.promised`, which tracks the disk space that files will consume later.
+  /// Growth that leaves a hole is not reported: that is how WAL segments get their size, and space for the WAL is
+  /// reserved separately.
   func checkGrowth(
     of file: OpenFile, from offset: UInt64, to end: UInt64, _ operation: StaticString
   ) throws(FileSystemError) {

@@ -4,6 +4,8 @@ import CBorealisFUSE
 import Synchronization
 
 // Directory listings, which resume from an offset and keep no state between requests.
+//
+// The offset of an entry is its *cookie*. On the volume, that is a hash of the name, so several entries can share one.
 extension FUSEMount {
   /// Offsets of "." and ".."; cookies of entries begin at 16.
   private static let selfOffset: UInt64 = 1
@@ -33,7 +35,7 @@ extension FUSEMount {
         let limit = page.entriesLikely
         var entries = try files.list(directory, after: cookie, limit: limit)
         if let localFiles { entries = localFiles.merge(entries, of: directory, after: cookie, limit: limit) }
-        // The kernel treats an entry with attributes as a lookup.
+        // The kernel sends no lookup for an entry that comes with attributes, so record its name as `lookup` would.
         if withAttributes {
           for entry in entries { found(entry.name, in: directory, entry.inode, entry.type) }
         }
@@ -91,7 +93,7 @@ private struct DirectoryPage {
   var entriesLikely: Int {
     (buffer.count - count) / (withAttributes ? DirectoryPage.entryBytesWithAttributes : DirectoryPage.entryBytes) + 1
   }
-  /// Adds an entry; false where it does not fit.
+  /// Adds an entry, or returns false if it does not fit.
   mutating func add(
     _ name: FileName, _ inode: InodeNumber, _ type: FileType, _ attributes: FileAttributes?, next: UInt64
   ) -> Bool {

@@ -10,7 +10,7 @@ extension FUSEMount {
   }
   /// Finds or creates a local file.
   ///
-  /// Returns nil if the name does not qualify as local, or already exists on the volume.
+  /// Returns nil if the name matches no pattern of `ScratchFiles`, or already exists on the volume.
   func makeLocal(
     _ name: FileName, in directory: InodeNumber, _ owner: FileOwner, isExclusive: Bool
   ) throws(FileSystemError) -> LocalFile? {

@@ -4,7 +4,7 @@ import CBorealisFUSE
 
 // Names and attributes.
 extension FUSEMount {
-  /// Records a name that is being reported to the kernel.
+  /// Records a name that is being reported to the kernel, for the mount options that select files by path.
   func found(_ name: FileName, in directory: InodeNumber, _ inode: InodeNumber, _ type: FileType) {
     blockFiles?.found(name, in: directory, inode, type)
     if type == .directory { localFiles?.found(name, in: directory, inode) }
@@ -134,8 +134,8 @@ extension FUSEMount {
   }
   /// Runs `body`, which unlinks `before`, and keeps a file without links open until the kernel forgets it.
   ///
-  /// Otherwise a process that has already looked it up would get `ESTALE`. The kernel repeats the lookup only once, and
-  /// the file that it finds then may be removed too.
+  /// Otherwise a process that has already looked it up would get `ESTALE`. The kernel hides that error by repeating the
+  /// lookup, but only once, which is not enough for a name that is replaced frequently.
   func removing(
     _ before: FileAttributes?, _ body: () throws(FileSystemError) -> Void
   ) throws(FileSystemError) {
@@ -151,7 +151,7 @@ extension FUSEMount {
     if before.type == .directory { localFiles?.removed(before.inode) }
     if let older = removed.add(before, held: held) { try? files.close(older) }
   }
-  /// The kernel has forgotten an inode.
+  /// Handles FUSE's FORGET request, with which the kernel drops its references to an inode.
   func forget(_ inode: InodeNumber) {
     guard !LocalFiles.owns(inode.value) else {
       localFiles?.forget(inode)

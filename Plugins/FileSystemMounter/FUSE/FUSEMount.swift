@@ -7,12 +7,14 @@ import Synchronization
 /// A file system that is mounted through FUSE.
 ///
 /// Its threads retain it, so it is served until `unmount`, `abort`, an external `umount`, or the end of the process.
+///
+/// *Serving threads* handle the kernel's requests. One more thread, the *watcher*, runs `watchThreads`.
 final class FUSEMount: MountedFileSystem {
   /// The interval at which the watcher checks for blocked requests.
   private static let watchMilliseconds: UInt64 = 100
   /// The number of checks for which a request must be blocked before its caller is tested for a pending SIGKILL.
   private static let checksMin = 2
-  /// The delay before a page read is retried.
+  /// The delay before a request is retried after its page read from storage has timed out.
   ///
   /// It is short, because the failed attempt has already taken seconds.
   static let readRetryMicroseconds: UInt32 = 20_000
@@ -39,9 +41,9 @@ final class FUSEMount: MountedFileSystem {
   let handles = Mutex(HandleTable())
   let removed = RemovedInodes()
   let pending = PendingRequests()
-  /// The files that are written in whole blocks, if any are configured.
+  /// The files whose block writes must be reassembled if the kernel splits them, or nil if none are configured.
   let blockFiles: BlockFiles?
-  /// Fills the kernel's cache for those files; nil if it is not wanted.
+  /// Prefetches parts of `blockFiles` into the kernel's cache, or is nil if prefetching is disabled.
   let prefetcher: RegionPrefetcher?
   /// The files that are stored only on this machine, if any are configured.
   let localFiles: LocalFiles?
@@ -92,7 +94,6 @@ final class FUSEMount: MountedFileSystem {
 
   /// The absolute path of the mount point.
   var path: String { point.path }
-  /// Whether it is still served.
   var isMounted: Bool { state.withLock { $0.isMounted } }
   var statistics: MountStatistics { counters.statistics }
   /// The kernel's IDs of the serving threads.
@@ -109,7 +110,8 @@ final class FUSEMount: MountedFileSystem {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     prefetcher?.stop()
     while isMounted {
-      // A mount that was detached externally ends when its last file is closed.
+      // After an external lazy unmount, the path no longer refers to this mount. Wait for it to end with its last open
+      // file.
       let code = isAtItsPath ? point.unmount() : EBUSY
       if code == 0 { break }
       guard code == EBUSY || code == EAGAIN || code == EINVAL else {
@@ -139,7 +141,8 @@ final class FUSEMount: MountedFileSystem {
 
   /// Ends the mount immediately, so that current and later calls fail with `ENOTCONN` or `ECONNABORTED`.
   ///
-  /// A change that a thread has begun may still happen afterwards; close the volume where it must not.
+  /// A change that a serving thread has already begun may still be committed afterwards. To prevent that, close the
+  /// volume.
   func abort() {
     let found = state.withLock { state -> (minor: Int, running: Int)? in
       guard state.isMounted else { return nil }
@@ -151,8 +154,8 @@ final class FUSEMount: MountedFileSystem {
     guard let found else { return }
     let isAtItsPath = isAtItsPath
     if point.abort(minor: found.minor, isThere: isAtItsPath) { return }
-    // The connection ends with the last reference to the device. Each thread that waits for a request holds one, and
-    // must be woken.
+    // This user may not abort the connection, so close /dev/fuse instead. The connection ends only when no thread is
+    // blocked in a read of that device, so `wake` sends each of them a request.
     session.closeDevice()
     guard isAtItsPath else { return }
     point.wake(found.running + 1)
@@ -191,7 +194,8 @@ final class FUSEMount: MountedFileSystem {
   private func end() {
     session.end()
     prefetcher?.stop()
-    // The kernel does not close what is open when a connection ends.
+    // The kernel sends no release requests for the files that are open when a connection ends. An error here loses at
+    // most their latest timestamps, or leaves the deletion of an unlinked file to the next mount.
     for file in handles.withLock({ $0.removeAll() }).map(\.file) + removed.forgetAll() { try? files.close(file) }
     localFiles?.removeAll()
     state.withLock { $0.isOver = true }

@@ -15,7 +15,7 @@ public struct FUSEMounter: FileSystemMounter {
   /// Creates a mounter that checks another device path, so that tests can simulate a missing device.
   package init(device: String) { self.device = device }
 
-  /// Removes the stale mounts at or below a directory, and leaves active mounts in place.
+  /// Removes the *stale* mounts at or below a directory, which are those whose serving process has ended.
   ///
   /// - Returns: The paths that were unmounted, and an error for each mount that could not be removed.
   public static func removeDeadMounts(below directory: String) -> (removed: [String], failures: [MountError]) {

@@ -4,7 +4,7 @@ import CBorealisFUSE
 
 /// The functions that libfuse calls.
 enum FUSEOperations {
-  // Written once, before any session has it, and only read from then on.
+  // The callbacks, which threads can share safely because the table never changes after its initialization.
   nonisolated(unsafe) static let table: UnsafeMutablePointer<fuse_lowlevel_ops> = {
     let table = UnsafeMutablePointer<fuse_lowlevel_ops>.allocate(capacity: 1)
     table.initialize(to: fuse_lowlevel_ops())
@@ -16,8 +16,9 @@ enum FUSEOperations {
       guard let owner, let connection else { return }
       Unmanaged<FUSEMount>.fromOpaque(owner).takeUnretainedValue().begin(&connection.pointee)
     }
-    // The kernel implements locks, access and copy_file_range itself. Its locks end with their process, and suffice
-    // because this mount is the only way to the files. Flush is unnecessary, and extended attributes are unsupported.
+    // There are no callbacks for file locks, access(2) and copy_file_range(2), so the kernel implements them itself.
+    // Its local locks suffice, because processes reach these files only through this mount. FLUSH is not needed,
+    // because no write is deferred until close. Extended attributes are not supported.
     return table
   }()
 

@@ -8,7 +8,7 @@ import Synchronization
 extension FUSERequest {
   /// Serves a read-only request, which is interrupted if its caller is killed.
   ///
-  /// - Parameter counted: Whether to count it in `others`. Reads and syncs have their own counters.
+  /// - Parameter counted: Whether to count it in `MountStatistics.others`. Reads and syncs have their own counters.
   func query(
     counted: Bool = true, _ body: (FUSEMount, ServingContext) throws(FileSystemError) -> Answer
   ) {
@@ -64,7 +64,7 @@ extension FUSEMount {
   func answer(_ body: () throws(FileSystemError) -> Answer) -> Answer {
     answerOnce { () throws(FileSystemError) in try retrying(body) }
   }
-  /// Runs `body` once, for a result that a retry would not change.
+  /// Like `answer`, but runs `body` only once.
   ///
   /// This is the only place that converts errors to errno values.
   func answerOnce(_ body: () throws(FileSystemError) -> Answer) -> Answer {
@@ -112,19 +112,20 @@ extension FUSEMount {
     want(FUSE_CAP_READDIRPLUS_AUTO, true)
     // Writes must arrive immediately and in order, so that they become durable in order.
     want(FUSE_CAP_WRITEBACK_CACHE, false)
-    // The kernel takes set-user-ID bits away itself.
+    // Leave it to the kernel to clear the set-user-ID and set-group-ID bits when a file is written or changes its
+    // owner.
     want(FUSE_CAP_HANDLE_KILLPRIV, false)
     // The kernel manages locks, and releases them when their process exits.
     want(FUSE_CAP_POSIX_LOCKS, false)
     want(FUSE_CAP_FLOCK_LOCKS, false)
-    // Bytes are copied once into the thread's buffer; pipes cost more than that for a page.
+    // For requests of about one page, splicing through a pipe costs more than copying the bytes.
     want(FUSE_CAP_SPLICE_READ, false)
     want(FUSE_CAP_SPLICE_WRITE, false)
     want(FUSE_CAP_SPLICE_MOVE, false)
     directoriesNeedNoOpen.store(
       isAlone && connection.capable & UInt32(FUSE_CAP_NO_OPENDIR_SUPPORT) != 0, ordering: .relaxed)
     connection.max_write = min(connection.max_write, FUSEMount.requestBytesMax)
-    // Allow enough background requests that checkpoints and scans do not block each other.
+    // The kernel limits its asynchronous requests, such as read-ahead. Allow one for each possible serving thread.
     connection.max_background = UInt32(options.threadsMax)
     begun()
   }

@@ -115,7 +115,7 @@ struct FUSERequest: Sendable {
 struct KernelCaching: Sendable {
   /// The cache timeout of names and attributes.
   let seconds: Double
-  /// Whether data is kept from one opening to the next.
+  /// Whether the kernel keeps a file's cached data when the file is opened again.
   let keepsData: Bool
   /// Whether I/O bypasses the page cache, which permits only private memory mappings.
   let isDirect: Bool
@@ -130,7 +130,8 @@ struct KernelCaching: Sendable {
     seconds = mayMove ? 0 : KernelCaching.longSeconds
     keepsData = !mayMove
     ownerMapping = options.ownerMapping
-    // The kernel detects changes by size and timestamp, so it would miss an overwrite whose timestamp is not synced.
+    // Data that changes outside this mount must not be cached. The kernel detects such changes by size and mtime, but
+    // the writer may store a new mtime long after it has overwritten the data.
     isDirect = options.bypassesKernelCache || mayMove
   }
   /// Returns the cache timeout for attributes.
@@ -145,7 +146,7 @@ struct KernelCaching: Sendable {
     guard let attributes else { return entry }
     entry.attr_timeout = seconds(of: attributes.type)
     entry.ino = attributes.inode.value
-    // Numbers of inodes are never used twice.
+    // The generation distinguishes reuses of an inode number, and this file system never reuses one.
     entry.generation = 1
     entry.attr = numbers(attributes)
     return entry
@@ -190,7 +191,7 @@ extension FileAttributes {
   }
   private static func time(_ nanoseconds: Int64) -> timespec {
     let (seconds, rest) = nanoseconds.quotientAndRemainder(dividingBy: 1_000_000_000)
-    // Before 1970 the nanoseconds still count forward.
+    // `tv_nsec` must not be negative, even for a time before 1970.
     return rest < 0
       ? timespec(tv_sec: Int(seconds) - 1, tv_nsec: Int(rest) + 1_000_000_000)
       : timespec(tv_sec: Int(seconds), tv_nsec: Int(rest))

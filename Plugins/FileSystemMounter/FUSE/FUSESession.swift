@@ -10,7 +10,7 @@ final class FUSESession: Sendable {
   private let isDeviceClosed = Atomic<Bool>(false)
   /// Serializes closing the device and ending the session.
   private let ending = Mutex<Void>(())
-  /// The session's reference to the mount.
+  /// The address of the `FUSEMount`, which is retained for libfuse's callbacks until the session ends.
   private let owner = Atomic<UInt>(0)
 
   /// Creates the session and mounts it.
@@ -105,8 +105,8 @@ final class FUSESession: Sendable {
     ending.withLock { _ in
       let bits = address.exchange(0, ordering: .acquiringAndReleasing)
       guard let session = OpaquePointer(bitPattern: bits) else { return }
-      // libfuse skips the unmount if the device shows that the connection has ended. Without the device, it would
-      // unmount whatever has since been mounted at the path.
+      // `fuse_session_unmount` polls the FUSE descriptor, and does nothing if the connection has ended. After
+      // `closeDevice`, that check fails, and it would unmount whatever has since been mounted at the path.
       if !isDeviceClosed.load(ordering: .relaxed) { fuse_session_unmount(session) }
       fuse_session_destroy(session)
     }

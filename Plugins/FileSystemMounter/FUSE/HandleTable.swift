@@ -3,7 +3,7 @@ import BorealisFileSystem
 /// An open file of a mount.
 struct FileHandle: Sendable {
   let file: OpenFile
-  /// The assembler, if the file is written in whole blocks.
+  /// Reassembles block writes that the kernel has split; nil unless `MountOptions.wholeBlocks` selects the file.
   let blocks: BlockAssembler?
 }
 

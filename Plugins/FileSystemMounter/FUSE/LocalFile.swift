@@ -2,7 +2,10 @@ import BorealisFileSystem
 import BorealisSystem
 import Synchronization
 
-/// A file whose contents stay on this machine.
+/// A temporary file of a mount, whose contents are stored on the local disk instead of the volume.
+///
+/// All such files share one backing file, the `ScratchSpace`. They allocate it in pieces (`Extent`), which are
+/// unrelated to the extents of a volume.
 final class LocalFile: Sendable {
   private struct State: Sendable {
     var attributes: FileAttributes
@@ -11,7 +14,7 @@ final class LocalFile: Sendable {
     /// Missing extents read as zeros.
     var extents: [UInt64: UInt64] = [:]
     var opens = 0
-    /// Whether the kernel has forgotten the inode.
+    /// Whether the kernel has dropped its references to the inode, with FUSE's FORGET request.
     var isForgotten = false
     /// Whether the file is unreachable and can be deleted.
     var isUnreferenced: Bool { attributes.links == 0 && opens == 0 && isForgotten }
@@ -53,7 +56,7 @@ final class LocalFile: Sendable {
   }
   let inode: InodeNumber
   private let space: ScratchSpace
-  /// Also held during I/O, so that no extent is freed while it is in use.
+  /// The file's state, whose lock is also held during I/O, so that no extent is freed while it is in use.
   private let state: Mutex<State>
 
   init(_ attributes: FileAttributes, on space: ScratchSpace) {
@@ -94,7 +97,7 @@ final class LocalFile: Sendable {
       return state.isUnreferenced
     }
   }
-  /// Records that the inode is being reported to the kernel.
+  /// Records that a reply is about to give the kernel a new reference to the inode.
   func markReferenced() { state.withLock { $0.isForgotten = false } }
 
   // MARK: Data
@@ -149,7 +152,7 @@ final class LocalFile: Sendable {
   }
   /// Writes within one extent.
   ///
-  /// After a failure, bytes beyond the end of the file still read as zeros.
+  /// After a failure, it zeroes what it has written beyond the end of the file, which a later extension would expose.
   private func write(
     _ bytes: UnsafeRawBufferPointer, at offset: UInt64, _ extent: Extent, _ state: inout State
   ) throws(FileSystemError) {
@@ -160,7 +163,7 @@ final class LocalFile: Sendable {
       if known == nil {
         space.free(begin, extent.size)
       } else if unused < end {
-        // Part of the data may have been written before the disk became full.
+        // The caller gets the error of the write. If zeroing fails too, only bytes of that failed write can remain.
         try? space.clear(begin + unused - extent.begin, end - unused)
       }
       throw error

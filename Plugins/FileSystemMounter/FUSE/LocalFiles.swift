@@ -6,6 +6,8 @@ import Synchronization
 ///
 /// Their directories are on the volume, and this type holds only the additional entries, by directory inode. Local
 /// files therefore move with a renamed directory, and make it nonempty.
+///
+/// A *cookie* is an entry's position in a directory listing, from which the listing can resume.
 final class LocalFiles: Sendable {
   /// The local entries of one directory.
   private struct Directory: Sendable {
@@ -56,7 +58,7 @@ final class LocalFiles: Sendable {
       return file
     }
   }
-  /// The first local number, which is above all inode numbers of the volume.
+  /// The first inode number and cookie of local files, which is above all inode numbers of the volume.
   private static let first: UInt64 = 1 << 62
   private let space: ScratchSpace
   private let places: [ScratchFiles.Place]
@@ -79,12 +81,12 @@ final class LocalFiles: Sendable {
     state.withLock { $0.places.found(name, in: directory, inode) }
   }
   func removed(_ directory: InodeNumber) { state.withLock { $0.places.removed(directory) } }
-  /// Returns whether a file with this name qualifies as local.
+  /// Returns whether a pattern of `ScratchFiles` selects this name, so that a new file with it is local.
   func isIncluded(_ name: FileName, in directory: InodeNumber) -> Bool {
     state.withLock { $0.places.patterns(of: directory) }.contains { places[$0].isIncluded(name) }
   }
   func isEmpty(_ directory: InodeNumber) -> Bool { state.withLock { $0.directories[directory] == nil } }
-  /// Returns whether all local files would still be in scratch directories after these renames.
+  /// Returns whether all local files would still be in directories that `ScratchFiles` selects after these renames.
   ///
   /// Files elsewhere are expected to survive a restart.
   func stay(after moves: [(name: FileName, directory: InodeNumber, inode: InodeNumber)]) -> Bool {
@@ -111,7 +113,8 @@ final class LocalFiles: Sendable {
       return found
     }
     guard let last = own.last?.cookie else { return stored }
-    // If the limit was reached, more local entries may precede the volume's remaining ones.
+    // If `limit` cut off the local entries, omit the volume's entries after the last one returned. The next call would
+    // otherwise resume beyond local entries that were never listed.
     let preceding = own.count < limit ? stored : stored.filter { $0.cookie <= last }
     return (preceding + own).sorted { $0.cookie < $1.cookie }
   }
@@ -162,14 +165,14 @@ final class LocalFiles: Sendable {
     replaced?.change { if !exchanges { $0.links -= 1 } }
   }
   func close(_ file: LocalFile) { if file.closed() { remove(file) } }
-  /// The kernel has forgotten an inode.
+  /// Handles FUSE's FORGET request, with which the kernel drops its references to an inode.
   func forget(_ inode: InodeNumber) {
     if let file = file(inode.value), file.forgotten() { remove(file) }
   }
   private func remove(_ file: LocalFile) { _ = state.withLock { $0.files.removeValue(forKey: file.inode) } }
   /// Frees the space of all files when the mount ends, even if the mount object is still retained.
   func removeAll() {
-    // Release the files outside the lock, because their deinitializers punch holes.
+    // Release the files outside the lock, because their deinitializers make system calls to free their disk space.
     _ = state.withLock { state in
       defer { (state.files, state.directories) = ([:], [:]) }
       return (state.files, state.directories)

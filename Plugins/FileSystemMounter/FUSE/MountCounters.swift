@@ -43,7 +43,8 @@ final class MountCounters: Sendable {
 
 /// Tracks removed inodes that the kernel still references, such as a working directory or a file about to be opened.
 ///
-/// It keeps their attributes and holds files open until the kernel forgets them, which also bounds their number.
+/// It keeps their attributes and holds files open until the kernel *forgets* them, that is, sends FUSE's FORGET
+/// request. It therefore never holds more inodes than the kernel does.
 final class RemovedInodes: Sendable {
   private struct Gone: Sendable {
     var attributes: FileAttributes
@@ -76,7 +77,7 @@ final class RemovedInodes: Sendable {
   }
   /// Forgets an inode, and returns the file that the caller must close.
   func forget(_ inode: InodeNumber) -> OpenFile? {
-    // Avoid the lock: the kernel eventually forgets every inode, and few of them are removed.
+    // This is called for every inode that the kernel evicts, so skip the lock in the usual case that none is tracked.
     guard count.load(ordering: .relaxed) > 0 else { return nil }
     return gone.withLock { gone in
       defer { count.store(gone.count, ordering: .relaxed) }

@@ -4,8 +4,10 @@ import CBorealisFUSE
 import Synchronization
 
 /// A mount directory, with operations to inspect it, unmount it and remove stale mounts.
+///
+/// A mount is *stale* if the process that served it has ended.
 struct MountPoint: Sendable {
-  /// How the kernel names our mounts in /proc/self/mountinfo.
+  /// The file system type of Borealis mounts in /proc/self/mountinfo.
   static let type = "fuse.borealis"
   /// The probe timeout, after which an unresponsive mount is assumed to be in use.
   private static let answerMilliseconds: UInt64 = 2000
@@ -54,7 +56,7 @@ struct MountPoint: Sendable {
     }
     return found
   }
-  /// mountinfo writes blanks and backslashes as three octal digits.
+  /// Decodes a path from mountinfo, which escapes whitespace and backslashes as a backslash and three octal digits.
   private static func unescaped(_ text: Substring) -> String {
     var bytes: [UInt8] = []
     var rest = Array(text.utf8)[...]
@@ -70,7 +72,7 @@ struct MountPoint: Sendable {
     return String(decoding: bytes, as: UTF8.self)
   }
 
-  /// Our mounts at or below a directory, innermost first.
+  /// Returns the Borealis mounts at or below a directory, innermost first.
   static func all(below directory: String) -> [MountPoint] {
     guard let root = real(directory) else { return [] }
     let paths = (TextFile.lines(of: "/proc/self/mountinfo") ?? []).compactMap { line -> String? in
@@ -171,12 +173,12 @@ struct MountPoint: Sendable {
   /// Aborts the kernel's connection, so that current and later calls fail, and detaches the mount.
   ///
   /// - Parameters:
-  ///   - minor: the minor number of the mount's device.
-  ///   - isThere: whether it is mounted at this path still.
-  /// - Returns: false where this user cannot, and nothing was done.
+  ///   - minor: The minor number of the mount's device.
+  ///   - isThere: Whether the mount is still at this path.
+  /// - Returns: False if this user cannot abort the connection, in which case nothing has changed.
   func abort(minor: Int, isThere: Bool) -> Bool {
-    // Root can do both in one call. Other users need the fusectl file, which belongs to the user who mounted and is
-    // missing in some containers.
+    // Root can do both in one call. Other users need the connection's `abort` file in /sys, which belongs to the user
+    // who mounted and is missing in some containers.
     if isThere, umount2(path, Int32(MNT_FORCE | MNT_DETACH | UMOUNT_NOFOLLOW)) == 0 { return true }
     let descriptor = open("/sys/fs/fuse/connections/\(minor)/abort", O_WRONLY | O_CLOEXEC)
     guard descriptor >= 0 else { return false }
@@ -185,7 +187,10 @@ struct MountPoint: Sendable {
     if isThere { _ = detach() }
     return true
   }
-  /// Sends as many requests as there are threads that wait for one, and returns when all have failed.
+  /// Sends `count` concurrent `statfs` requests to wake the threads that are blocked reading /dev/fuse.
+  ///
+  /// The caller must have closed the device, so that the connection ends once they wake. The call returns when that has
+  /// made all the requests fail.
   func wake(_ count: Int) {
     let workers = (0..<count).map { _ in
       WorkerThread { [path] in

@@ -49,7 +49,7 @@ enum MountPrerequisites {
   }
 }
 
-/// Small text files of the system.
+/// Reads small system files, such as those in /proc and /etc.
 enum TextFile {
   /// The read limit, which is far above the size of any expected file.
   private static let bytesMax = 4 << 20

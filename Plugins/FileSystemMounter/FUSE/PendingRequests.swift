@@ -1,7 +1,7 @@
 import BorealisSystem
 import Synchronization
 
-/// Holds requests that wait for durability without occupying a thread, and ensures that each gets one reply.
+/// Holds FUSE requests that wait for durability without occupying a thread, and ensures that each gets one reply.
 final class PendingRequests: Sendable {
   private struct Entry: Sendable {
     let ticket: UInt64
@@ -9,13 +9,13 @@ final class PendingRequests: Sendable {
     let caller: Int32
     /// The byte count of a synchronous write, or nil for a sync.
     let written: Int?
-    /// The number of watcher checks for which the request has been pending.
+    /// The number of periodic calls of `interruptIfKilled` that have found the request pending.
     var checks = 0
   }
   private struct State: Sendable {
     var entries: [Entry] = []
     var tickets: UInt64 = 0
-    /// Requests that were taken out and are being answered.
+    /// The number of replies that are being sent, for requests that are not in `entries`.
     var answering = 0
     var isEmpty: Bool { entries.isEmpty && answering == 0 }
   }
@@ -42,7 +42,7 @@ final class PendingRequests: Sendable {
     answer(found)
     endAnswer()
   }
-  /// Delays `waitUntilEmpty` during the reply to an unregistered request.
+  /// Makes `waitUntilEmpty` also wait for a reply to a request that was never passed to `add`.
   ///
   /// The caller must then call `endAnswer`.
   func beginAnswer() { state.withLock { $0.answering += 1 } }
@@ -55,8 +55,8 @@ final class PendingRequests: Sendable {
   }
   /// Interrupts the requests of killed callers that have been pending for the given number of checks.
   ///
-  /// A sync fails with EINTR. A write was already applied and reports its count, or the kernel would have the wrong
-  /// file size.
+  /// A sync fails with EINTR. A synchronous write has already been applied, so it reports success; after an error, the
+  /// kernel would keep the old file size.
   func interruptIfKilled(after checks: Int, _ caching: KernelCaching) {
     let old = state.withLock { state in
       for i in state.entries.indices { state.entries[i].checks += 1 }
@@ -70,7 +70,7 @@ final class PendingRequests: Sendable {
   }
   /// Whether any request waits for its answer.
   var hasEntries: Bool { state.withLock { !$0.isEmpty } }
-  /// Blocks until all are answered.
+  /// Blocks until every request has had its reply, after which the FUSE session can be destroyed.
   func waitUntilEmpty() {
     while !state.withLock({ $0.isEmpty }) { isEmpty.wait() }
   }

@@ -3,8 +3,9 @@ import BorealisFileSystem
 
 /// Counts the misses of the kernel's cache in each region of a file, and decides which regions to read as a whole.
 ///
-/// Reading a region costs about as much as 80 single misses. A region is read after a few misses the first time, when
-/// nearly all of it is missing, and again only after more misses than that cost.
+/// A region here is an aligned range of `regionBytes`, and reading it costs about as much as 80 single misses. It is
+/// first read after only `firstMisses`, because nearly all of it is then uncached. Reading it again gains less, so that
+/// takes `laterMisses`, which together cost more than the read.
 struct RegionMisses: Sendable {
   struct Region: Hashable, Sendable {
     var inode: InodeNumber
@@ -28,6 +29,8 @@ struct RegionMisses: Sendable {
   private var nextAging = Instant.zero
 
   /// Creates a counter that tracks one region more than fit in `memoryBytes`.
+  ///
+  /// Reaching that number shows that the regions in use cannot all be cached.
   init(memoryBytes: UInt64) { regionsMax = Int(clamping: memoryBytes / Self.regionBytes) + 1 }
 
   /// Counts a miss, and returns whether a region is waiting for `next`.

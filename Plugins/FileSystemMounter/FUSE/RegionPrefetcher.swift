@@ -5,14 +5,15 @@ import CBorealisFUSE
 import CBorealisSystem
 import Synchronization
 
-/// Fills the kernel's cache with the regions of files in which random reads keep missing it.
+/// Prefetches 8 MiB ranges of files (*regions*) into the kernel's page cache when random reads in them keep missing it.
 ///
 /// A page that is read from storage by itself costs more than ten times as much as one of a sequential read. Without
 /// prefetching, a new reader or a promoted writer would take minutes to reach its normal throughput.
 ///
-/// The regions are read through the mount like any other, so the kernel keeps them coherent with concurrent writes.
+/// The regions are read through the mount with ordinary system calls, so the kernel keeps them coherent with concurrent
+/// writes.
 final class RegionPrefetcher: Sendable {
-  /// Longer reads come from the kernel's own read-ahead.
+  /// The size of the largest read that counts as random; longer ones come from the kernel's own read-ahead.
   private static let randomBytesMax = 32 << 10
   private static let pieceBytes = 256 << 10
 
@@ -39,7 +40,7 @@ final class RegionPrefetcher: Sendable {
     }
     if starts { _ = WorkerThread("prefetch") { [self] in run() } }
   }
-  /// Ends prefetching for good, without waiting for the current piece.
+  /// Stops prefetching permanently, without waiting for a read that is in progress.
   func stop() { isStopped.store(true, ordering: .relaxed) }
   private var isActive: Bool { !isStopped.load(ordering: .relaxed) && isWanted() }
 
@@ -65,17 +66,19 @@ final class RegionPrefetcher: Sendable {
     }
   }
 
-  /// Brings a region into the volume's cache, so that no thread of the mount has to wait for storage on its behalf.
+  /// Reads a region into the volume's cache first, so that `readThroughMount` blocks no serving thread on storage.
   private func load(_ region: RegionMisses.Region) -> Bool {
     // Prefetching is optional. An error skips the region, and is reported if a process reads the page itself.
     guard let file = try? files.open(region.inode) else { return false }
     defer { try? files.close(file) }
     return forEachPiece(of: region) { offset, buffer in (try? files.read(file, at: offset, into: buffer)) ?? -1 }
   }
-  /// Reads a region through the kernel, on a thread that has no other purpose.
+  /// Reads a region through the kernel; it needs a thread of its own, because it gives up the thread's file
+  /// descriptors.
   private func readThroughMount(_ region: RegionMisses.Region, at path: [CChar]) {
-    // A thread that waits for its own process's mount cannot be killed. If it shared the descriptor of /dev/fuse, it
-    // would keep the connection open after kill -9, and the process would never end.
+    // Give this thread a private descriptor table without /dev/fuse. A thread that waits for a FUSE reply cannot be
+    // killed until the connection ends, which happens when that descriptor is closed. If this thread shared it, the
+    // process would never end after kill -9.
     guard borealis_leave_descriptors() == 0 else { return stop() }
     let file = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)
     guard file >= 0 else { return }

@@ -1,18 +1,18 @@
 import BorealisSystem
 import Synchronization
 
-/// Lets the thread that watches the requests of a mount sleep while there are none.
+/// Lets the thread that polls a mount for blocked requests sleep while the mount is idle.
 final class RequestWatch: Sendable {
   let signal = ThreadSignal()
   private let isAsleep = Atomic(false)
 
-  /// Blocks until the next request, unless `isIdle` shows that one has arrived meanwhile.
+  /// Blocks until the next request, for at most five seconds, unless `isIdle` shows that one has already arrived.
   func sleep(if isIdle: () -> Bool) {
     isAsleep.store(true, ordering: .sequentiallyConsistent)
     if isIdle() { signal.wait(milliseconds: 5000) }
     isAsleep.store(false, ordering: .sequentiallyConsistent)
   }
-  /// Is called for each request, after the request has become visible to `isIdle`.
+  /// Wakes the sleeping thread; the caller must first make its request visible to `isIdle`, so that no wake-up is lost.
   func noteRequest() {
     if isAsleep.load(ordering: .sequentiallyConsistent) { signal.raise() }
   }

@@ -4,7 +4,7 @@ import BorealisSystem
 import CBorealisFUSE
 import Synchronization
 
-/// Allocates extents of local disk space from one unlinked file.
+/// Stores the contents of a mount's local files in ranges of one unlinked file, which are called extents here.
 ///
 /// Nothing remains after the process ends or crashes, and all local files share one descriptor. Freed extents become
 /// holes, which read as zeros and use no disk space.
@@ -25,7 +25,10 @@ final class ScratchSpace: Sendable {
   private let descriptor: Int32
   private let limit: UInt64
   private let refusesGrowth: (@Sendable () -> Bool)?
-  /// Extents are whole cipher blocks, and each belongs to one file whose lock orders its writes.
+  /// Encrypts the contents, or is nil without encryption.
+  ///
+  /// Writing part of a cipher block rewrites the whole block. That needs no lock here, because no block spans two
+  /// extents, and each extent belongs to one `LocalFile`, which serializes its writes.
   private let cipher = ProcessKeys.temporaryCipher()
   private let state = Mutex(State())
 
@@ -52,7 +55,8 @@ final class ScratchSpace: Sendable {
   ///
   /// - Throws: `.noSpace`.
   func allocate(_ size: UInt64) throws(FileSystemError) -> UInt64 {
-    // Small files may grow even when space is low, because operations that free space need them.
+    // Only files of 1 MiB or more use the largest extents. Smaller files may grow even when space is low, because the
+    // statements with which a user frees space may need temporary files.
     if size == Self.extentMax, refusesGrowth?() == true {
       throw FileSystemError(
         .noSpace, operation: "write", detail: "the local disk has no free space for temporary files")
@@ -93,7 +97,7 @@ final class ScratchSpace: Sendable {
 
   private func punch(_ range: Range<UInt64>) throws(FileSystemError) {
     if range.isEmpty || borealis_punch_hole(descriptor, Int(range.lowerBound), range.count) == 0 { return }
-    // Not every file system has holes.
+    // The local file system may not support punching holes, so write zeros instead.
     let zeros = [UInt8](repeating: 0, count: range.count)
     try zeros.withUnsafeBytes { raw in Result { () throws(FileSystemError) in try store(raw, at: range.lowerBound) } }
       .get()

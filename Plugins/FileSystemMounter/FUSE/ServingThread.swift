@@ -1,20 +1,23 @@
 import BorealisSystem
 import Synchronization
 
-/// The state that a serving thread shares with the mount's watcher.
+/// The state that a thread that serves FUSE requests shares with the mount's watcher thread.
+///
+/// The watcher checks periodically for blocked requests. It fails those whose calling process is being killed, because
+/// the kernel does not let a process exit while it waits for a reply.
 final class ServingThread: Sendable {
   /// A request that the watcher may interrupt if its caller is being killed.
   struct Waiting: Sendable {
     /// The address of libfuse's request.
     var request: UInt
-    /// The caller's thread.
+    /// The ID of the thread whose system call caused the request.
     var caller: Int32
     /// The number of watcher checks for which the request has been blocked.
     var checks = 0
   }
   /// The current read-only request.
   ///
-  /// The thread that removes it must send the reply.
+  /// The serving thread and the watcher may both try to set it to nil, and the one that succeeds must send the reply.
   let waiting = Mutex<Waiting?>(nil)
   /// The kernel's thread ID, or 0 before the thread has started.
   let number = Atomic<Int32>(0)

@@ -1,4 +1,4 @@
-// libfuse3's low-level API, with what Swift cannot say.
+// Imports the low-level API of libfuse3, and wraps the declarations that Swift cannot use directly.
 #ifndef BOREALIS_FUSE_H
 #define BOREALIS_FUSE_H
 
@@ -9,11 +9,13 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-// statvfs is a function and a structure; the structure's name is needed.
+// In C, `statvfs` and `stat` each name both a function and a structure. These aliases name the structures
+// unambiguously.
 typedef struct statvfs borealis_statvfs;
 typedef struct stat borealis_stat;
 
-// Tells the kernel to send no flush at each close. libfuse has this from 3.11 on; kernels and older libraries do without.
+// Asks the kernel not to send a FLUSH request when the file is closed. This is only an optimization, and it does
+// nothing before libfuse 3.11.
 static inline void borealis_leave_out_flush(struct fuse_file_info *information) {
 #if FUSE_VERSION >= FUSE_MAKE_VERSION(3, 11)
   information->noflush = 1;
@@ -22,7 +24,8 @@ static inline void borealis_leave_out_flush(struct fuse_file_info *information) 
 #endif
 }
 
-// Makes a range of a file a hole, which reads as zeros: 0, or -1. The C library has fallocate for those only who ask for all that is GNU's.
+// Deallocates a range of a file, which then reads as zeros. Returns 0, or -1 with errno set. It makes the system call
+// directly, because glibc declares `fallocate` only with _GNU_SOURCE.
 static inline int borealis_punch_hole(int file, long begin, long count) {
   return (int)syscall(SYS_fallocate, file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, begin, count);
 }
