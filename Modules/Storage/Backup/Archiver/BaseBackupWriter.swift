@@ -6,82 +6,89 @@ import BorealisVolume
 import BorealisVolumeHost
 import BorealisWire
 
-// Base backups. The first one is read from the volume, and each later one is built from its predecessor and the log.
-extension LogArchiverHost {
+/// Decides when a base backup is due, and writes it.
+///
+/// A full base backup is read from the volume. An incremental one reuses the unchanged parts of its predecessor. It
+/// builds the other parts from the archived log, or reads them from the volume if that log is very large.
+final class BaseBackupWriter {
   /// An incremental base backup verifies every nth part that it reuses, in rotation, where n is this number.
   private static let verifiedShare = 16
+
+  private let context: ArchiverContext
+  private let jobs: ArchiverJobs
+  private let progress: ArchiverProgress
+  private let space: BackupSpace
+  private let verification: BackupVerification
+  /// The name prefix of the parts of the last base backup that this archiver completed.
+  private var newestBase: String?
+  /// Whether the backup had damaged contents, so that the next base backup must be read from the volume.
+  private var needsFullBase: Bool = false
+
+  init(
+    _ context: ArchiverContext, _ jobs: ArchiverJobs, _ progress: ArchiverProgress, _ space: BackupSpace,
+    _ verification: BackupVerification
+  ) {
+    (self.context, self.jobs, self.progress) = (context, jobs, progress)
+    (self.space, self.verification) = (space, verification)
+  }
 
   /// Writes a base backup whenever one is due.
   ///
   /// One is due if the head cannot be restored, if the newest one is older than the retention period, if the
   /// destination is nearly full, or if the log since the newest one has become larger than it. The last rule bounds
   /// both the space for base backups and the log that a restore reads.
-  func runBaseBackups() async throws(BackupError) {
+  func runJob() async throws(BackupError) {
     var last = SystemClock.now
     while !Task.isCancelled {
-      let isWritten = try await retrying("base") { () async throws(BackupError) in
-        let isLate = SystemClock.now.nanoseconds(since: last) >= settings.baseInterval.nanoseconds
-        guard let run, run.number == verifiedRun,
-          !isRestorable || isBaseExpired || isLowOnSpace || isLate && logBytes > max(settings.logBytesMin, baseBytes)
+      let isWritten = try await jobs.retrying(.base) { () async throws(BackupError) in
+        let isLate = SystemClock.now.nanoseconds(since: last) >= context.settings.baseInterval.nanoseconds
+        guard let run = progress.run, run.number == verification.verifiedRun,
+          !verification.isRestorable || verification.isBaseExpired || space.isLow || isLate && space.hasLogOutgrownBase
         else { return false }
         try await writeBase(in: run)
         return true
       }
-      let pause = isRestorable ? SystemClock.untilNextSecond : .milliseconds(500)
-      if isWritten { last = SystemClock.now } else { await sleepJob("base", for: pause) }
+      let pause = verification.isRestorable ? SystemClock.untilNextSecond : .milliseconds(500)
+      if isWritten { last = SystemClock.now } else { await jobs.sleep(.base, for: pause) }
     }
   }
-  private func writeBase(in run: Run) async throws(BackupError) {
+  private func writeBase(in run: ArchiverRun) async throws(BackupError) {
     // A base backup needs the log file that contains its first LSN. A new commit makes that a new file, which neither
     // has been lost nor contains expired data.
-    if isDamaged || isBaseExpired { try await write(run.lineage) }
-    var base = ArchiveBase(begin: volume.vdl, end: .zero, run: run.number, time: SystemClock.wallClock)
+    if verification.isDamaged || verification.isBaseExpired { try await context.write(run.lineage) }
+    var base = ArchiveBase(begin: context.volume.vdl, end: .zero, run: run.number, time: SystemClock.wallClock)
     // A second base backup that began at the same LSN would reuse the part names of the first.
     guard base.partPrefix != newestBase else {
-      logBytes = 0
-      if !isRestorable { try await confirmBase(in: run) }
+      space.resetLog()
+      if !verification.isRestorable { try await confirmBase(in: run) }
       return
     }
-    baseInProgress = base.partPrefix
+    progress.beginBase(base)
     defer {
-      baseInProgress = nil
-      shown.withLock { $0.fullCopyBytes = nil }
+      progress.endBase()
+      context.status.withLock { $0.fullCopyBytes = nil }
     }
     let list = try await writeParts(of: &base, in: run.history)
-    try await waitForLog(upTo: base.end)
+    try await progress.waitForLog(upTo: base.end)
     // A new run means that the log has a gap after the start of this base backup, which makes it unusable.
-    guard self.run?.number == run.number else { return }
+    guard progress.run?.number == run.number else { return }
     // A write that reports failure may still have stored the list, so the parts must not change from here on.
-    try await retrying("base") { [base] () async throws(BackupError) in
+    try await jobs.retrying(.base) { () async throws(BackupError) in
       try await run.history.write(base.name, list.encoded)
     }
     (newestBase, needsFullBase) = (base.partPrefix, false)
     try await confirmBase(in: run)
-    isUpkeepWanted = true
-    wake("verify")
+    verification.requestMaintenance()
   }
   /// Verifies the destination, and throws if the base backup that was just written has not made the head restorable.
-  private func confirmBase(in run: Run) async throws(BackupError) {
-    try await waitForVerification()
-    guard self.run?.number == run.number, !isRestorable else { return }
-    isDamaged = true
+  private func confirmBase(in run: ArchiverRun) async throws(BackupError) {
+    try await verification.waitForNext()
+    guard progress.run?.number == run.number, !verification.isRestorable else { return }
+    verification.foundNewBaseIncomplete()
     throw BackupError(
       .damaged,
-      "objects of a new base backup disappeared from \(settings.place.address) while it was written; check the "
+      "objects of a new base backup disappeared from \(context.settings.place.address) while it was written; check the "
         + "destination's lifecycle rules and what else deletes from it")
-  }
-  /// Opens a reader of the volume's pages at the current VDL or later; the caller must close it.
-  func livePages() async throws(BackupError) -> LivePages {
-    let (volume, begin) = (volume, volume.vdl)
-    let reader = try await onThread(throwing: { () throws(BackupError) -> VolumeReaderHost in
-      do throws(VolumeError) {
-        let reader = try VolumeReaderHost(
-          rawOn: volume.access, following: volume.epoch, cacheBytes: .mebibytes(16), timeoutMilliseconds: 10_000)
-        guard reader.waitUntilApplied(begin) else { throw VolumeError(.unavailable, operation: "attach", lsn: begin) }
-        return reader
-      } catch { throw BackupError(error) }
-    })
-    return LivePages(volume: volume, objects: volume.objects, reader: reader)
   }
   /// Writes the parts of a base backup, and sets the end LSN and time of `base`.
   private func writeParts(of base: inout ArchiveBase, in history: BackupHistory) async throws(BackupError) -> BaseList {
@@ -93,18 +100,18 @@ extension LogArchiverHost {
     try await deleteParts()
     do throws(BackupError) {
       if let list = try await writeChangedParts(of: &base, in: history) { return list }
-      let pages = try await livePages()
+      let pages = try await context.livePages()
       defer { pages.reader?.close() }
-      let list = try await history.writeParts(of: base, from: pages, compresses: compresses) { bytes in
-        shown.withLock { $0.fullCopyBytes = bytes }
+      let list = try await history.writeParts(of: base, from: pages, compresses: context.compresses) { bytes in
+        context.status.withLock { $0.fullCopyBytes = bytes }
       }
       // The end is the writer's VDL and not the reader's, because the scan skipped pages that the writer had freed.
-      (base.end, base.time) = (volume.vdl, SystemClock.wallClock)
+      (base.end, base.time) = (context.volume.vdl, SystemClock.wallClock)
       return list
     } catch {
       if error.code == .damaged, !needsFullBase {
         needsFullBase = true
-        notify(.damaged("\(error); the next base backup is read from the volume"))
+        context.notify(.damaged("\(error); the next base backup is read from the volume"))
       }
       // Parts are useless without their list, and they may occupy the space that garbage collection needs to announce
       // its deletions.
@@ -121,14 +128,18 @@ extension LogArchiverHost {
   private func writeChangedParts(of base: inout ArchiveBase, in history: BackupHistory) async throws(BackupError)
     -> BaseList?
   {
-    guard isRestorable, !needsFullBase, Format.baseList.allows(2, at: formatLevel) else { return nil }
-    let position = ArchivePosition(base.begin, run: base.run)
-    try await waitForLog(upTo: position.lsn)
-    guard let (plan, old, isChanged) = try await history.changes(upTo: position), plan.base == verifiedBase else {
+    guard verification.isRestorable, !needsFullBase, Format.baseList.allows(2, at: context.formatLevel) else {
       return nil
     }
-    let isMerged = plan.steps.reduce(0) { $0 + UInt64($1.layer.size) } <= settings.mergedLogBytesMax
-    let (past, live) = isMerged ? (try await PastPages(history, at: position), nil) : (nil, try await livePages())
+    let position = ArchivePosition(base.begin, run: base.run)
+    try await progress.waitForLog(upTo: position.lsn)
+    guard let (plan, old, isChanged) = try await history.changes(upTo: position), plan.base == verification.verifiedBase
+    else {
+      return nil
+    }
+    let isMerged = plan.steps.reduce(0) { $0 + UInt64($1.layer.size) } <= context.settings.mergedLogBytesMax
+    let (past, live) =
+      isMerged ? (try await PastPages(history, at: position), nil) : (nil, try await context.livePages())
     defer { live?.reader?.close() }
     var (list, number, written) = (BaseList(), 0, UInt64(0))
     (list.generation, base.isIncremental) = (old.generation % .max + 1, true)
@@ -145,23 +156,20 @@ extension LogArchiverHost {
       let last = end < old.parts.count ? old.parts[end - 1].last : PageID.backedUp.upperBound
       guard let source: any PageSource = past.map({ MergedPages($0, through: last) }) ?? live else { return nil }
       list = try await history.writeParts(
-        of: base, from: source, in: old.first(ofPart: number)...last, after: list, compresses: compresses
+        of: base, from: source, in: old.first(ofPart: number)...last, after: list, compresses: context.compresses
       ) { bytes in
         written = before + bytes
-        shown.withLock { [written] in $0.fullCopyBytes = written }
+        context.status.withLock { [written] in $0.fullCopyBytes = written }
       }
       number = end
     }
-    (base.end, base.time) = isMerged ? (base.begin, base.time) : (volume.vdl, SystemClock.wallClock)
+    (base.end, base.time) = isMerged ? (base.begin, base.time) : (context.volume.vdl, SystemClock.wallClock)
     return list
   }
   /// Reads a part that is about to be reused, because nothing else would detect that it has become corrupt.
   private func verify(part name: String, size: Int, in history: BackupHistory) async throws(BackupError) {
     do throws(BackupError) { _ = try await history.wholeLayer(name) } catch {
-      if error.code == .damaged, error.sinkError == nil {
-        verifier.foundCorrupt(name, size: size)
-        requestVerification()
-      }
+      if error.code == .damaged, error.sinkError == nil { verification.foundCorrupt(name, size: size) }
       throw error
     }
   }

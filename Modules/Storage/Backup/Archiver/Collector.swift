@@ -8,18 +8,18 @@ struct Collector {
   let history: BackupHistory
   /// The archiver runs of this volume.
   let runs: [UInt32]
-  /// Returns the name prefix of the parts of the base backup in progress, or nil if there is none.
-  let underWay: @Sendable () async -> String?
+  let progress: ArchiverProgress
   /// Receives the objects that the collection deletes, before it deletes the first of them.
-  let willDelete: @Sendable (Set<String>) async -> Void
-  let didFailToDelete: @Sendable (String) async -> Void
+  let willDelete: (Set<String>) -> Void
+  let didFailToDelete: (String) -> Void
 
   /// Collects once, and returns the usable objects that are left.
   ///
   /// - Parameter inventory: A recent listing, or nil to list the history again.
   @discardableResult
   func collect(
-    upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept, from inventory: LogArchiverHost.Inventory? = nil
+    upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept,
+    from inventory: BackupVerification.Inventory? = nil
   ) async throws(BackupError) -> ArchiveMap {
     var collection = try await plan(upTo: head, keeping: kept, from: inventory)
     // The first read of the snapshots and holds may be as old as the listing, but the second one must be current.
@@ -42,15 +42,15 @@ struct Collector {
       case .delete(let name):
         if !isDeleting, collection.doomed.contains(name) {
           isDeleting = true
-          await willDelete(collection.doomed)
+          willDelete(collection.doomed)
         }
         do throws(BackupError) { try await history.delete(name) } catch {
-          if collection.doomed.contains(name) { await didFailToDelete(name) }
+          if collection.doomed.contains(name) { didFailToDelete(name) }
           throw error
         }
       }
     }
-    if !isDeleting { await willDelete([]) }
+    if !isDeleting { willDelete([]) }
     return collection.left
   }
   /// Returns the number of bytes that `collect` would delete with the same arguments.
@@ -62,17 +62,18 @@ struct Collector {
   }
 
   private func plan(
-    upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept, from inventory: LogArchiverHost.Inventory?
+    upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept, from inventory: BackupVerification.Inventory?
   ) async throws(BackupError) -> ArchiveCollection {
     let number = UInt64.random(in: 0...UInt64.max)
     if let inventory {
       return ArchiveCollection(
-        of: inventory.objects, upTo: head, keeping: kept, runs: runs, underWay: inventory.underWay, number: number,
+        of: inventory.objects, upTo: head, keeping: kept, runs: runs, underWay: inventory.basesInProgress,
+        number: number,
         unusable: inventory.unusable)
     }
-    let before = await underWay()
+    let before = progress.baseInProgress
     var all = ArchiveMap(try await history.sizes())
-    let bases = [before, await underWay()].compactMap(\.self)
+    let bases = [before, progress.baseInProgress].compactMap(\.self)
     for (name, list) in try await history.baseLists(all.allBases.filter(\.isIncremental).map(\.name)) {
       all.lists[name] = list
     }

@@ -5,67 +5,128 @@ import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost
 
-// The driver of `ArchiveVerifier`. Only a verification makes the backup count as restorable.
-extension LogArchiverHost {
+/// Knows what a backup can restore and which of its objects are damaged.
+///
+/// A verification lists the destination and passes the listing to an `ArchiveVerifier`. Only a verification makes the
+/// backup count as restorable. The archiver's other jobs report here what they write, delete and find damaged.
+/// A periodic verification also checks the snapshots, the holds and the origin, and then starts `BackupMaintenance`.
+final class BackupVerification {
   /// What a periodic verification has read, which the collection that follows it reuses.
   struct Inventory: Sendable {
-    let run: Run
+    let run: ArchiverRun
     let objects: ArchiveMap
     let unusable: Set<String>
     /// The prefixes of the base backups that were being written during the listing.
-    let underWay: [String]
+    let basesInProgress: [String]
     /// The snapshots and holds, or nil if one of them cannot be read.
     let pins: [(name: String, pin: ArchivePin)]?
   }
 
-  /// The time at which the retention period begins.
-  nonisolated var retentionStart: UInt64 {
-    let now = SystemClock.wallClock
-    return now - min(now, settings.window.nanoseconds)
+  private let context: ArchiverContext
+  private let jobs: ArchiverJobs
+  private let progress: ArchiverProgress
+  private let space: BackupSpace
+  private var verifier: ArchiveVerifier = ArchiveVerifier()
+  /// The numbers of the last verification that was requested, and of the last one that was completed.
+  private var verifications: (wanted: UInt64, done: UInt64) = (0, 0)
+  private var isMaintenanceWanted: Bool = false
+  /// The descriptions of damaged snapshots and holds that have been reported.
+  private var damagedPins: [String] = []
+  /// The warnings of the sink that have been reported.
+  private var warnings: Set<String> = []
+  /// What is wrong with the backups from which the volume inherits pages, or nil if nothing is.
+  private var sourceProblem: String?
+  /// The number of objects at the last verification.
+  private var objectCount: Int = 0
+  /// The run during which the last verification took place.
+  private(set) var verifiedRun: UInt32?
+  /// The base backup from which the head could be restored at the last verification.
+  private(set) var verifiedBase: ArchiveBase?
+  /// The end of the run's log at the last verification, or nil if it could not be restored.
+  private(set) var restorableHead: ArchivePosition?
+  /// Whether lost objects have made the head unrestorable, and no base backup has repaired that yet.
+  private(set) var isDamaged: Bool = false
+  /// Whether `verifiedBase` is older than the retention period and has log after it.
+  private(set) var isBaseExpired: Bool = false
+  /// The listing that `BackupMaintenance` is working on, or nil while it is idle.
+  private(set) var inventory: Inventory?
+
+  init(_ context: ArchiverContext, _ jobs: ArchiverJobs, _ progress: ArchiverProgress, _ space: BackupSpace) {
+    (self.context, self.jobs, self.progress, self.space) = (context, jobs, progress, space)
   }
+  private var settings: ArchiverSettings { context.settings }
+
+  var isRestorable: Bool { restorableHead != nil }
   /// The time between two periodic verifications, which grows beyond a minute for more than 20,000 objects.
   private var verificationInterval: Duration { max(settings.collectionInterval, .milliseconds(3) * objectCount) }
   /// The time after which a call to the destination counts as hung.
   var callTimeout: Duration { settings.callTimeout + .milliseconds(1) * objectCount }
 
+  // MARK: Reports from the other jobs
+
+  func runDidEnd() { restorableHead = nil }
+  /// Forgets all objects, because the archiver continues in a new history.
+  func forgetHistory() { verifier = ArchiveVerifier() }
+  func didWrite(_ name: String, size: Int) { verifier.wrote(name, size: size) }
+  func willDelete(_ names: Set<String>) {
+    verifier.willDelete(names)
+    // The window in the status shrinks with the next verification.
+    if !names.isEmpty { request() }
+  }
+  /// Records that the contents of an object failed their checksums, which a listing cannot show.
+  func foundCorrupt(_ name: String, size: Int) {
+    verifier.foundCorrupt(name, size: size)
+    request()
+  }
+  /// Records that a base backup lost objects while it was written.
+  func foundNewBaseIncomplete() { isDamaged = true }
+  func maintenanceDidEnd() { inventory = nil }
+
+  // MARK: Verifying
+
+  /// Starts the next periodic verification now, and with it the maintenance that follows.
+  func requestMaintenance() {
+    isMaintenanceWanted = true
+    jobs.wake(.verify)
+  }
   /// Verifies the destination periodically, and whenever that is requested.
-  func runVerifications() async throws(BackupError) {
+  func runJob() async throws(BackupError) {
     var due = ContinuousClock.now + min(settings.collectionInterval, .seconds(10))
     while !Task.isCancelled {
       let begin = ContinuousClock.now
-      let isPeriodic = begin >= due || isUpkeepWanted
-      guard run != nil, isPeriodic || verifications.done < verifications.wanted else {
-        await sleepJob("verify", for: run == nil ? .seconds(1) : due - begin)
+      let isPeriodic = begin >= due || isMaintenanceWanted
+      guard progress.run != nil, isPeriodic || verifications.done < verifications.wanted else {
+        await jobs.sleep(.verify, for: progress.run == nil ? .seconds(1) : due - begin)
         continue
       }
-      isUpkeepWanted = false
-      let isOver = try await retrying("verify", isWatched: true) { () async throws(BackupError) in
+      isMaintenanceWanted = false
+      let isOver = try await jobs.retrying(.verify, isWatched: true) { () async throws(BackupError) in
         try await verify(isPeriodic: isPeriodic)
       }
       if isPeriodic { due = isOver ? begin + verificationInterval : begin }
     }
   }
   /// Requests a verification that begins after this call, and returns its number.
-  @discardableResult func requestVerification() -> UInt64 {
+  @discardableResult func request() -> UInt64 {
     verifications.wanted += 1
-    wake("verify")
+    jobs.wake(.verify)
     return verifications.wanted
   }
   /// Waits for a verification that begins after this call.
-  func waitForVerification() async throws(BackupError) {
-    let (number, begin) = (requestVerification(), SystemClock.now)
+  func waitForNext() async throws(BackupError) {
+    let (number, begin) = (request(), SystemClock.now)
     while verifications.done < number {
-      wake("verify")
-      try await pause(since: begin, for: ["verify", "log"])
+      jobs.wake(.verify)
+      try await jobs.pause(since: begin, for: [.verify, .log])
     }
   }
 
   /// Lists the destination and updates the status; returns false if the run has ended meanwhile.
   private func verify(isPeriodic: Bool) async throws(BackupError) -> Bool {
-    guard let current = run else { return false }
+    guard let current = progress.run else { return false }
     let (history, number, begin, time) = (current.history, verifications.wanted, SystemClock.now, SystemClock.wallClock)
     // A listing that overlaps with deletions must not be used for the next collection.
-    let (baseBefore, wasUpkeepIdle) = (baseInProgress, inventory == nil)
+    let (baseBefore, wasMaintenanceIdle) = (progress.baseInProgress, inventory == nil)
     guard try await history.maintainKey() else {
       throw BackupError(
         .damaged, "backup \(history.identifier) has lost its data key; restart the cluster to begin a new backup")
@@ -73,7 +134,7 @@ extension LogArchiverHost {
     verifier.beginListing()
     let listed = try await history.listing()
     var objects = ArchiveMap(listed.sizes)
-    let underWay = [baseBefore, baseInProgress].compactMap(\.self)
+    let basesInProgress = [baseBefore, progress.baseInProgress].compactMap(\.self)
     let readable = objects.without(listed.archived)
     let announced = Set(try await history.announcedNames(in: readable))
     for (name, list) in try await history.baseLists(verifier.unknownBases(in: readable)) {
@@ -81,67 +142,66 @@ extension LogArchiverHost {
     }
     let pins = isPeriodic ? try await history.readPins(in: objects) : nil
     if isPeriodic { await verifySource() }
-    let wasCardLost = try await history.repair(card)
-    freeBytes = await settings.place.freeBytes()
-    guard run?.number == current.number else { return false }
+    let wasCardLost = try await history.repair(context.card)
+    await space.refreshFreeBytes()
+    guard progress.run?.number == current.number else { return false }
 
-    let report = verifier.verify(readable, announced: announced, upTo: current.head, since: retentionStart)
+    let report = verifier.verify(readable, announced: announced, upTo: current.head, since: context.retentionStart)
     let unusable = report.unusable.union(listed.archived)
     (objectCount, objects.lists) = (objects.names.count, verifier.incrementalLists)
     if wasCardLost {
-      notify(.damaged("the entry of backup \(history.identifier) in \(history.place.address) was lost and rewritten"))
+      context.notify(
+        .damaged("the entry of backup \(history.identifier) in \(history.place.address) was lost and rewritten"))
     }
     // Objects that are announced for deletion count as present, because a collection still keeps them for a pin.
     if let pins { reportDamage(of: pins, in: readable.without(unusable), upTo: current.head) }
     for warning in settings.place.sink.warnings where warnings.insert(warning).inserted {
-      notify(BackupNotice(name: "backupWarning", message: warning))
+      context.notify(BackupNotice(name: "backupWarning", message: warning))
     }
     adopt(report, of: current)
     let validity = sourceProblem == nil ? verificationInterval + callTimeout : .zero
-    verifiedUntil.withLock { $0 = begin.advanced(byNanoseconds: validity.nanoseconds) }
+    context.verifiedUntil.withLock { $0 = begin.advanced(byNanoseconds: validity.nanoseconds) }
     let bytes = objects.bytes(of: unusable.union(report.usable.names))
-    shown.withLock { ($0.verifiedAt, $0.bytes) = (time, bytes) }
+    context.status.withLock { ($0.verifiedAt, $0.bytes) = (time, bytes) }
     verifications.done = number
     // A listing that has just revealed lost objects is not trusted as the basis for deletions.
-    if let pins, wasUpkeepIdle, report.lost.isEmpty {
+    if let pins, wasMaintenanceIdle, report.lost.isEmpty {
       let intact = pins.compactMap { name, pin in pin.map { (name: name, pin: $0) } }
       let all = intact.count == pins.count ? intact : nil
-      inventory = Inventory(run: current, objects: objects, unusable: unusable, underWay: underWay, pins: all)
-      wake("upkeep")
+      inventory = Inventory(
+        run: current, objects: objects, unusable: unusable, basesInProgress: basesInProgress, pins: all)
+      jobs.wake(.maintenance)
     }
     return true
   }
 
   /// Checks the backups from which a clone or an unfinished restore inherits pages, because its own backup needs them.
   private func verifySource() async {
-    guard let source = volume.heir?.pages as? PastVolume else { return sourceProblem = nil }
+    guard let source = context.volume.heir?.pages as? PastVolume else { return sourceProblem = nil }
     let cause = await withTimeLimit(milliseconds: 20_000) { await source.findProblem() ?? "" }
     let problem = cause == "" ? nil : "the volume depends on pages in \(cause ?? "a backup that does not answer")"
-    if let problem, sourceProblem == nil { notify(.damaged(problem)) }
+    if let problem, sourceProblem == nil { context.notify(.damaged(problem)) }
     sourceProblem = problem
   }
 
   /// Publishes the verified window, reports losses and repairs, and starts a base backup if one is needed.
-  private func adopt(_ report: ArchiveVerifier.Report, of current: Run) {
+  private func adopt(_ report: ArchiveVerifier.Report, of current: ArchiverRun) {
     let (wasRestorable, isFirst, address) = (isRestorable, verifiedRun != current.number, settings.place.address)
     // After a gap, the head belongs to the log before the gap until the run has a log file of its own.
     let plan = current.archived.run == 0 ? nil : report.plan
     (restorableHead, isBaseExpired) = (plan.map { _ in current.archived }, plan != nil && report.isBaseExpired)
     (verifiedRun, verifiedBase) = (current.number, plan?.base)
-    if let plan {
-      baseBytes = report.usable.bytes(of: report.usable.names(of: plan.base))
-      logBytes = report.usable.bytes(of: plan.steps.map(\.layer.name))
-    }
+    if let plan { space.measure(plan, in: report.usable) }
     let remedy = "the latest commits cannot be restored until a new base backup is complete"
     if let first = report.lost.first {
       let others = report.lost.count > 1 ? " and \(report.lost.count - 1) more" : ""
-      notify(
+      context.notify(
         .damaged(
           "backup objects in \(address) are missing or unreadable (\(current.history.identifier)/\(first)\(others)); "
             + (plan == nil ? remedy : "the restorable window has shrunk")))
       isDamaged = isDamaged || plan == nil
     } else if isFirst, current.isResumed, plan == nil {
-      notify(.damaged("\(address) has no complete backup of this cluster; \(remedy)"))
+      context.notify(.damaged("\(address) has no complete backup of this cluster; \(remedy)"))
       isDamaged = true
     } else if wasRestorable, plan == nil {
       isDamaged = true
@@ -149,17 +209,17 @@ extension LogArchiverHost {
     if isDamaged, plan != nil {
       isDamaged = false
       let message = "the backup in \(address) was repaired, and the latest commits can be restored again"
-      notify(BackupNotice(name: "backupRepaired", message: message, isWarning: false))
+      context.notify(BackupNotice(name: "backupRepaired", message: message, isWarning: false))
     }
     let problems = (isDamaged ? [remedy] : []) + damagedPins + [sourceProblem].compactMap(\.self)
-    let (last, completeAt) = (report.windows.first?.upperBound, plan == nil ? 0 : run?.completeAt ?? 0)
-    shown.withLock { status in
+    let (last, completeAt) = (report.windows.first?.upperBound, plan == nil ? 0 : progress.run?.completeAt ?? 0)
+    context.status.withLock { status in
       (status.earliest, status.latest) = (report.windows.last?.lowerBound, last.map { max($0, completeAt) })
       status.gaps = max(0, report.windows.count - (plan == nil ? 0 : 1))
       status.problems = problems.isEmpty ? nil : problems
     }
     // The base backup job may be in a long backoff, which should end as soon as an outage is over.
-    if isFirst || wasRestorable != isRestorable || hasProblem("verify") { wake("base") }
+    if isFirst || wasRestorable != isRestorable || jobs.problem(of: .verify) != nil { jobs.wake(.base) }
   }
   private func reportDamage(
     of pins: [(name: String, pin: ArchivePin?)], in map: ArchiveMap, upTo head: ArchivePosition?
@@ -175,7 +235,7 @@ extension LogArchiverHost {
         : "the commit of hold '\(name.dropFirst(ArchiveName.holds.count).prefix { $0 != "." })'"
       return "\(what) cannot be restored, because objects that it needs are missing or unreadable"
     }
-    for problem in problems where !damagedPins.contains(problem) { notify(.damaged(problem)) }
+    for problem in problems where !damagedPins.contains(problem) { context.notify(.damaged(problem)) }
     damagedPins = problems
   }
 }

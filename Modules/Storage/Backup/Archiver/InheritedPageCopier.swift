@@ -4,46 +4,53 @@ import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost
 
-// A restored, backtracked or detached volume copies its inherited pages in the background, and is then independent.
-extension LogArchiverHost {
+/// Copies the pages that a volume inherits from a backup to its storage nodes, which makes the volume independent.
+///
+/// A restored or backtracked volume starts the copy at once, and a clone only when a user detaches it. Each
+/// mini-transaction copies one portion of the pages and stores a cursor, from which a later writer resumes.
+final class InheritedPageCopier {
   /// The number of portions, of about 4 MiB each, by which the copy may be ahead of the backup.
   private static let unarchivedPortionsMax = 8
 
-  /// The origin and the pages that the volume inherits now, or nil if all pages are its own.
-  var inherited: (origin: VolumeOrigin, source: PastVolume)? {
-    guard let heir = volume.heir, let source = heir.pages as? PastVolume,
-      let origin = try? VolumeOrigin(decoding: heir.inheritance.origin)
-    else { return nil }
-    return (origin, source)
+  private let context: ArchiverContext
+  private let jobs: ArchiverJobs
+  private let progress: ArchiverProgress
+
+  init(_ context: ArchiverContext, _ jobs: ArchiverJobs, _ progress: ArchiverProgress) {
+    (self.context, self.jobs, self.progress) = (context, jobs, progress)
   }
+  private var volume: Volume { context.volume }
+  private var settings: ArchiverSettings { context.settings }
+
   /// Makes a clone copy its inherited pages, even after a restart, and returns whether it inherits any.
   ///
   /// The request is recorded by storing the copy's cursor. It cannot be stored in the inheritance header, because
   /// readers interpret any change of the header as the end of the inheritance.
-  package func detach() async throws(BackupError) -> Bool {
-    guard let heir = volume.heir else { return false }
-    try await onVolume { [volume] () throws(VolumeError) in try volume.beginCopy(as: heir) }
-    if volume.heir != nil { shown.withLock { $0.copiedBytes = $0.copiedBytes ?? 0 } }
-    wake("copy")
+  func detach() async throws(BackupError) -> Bool {
+    guard let reader = volume.heir else { return false }
+    try await onVolume { [volume] () throws(VolumeError) in try volume.beginCopy(as: reader) }
+    if volume.heir != nil { context.status.withLock { $0.copiedBytes = $0.copiedBytes ?? 0 } }
+    jobs.wake(.copy)
     return true
   }
   /// Copies the inherited pages, resuming where an earlier writer stopped, and ends the inheritance.
-  func copyInheritedPages() async throws(BackupError) {
-    guard let heir = volume.heir, let (origin, source) = inherited else { return }
+  func runJob() async throws(BackupError) {
+    guard let reader = volume.heir, let (origin, source) = context.inherited else { return }
     let (history, point) = (source.history, ArchivedPoint(commit: origin.commit, run: origin.run))
-    shown.withLock { $0.origin = "\(history.place.address), \(point.described)" }
-    if !origin.isCopied, try await !onVolume({ [volume] () throws(VolumeError) in try volume.hasBegunCopy(as: heir) }) {
+    context.status.withLock { $0.origin = "\(history.place.address), \(point.described)" }
+    if !origin.isCopied, try await !onVolume({ [volume] () throws(VolumeError) in try volume.hasBegunCopy(as: reader) })
+    {
       // A clone waits here until it is detached.
-      while shown.withLock({ $0.copiedBytes }) == nil {
+      while context.status.withLock({ $0.copiedBytes }) == nil {
         guard !Task.isCancelled else { return }
-        await sleepJob("copy", for: .seconds(3600))
+        await jobs.sleep(.copy, for: .seconds(3600))
       }
     }
     let (spans, volume) = (try await differing(from: source, origin, history), volume)
     let total = try await onThread(throwing: { () throws(BackupError) in
       try spans.count(from: PageID(object: ObjectID(1), index: 0))
     })
-    let first = try await onVolume { () throws(VolumeError) in try volume.copyCursor(of: heir) }
+    let first = try await onVolume { () throws(VolumeError) in try volume.copyCursor(of: reader) }
     var left = try await onThread(throwing: { () throws(BackupError) in try spans.count(from: first) })
     // The copy is pipelined: portion n + 2 is read while n + 1 is committed and n becomes durable.
     var (reading, committed): (Task<Result<Portion, BackupError>, Never>?, LSN?) = (
@@ -52,7 +59,7 @@ extension LogArchiverHost {
     var unarchived: [LSN] = []
     while let portion = try await reading?.value.get() {
       guard !Task.isCancelled else { return }
-      shown.withLock {
+      context.status.withLock {
         ($0.copiedBytes, $0.bytesToCopy) = (
           (total - min(total, left)) * UInt64(volume.pageSize), total * UInt64(volume.pageSize)
         )
@@ -60,30 +67,30 @@ extension LogArchiverHost {
       reading = portion.next.map { Self.read(from: $0, spans, source) }
       committed = try await onVolume { [committed] () throws(VolumeError) in
         let next = portion.next ?? PageID(object: Inheritance.firstReserved, index: 0)
-        let lsn = try volume.copy(portion.pages, goingOnAt: next, as: heir)
+        let lsn = try volume.copy(portion.pages, goingOnAt: next, as: reader)
         // Commits of clients never queue behind more than two portions.
         if let committed { try volume.waitUntilStored(committed) }
         return lsn
       }
       left -= min(left, UInt64(portion.pages.count))
-      note(nil, of: "copy")
+      jobs.setProblem(nil, of: .copy)
       // A copy that outran the backup would exceed the log that the nodes retain for it, and leave a gap. It does not
       // wait for a backup that is failing, because the source may expire meanwhile.
       if settings.isOn, let committed { unarchived.append(committed) }
       if unarchived.count > Self.unarchivedPortionsMax {
-        try? await waitForLog(upTo: unarchived.removeFirst(), returnsOnProblem: true)
+        try? await progress.waitForLog(upTo: unarchived.removeFirst(), returnsOnProblem: true)
       }
     }
-    try await onVolume { () throws(VolumeError) in try volume.endInheriting(heir) }
-    shown.withLock { ($0.origin, $0.copiedBytes, $0.bytesToCopy) = (nil, nil, nil) }
-    emit(.copied)
-    wake("source")
+    try await onVolume { () throws(VolumeError) in try volume.endInheriting(reader) }
+    context.status.withLock { ($0.origin, $0.copiedBytes, $0.bytesToCopy) = (nil, nil, nil) }
+    context.emit(.copied)
+    jobs.wake(.source)
     await retire(origin)
   }
   /// Makes the hold on an origin that the volume no longer inherits expire after the retention period.
   ///
   /// If this fails, the hold remains, and `borealis backups` lists it.
-  package func retire(_ origin: VolumeOrigin) async {
+  func retire(_ origin: VolumeOrigin) async {
     try? await settings.places.history(of: origin, own: settings.place).retire(
       origin, after: settings.window, for: settings.cluster, settings.places)
   }

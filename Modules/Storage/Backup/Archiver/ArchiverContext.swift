@@ -1,0 +1,82 @@
+import BorealisArchive
+import BorealisCore
+import BorealisMetadataStore
+import BorealisSystem
+import BorealisTransport
+import BorealisVolume
+import BorealisVolumeHost
+import BorealisWire
+
+/// What all components of a `LogArchiverHost` share: the volume, the settings, and the means to report to operators.
+struct ArchiverContext: Sendable {
+  let volume: Volume
+  let settings: ArchiverSettings
+  let emit: @Sendable (BackupEvent) -> Void
+  let notify: @Sendable (BackupNotice) -> Void
+  /// The status from which `LogArchiverHost.status` is derived, on any thread.
+  let status: Guarded<BackupStatus>
+  /// The time after which the last verification is too old for its restorable window to be shown.
+  let verifiedUntil: Guarded<Instant> = Guarded(.zero)
+
+  /// Whether new log files and base backups are compressed.
+  var compresses: Bool { settings.compresses && Format.layerFoot.allows(2, at: formatLevel) }
+  var formatLevel: Int {
+    let machines = (volume.access.transport as? any FormatLevelSource)?.formatLevel ?? FormatLevel.first
+    return max(machines, volume.metadata.formatLevel, settings.raisedFormatLevel.withLock { $0 })
+  }
+  /// The time at which the retention period begins.
+  var retentionStart: UInt64 {
+    let now = SystemClock.wallClock
+    return now - min(now, settings.window.nanoseconds)
+  }
+  var card: HistoryCard { HistoryCard(cluster: settings.cluster, engine: settings.engine, pageSize: volume.pageSize) }
+  /// The origin and the pages that the volume inherits now, or nil if all pages are its own.
+  var inherited: (origin: VolumeOrigin, source: PastVolume)? {
+    guard let heir = volume.heir, let source = heir.pages as? PastVolume,
+      let origin = try? VolumeOrigin(decoding: heir.inheritance.origin)
+    else { return nil }
+    return (origin, source)
+  }
+
+  /// Opens a reader of the volume's pages at the current VDL or later; the caller must close it.
+  func livePages() async throws(BackupError) -> LivePages {
+    let (volume, begin) = (volume, volume.vdl)
+    let reader = try await onThread(throwing: { () throws(BackupError) -> VolumeReaderHost in
+      do throws(VolumeError) {
+        let reader = try VolumeReaderHost(
+          rawOn: volume.access, following: volume.epoch, cacheBytes: .mebibytes(16), timeoutMilliseconds: 10_000)
+        guard reader.waitUntilApplied(begin) else { throw VolumeError(.unavailable, operation: "attach", lsn: begin) }
+        return reader
+      } catch { throw BackupError(error) }
+    })
+    return LivePages(volume: volume, objects: volume.objects, reader: reader)
+  }
+  func readLineage() async throws(BackupError) -> VolumeLineage {
+    let (volume, new) = (volume, VolumeLineage(history: .random(in: 1...UInt64.max)))
+    guard volume.rawPagesInUse(of: VolumeLineage.page.object, from: 0) != nil else { return new }
+    let page = try await onThread(throwing: { () throws(BackupError) -> [UInt8] in
+      let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: volume.pageSize, alignment: 16)
+      defer { buffer.deallocate() }
+      do throws(VolumeError) { try volume.read(VolumeLineage.page, at: nil, into: buffer) } catch {
+        throw BackupError(error)
+      }
+      return Array(buffer)
+    })
+    return (try? VolumeLineage(decoding: page)) ?? new
+  }
+  /// Commits the lineage, followed by the time so that the page always changes.
+  func write(_ lineage: VolumeLineage) async throws(BackupError) {
+    let bytes = lineage.encoded + withUnsafeBytes(of: SystemClock.wallClock.littleEndian) { Array($0) }
+    try await onThread(throwing: { [volume] () throws(BackupError) in
+      do throws(VolumeError) { try volume.writeOwn(bytes, to: VolumeLineage.page) } catch {
+        throw BackupError(error)
+      }
+    })
+  }
+  /// Passes the history's identifier to `settings.onPosition`, with the volume's last LSN if the writer has stopped.
+  func reportPosition(end: LSN?) async {
+    guard let report = settings.onPosition else { return }
+    let history = status.withLock { $0.history }
+    await onThread { report(history, end) }
+  }
+}

@@ -1,0 +1,51 @@
+import BorealisCore
+import BorealisSystem
+import BorealisWire
+
+/// The configuration of a `LogArchiverHost`.
+package struct ArchiverSettings: Sendable {
+  package var place: BackupDestination
+  package var places: KnownPlaces
+  package var cluster: String
+  package var engine: String
+  /// The retention period.
+  package var window: Duration {
+    get { changedWindow.withLock { $0 } ?? initialWindow }
+    set { initialWindow = newValue }
+  }
+  private var initialWindow: Duration
+  private let changedWindow = Guarded<Duration?>(nil)
+  /// A format level that the volume has reached since it was opened, which all copies of these settings share.
+  package let raisedFormatLevel = Guarded(FormatLevel.first)
+  /// Whether log files and base backups are compressed if the format level allows it.
+  package var compresses = true
+  /// Whether the log is archived; inherited pages are copied either way.
+  package var isOn = true
+  /// The maximum time for which a durable record is buffered before its log file is written.
+  package var interval: Duration
+  /// The time after which a call to the destination that has not returned is reported.
+  package var callTimeout = Duration.seconds(30)
+  /// The time between two checkpoints of a running cluster.
+  package var checkpointInterval = Duration.seconds(300)
+  /// The time between verifications, each followed by garbage collection, and the minimum time between base backups.
+  package var (collectionInterval, baseInterval) = (Duration.seconds(60), Duration.seconds(600))
+  /// The size in bytes up to which the log's growth does not trigger a base backup, however small the volume is.
+  package var logBytesMin: UInt64 = 256 << 20
+  /// The maximum size of the log from which a base backup is built without reading the volume.
+  ///
+  /// The size is limited because the indexes of that log are held in memory.
+  package var mergedLogBytesMax = SystemInfo.memoryBytes / 2
+  /// Whether a clone stores a copy of its source in its own destination, if the source is in another one.
+  package var copiesSource = false
+  /// Receives the identifier of the history, if known, and the volume's last LSN if the writer has stopped; may block.
+  package var onPosition: (@Sendable (_ history: String?, _ end: LSN?) -> Void)?
+
+  package init(
+    place: BackupDestination, places: KnownPlaces, cluster: String, engine: String, window: Duration, interval: Duration
+  ) {
+    (self.place, self.places, self.cluster, self.engine) = (place, places, cluster, engine)
+    (initialWindow, self.interval) = (window, interval)
+  }
+  /// Changes the retention period in all copies of these settings, including those of running archivers.
+  package func changeWindow(to window: Duration) { changedWindow.withLock { $0 = window } }
+}

@@ -1,0 +1,174 @@
+import BorealisArchive
+import BorealisBackupSink
+import BorealisCore
+import BorealisSystem
+import BorealisVolume
+import BorealisVolumeHost
+
+/// Deletes expired backup objects, joins small log files into larger ones, and frees space in a full destination.
+///
+/// In a full destination, the restorable window shrinks first. If a new base backup still does not fit, the window is
+/// discarded and the backup starts over.
+final class BackupMaintenance {
+  private let context: ArchiverContext
+  private let jobs: ArchiverJobs
+  private let progress: ArchiverProgress
+  private let space: BackupSpace
+  private let verification: BackupVerification
+  private let checkpoints: CheckpointWriter
+  /// The object whose deletion failed most recently, or nil if it has been deleted since.
+  private var undeleted: String?
+  /// The uncompressed sizes of the compressed log files that this archiver has written.
+  private var layerSizes: [String: Int] = [:]
+  private var isSinkFull: Bool = false
+  /// The earliest time at which the volume may be read again to estimate the size of a base backup.
+  private var nextSizing: ContinuousClock.Instant = .now
+
+  init(
+    _ context: ArchiverContext, _ jobs: ArchiverJobs, _ progress: ArchiverProgress, _ space: BackupSpace,
+    _ verification: BackupVerification, _ checkpoints: CheckpointWriter
+  ) {
+    (self.context, self.jobs, self.progress) = (context, jobs, progress)
+    (self.space, self.verification, self.checkpoints) = (space, verification, checkpoints)
+    jobs.onFullSink = { [weak self] in self?.handleFullSink() }
+  }
+  private var settings: ArchiverSettings { context.settings }
+
+  /// Records the size of a log file before compression, which determines whether it is small enough to be joined.
+  func recordUncompressedSize(_ size: Int, of layer: LogLayer) { layerSizes[layer.name] = size }
+
+  /// Writes checkpoints, deletes expired objects and joins small log files after each periodic verification.
+  func runJob() async throws(BackupError) {
+    while !Task.isCancelled {
+      guard let found = verification.inventory else {
+        await jobs.sleep(.maintenance, for: .seconds(60))
+        continue
+      }
+      // A failure is retried after the next verification, and does not keep the other step from running.
+      var failure: BackupError?
+      checkpoints.reset(to: found.objects.checkpoints)
+      do throws(BackupError) { try await checkpoints.write(isForced: false) } catch { failure = error }
+      do throws(BackupError) { try await collectAndJoin(found) } catch { failure = error }
+      verification.maintenanceDidEnd()
+      guard !Task.isCancelled else { return }
+      jobs.setProblem(failure?.description, of: .maintenance)
+      guard let failure, failure.isRetryable else { continue }
+      if failure.sinkError?.code == .full { isSinkFull = true }
+      await jobs.sleep(.maintenance, for: .seconds(10))
+      verification.requestMaintenance()
+    }
+  }
+  private func collectAndJoin(_ found: BackupVerification.Inventory) async throws(BackupError) {
+    let (run, isFull) = (found.run, isSinkFull)
+    guard let head = run.head, run.number == progress.run?.number else { return }
+    isSinkFull = false
+    // Each collection announces its deletions in a new object, so none begins while deletions keep failing.
+    if let undeleted { try await run.history.delete(undeleted) }
+    undeleted = nil
+    let budget = isFull ? 0 : settings.place.sink.capacity.map { $0 / 2 } ?? .max
+    var map = try await collector(of: run).collect(
+      upTo: head, keeping: .window(since: context.retentionStart, budget: budget), from: found)
+    if isFull { return try await startOverIfStuck(run) }
+    // The next collection deletes the small files.
+    let span = settings.window.nanoseconds / 10
+    while case let small = map.joinable(in: run.number, span: span, sizes: layerSizes), !small.isEmpty {
+      guard try await join(small, in: run.history) else { return }
+      map = map.without(small.map(\.name))
+    }
+  }
+  /// Joins `small` into one log file; returns false if space is insufficient or one of the files is damaged.
+  private func join(_ small: [LogLayer], in history: BackupHistory) async throws(BackupError) -> Bool {
+    let size = small.reduce(0) { $0 + $1.size }
+    guard let first = small.first, let last = small.last, (try? space.checkCapacity(for: size, first.name)) != nil
+    else {
+      return false
+    }
+    let parts = try await readIntact(small, in: history)
+    guard parts.count == small.count else { return false }
+    let joined = LogLayer(
+      after: first.after, through: last.through, firstTime: first.firstTime, lastTime: last.lastTime)
+    let bytes = await onThread { [compresses = context.compresses] in WholeLayer.join(parts, compresses: compresses) }
+    if context.compresses { layerSizes[joined.name] = small.reduce(0) { $0 + (layerSizes[$1.name] ?? $1.size) } }
+    context.status.withLock { $0.bytes += UInt64(size) }
+    try await history.write(joined.name, bytes)
+    verification.didWrite(joined.name, size: bytes.count)
+    return true
+  }
+  /// Reads log files, and omits those that are missing or damaged after reporting them to `verification`.
+  private func readIntact(_ layers: [LogLayer], in history: BackupHistory) async throws(BackupError) -> [WholeLayer] {
+    let results = try await concurrentMap(layers) {
+      layer async throws(BackupError) -> Result<WholeLayer, BackupError> in
+      do throws(BackupError) { return .success(try await history.wholeLayer(layer.name)) } catch {
+        return .failure(error)
+      }
+    }
+    var (intact, failure): ([WholeLayer], BackupError?) = ([], nil)
+    for (layer, result) in zip(layers, results) {
+      switch result {
+      case .success(let whole): intact.append(whole)
+      case .failure(let error) where error.code != .damaged: failure = failure ?? error
+      case .failure(let error) where error.sinkError == nil: verification.foundCorrupt(layer.name, size: layer.size)
+      case .failure: verification.request()
+      }
+    }
+    if let failure { throw failure }
+    return intact
+  }
+  private func collector(of run: ArchiverRun) -> Collector {
+    Collector(
+      history: run.history, runs: run.lineage.runs, progress: progress,
+      willDelete: { self.willDelete($0) }, didFailToDelete: { self.undeleted = $0 })
+  }
+  private func willDelete(_ names: Set<String>) {
+    verification.willDelete(names)
+    for name in names { layerSizes[name] = nil }
+  }
+
+  // MARK: A full destination
+
+  /// Requests garbage collection after the sink has rejected an object for lack of space.
+  private func handleFullSink() {
+    // The nodes may share the full disk and have priority, so they stop retaining log for the backup.
+    context.volume.holdLog(after: nil)
+    // Deleting from the destination frees no space in a spool whose forwarding fails for another reason.
+    if let failure = settings.place.spool?.forwardingFailure, failure.code != .full { return }
+    isSinkFull = true
+    verification.requestMaintenance()
+  }
+
+  /// Discards as little of the restorable window as a new base backup requires, if the backup cannot otherwise
+  /// continue.
+  ///
+  /// Older base backups are deleted first, then the log since the newest base backup, and then that base backup.
+  /// Nothing is deleted if a new one would still not fit. On a disk that other files can fill, the newest base backup
+  /// is always kept, because the freed space might be taken before a new one is complete.
+  private func startOverIfStuck(_ stuck: ArchiverRun) async throws(BackupError) {
+    guard progress.baseInProgress == nil, ContinuousClock.now >= nextSizing else { return }
+    var available = await settings.place.freeBytes()
+    if let usable = space.usableBytes {
+      available = max(0, Int64(clamping: usable) - Int64(try await stuck.history.destinationBytes()))
+    }
+    guard let free = available else { return }
+    guard free < space.pendingLogBytes || !verification.isRestorable else { return }
+    let (begin, pages) = (ContinuousClock.now, try await context.livePages())
+    defer { pages.reader?.close() }
+    // The margin is for the log that is written during the base backup.
+    let needed = try await pages.bytesOfBase(compresses: context.compresses) * 5 / 4
+    nextSizing = .now + (ContinuousClock.now - begin) * 20
+    guard let head = progress.run?.head, progress.run?.number == stuck.number,
+      free < space.pendingLogBytes || !verification.isRestorable && free < needed
+    else { return }
+    let collector = collector(of: stuck)
+    let choices: [ArchiveCollection.Kept] = [.window(since: 0, budget: 0), .newestBase, .nothing]
+    for kept in choices.dropLast(space.usableBytes == nil ? 1 : 0) {
+      guard free + Int64(try await collector.freedBytes(upTo: head, keeping: kept)) >= needed else { continue }
+      // The next run must begin before the deletion, because it uses the end of the archived log to verify that the
+      // history belongs to this volume.
+      try await progress.abandon(stuck)
+      context.status.withLock { ($0.earliest, $0.latest) = (nil, nil) }
+      try await collector.collect(upTo: head, keeping: kept)
+      jobs.wake(.log)
+      return jobs.wake(.base)
+    }
+  }
+}

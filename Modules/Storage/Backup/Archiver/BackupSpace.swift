@@ -1,0 +1,57 @@
+import BorealisArchive
+import BorealisBackupSink
+import BorealisCore
+import BorealisSystem
+
+/// Accounts for the space that a backup uses, and decides when its destination is nearly full.
+final class BackupSpace {
+  private let context: ArchiverContext
+  /// The size of the newest base backup.
+  private var baseBytes: UInt64 = 0
+  /// The size of the log since the newest base backup.
+  private var logBytes: UInt64 = 0
+  /// The free space of a destination that is limited only by its disk.
+  private var freeBytes: Int64?
+  /// The size of the log file that is being written to the sink, or 0 if there is none.
+  var pendingLogBytes: UInt64 = 0
+
+  init(_ context: ArchiverContext) { self.context = context }
+  private var settings: ArchiverSettings { context.settings }
+
+  /// The part of a sink's capacity that backup data may use; the rest is reserved for holds and deletion announcements.
+  var usableBytes: UInt64? { settings.place.sink.capacity.map { $0 - min($0 / 16, 1 << 20) } }
+
+  /// Whether space is so low that a new base backup is needed, because only then can older log files be deleted.
+  var isLow: Bool {
+    guard let capacity = settings.place.sink.capacity else {
+      // A new base backup is at most as large as the previous one and its log, and the log keeps growing meanwhile.
+      guard let freeBytes, freeBytes > baseBytes, logBytes > max(baseBytes / 2, 1 << 20) else { return false }
+      return freeBytes < 3 * (baseBytes + logBytes)
+    }
+    // A large base backup is replaced early, while a second one still fits, unless that would happen almost constantly.
+    let early = (capacity - min(capacity, 2 * baseBytes)) / 2
+    return logBytes > min(max(capacity / 4, baseBytes), early > capacity / 16 ? early : .max)
+  }
+  /// Throws the sink error `.full` if `bytes` more would make this history use the space reserved for deletions.
+  func checkCapacity(for bytes: Int, _ name: String) throws(BackupError) {
+    guard let usableBytes, context.status.withLock({ $0.bytes }) + UInt64(bytes) > usableBytes else { return }
+    let detail =
+      "the backup destination can hold only \(ByteCount(usableBytes)) of log files and base backups; choose a "
+      + "larger destination"
+    throw BackupError(BackupSinkError(.full, name, detail), in: settings.place.address)
+  }
+  /// Whether the log since the newest base backup is large enough to justify another base backup.
+  var hasLogOutgrownBase: Bool { logBytes > max(settings.logBytesMin, baseBytes) }
+
+  func refreshFreeBytes() async { freeBytes = await settings.place.freeBytes() }
+  /// Takes the sizes of the base backup and the log from the plan that restores the head.
+  func measure(_ plan: ArchiveMap.Plan, in map: ArchiveMap) {
+    (baseBytes, logBytes) = (map.bytes(of: map.names(of: plan.base)), map.bytes(of: plan.steps.map(\.layer.name)))
+  }
+  func addLog(bytes: Int) {
+    logBytes += UInt64(bytes)
+    context.status.withLock { $0.bytes += UInt64(bytes) }
+  }
+  /// Records that the newest base backup already contains all archived changes.
+  func resetLog() { logBytes = 0 }
+}

@@ -1,0 +1,47 @@
+import BorealisArchive
+import BorealisCore
+import BorealisSystem
+import BorealisVolumeHost
+
+/// Writes the `ArchiveCheckpoint` objects of a history, and deletes those that are superseded.
+///
+/// A checkpoint lets a restore without a running cluster distinguish an idle period from log that is missing.
+final class CheckpointWriter {
+  private let context: ArchiverContext
+  private let progress: ArchiverProgress
+  /// The checkpoints in the destination, the oldest first.
+  private var checkpoints: [ArchiveCheckpoint] = []
+
+  init(_ context: ArchiverContext, _ progress: ArchiverProgress) {
+    (self.context, self.progress) = (context, progress)
+  }
+
+  var isEmpty: Bool { checkpoints.isEmpty }
+  /// Replaces the known checkpoints with those that a listing has shown.
+  func reset(to listed: [ArchiveCheckpoint]) { checkpoints = listed }
+  /// Records that the backup is complete up to now, if everything that is durable has been archived.
+  func writeLast() async throws(BackupError) {
+    let time = SystemClock.wallClock
+    if progress.run?.archived.lsn == context.volume.vdl { progress.markComplete(upTo: time) }
+    try await write(isForced: true)
+  }
+  /// Writes a checkpoint if the last one is old, missing or of another run, and deletes those that it replaces.
+  func write(isForced: Bool) async throws(BackupError) {
+    guard let run = progress.run, run.archived.run == run.number, run.completeAt > 0, !context.volume.isFenced else {
+      return
+    }
+    let new = ArchiveCheckpoint(run.archived, time: run.completeAt, retention: context.settings.window.nanoseconds)
+    // Checkpoints beyond the end of this run's log belong to a later writer.
+    let old = checkpoints.filter { $0.position.lsn <= new.position.lsn && $0 != new }
+    if !isForced, let last = old.last, last.position.run == run.number {
+      let age = max(new.time, last.time) - min(new.time, last.time)
+      guard age >= context.settings.checkpointInterval.nanoseconds else { return }
+      // Checkpoints must not accumulate in a destination that refuses deletions.
+      if old.count > 1 { try await run.history.delete(old[0].name) }
+    }
+    try await run.history.write(new.name, ArchiveCheckpoint.contents)
+    checkpoints = old + [new]
+    for checkpoint in old { try await run.history.delete(checkpoint.name) }
+    checkpoints.removeAll { old.contains($0) }
+  }
+}

@@ -1,0 +1,88 @@
+import BorealisArchive
+import BorealisCore
+import BorealisSystem
+import BorealisVolume
+import BorealisVolumeHost
+
+/// Makes the backup of a clone self-contained, and reports which other backup it depends on until then.
+///
+/// The clone's own backup has only the pages that the clone has changed. This job adds a copy of the source, which is
+/// the state that was cloned, and deletes that copy when no restorable commit inherits from the source any more.
+final class CloneSourceCopier {
+  private let context: ArchiverContext
+  private let jobs: ArchiverJobs
+  private let progress: ArchiverProgress
+
+  init(_ context: ArchiverContext, _ jobs: ArchiverJobs, _ progress: ArchiverProgress) {
+    (self.context, self.jobs, self.progress) = (context, jobs, progress)
+  }
+  private var settings: ArchiverSettings { context.settings }
+
+  /// Reports the volume's history, and then maintains the copy of its source for as long as any state inherits from it.
+  func runJob() async {
+    guard settings.isOn else { return }
+    if let (origin, source) = context.inherited, !origin.address.isEmpty {
+      show(dependency: origin, source.history.place.address)
+    }
+    while progress.run == nil {
+      guard !Task.isCancelled else { return }
+      await jobs.sleep(.source, for: .milliseconds(100))
+    }
+    guard !Task.isCancelled else { return }
+    await context.reportPosition(end: nil)
+    guard context.volume.rawPagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
+    var pause = settings.collectionInterval
+    while !Task.isCancelled {
+      do throws(BackupError) {
+        if let history = progress.run?.history, try await !checkSource(of: history) {
+          return jobs.setProblem(nil, of: .source)
+        }
+        jobs.setProblem(nil, of: .source)
+        pause = settings.collectionInterval
+      } catch {
+        // The retry backs off, because a failed copy may have read the whole source.
+        pause = min(pause * 2, .seconds(1800))
+      }
+      await jobs.sleep(.source, for: pause)
+    }
+  }
+
+  /// Writes, repairs or deletes the copy of the source, and returns whether any state still inherits from the source.
+  private func checkSource(of history: BackupHistory) async throws(BackupError) -> Bool {
+    if let (origin, source) = context.inherited, origin.history != history.number {
+      if try await history.copy(of: origin) == nil {
+        show(dependency: origin, source.history.place.address)
+        guard settings.copiesSource, !origin.isCopied, source.history.place.location != settings.place.location
+        else { return true }
+        do throws(BackupError) {
+          try await history.storeCopy(of: origin, from: source, compresses: context.compresses)
+        } catch {
+          if !Task.isCancelled {
+            jobs.setProblem("could not copy the clone's source into its backup: \(error)", of: .source)
+          }
+          throw error
+        }
+      }
+      context.status.withLock { $0.dependsOn = nil }
+      return true
+    }
+    // Objects that are announced for deletion count, because a new hold may still keep them.
+    let map = ArchiveMap(try await history.sizes())
+    guard map.stretches(upTo: map.head).contains(where: { !$0.bases.isEmpty }) else { return true }
+    guard let origin = try await history.oldestOrigin(in: map) else {
+      context.status.withLock { $0.dependsOn = nil }
+      try await history.deleteCopies()
+      return false
+    }
+    if try await history.copy(of: origin) == nil {
+      let scope = context.inherited == nil ? ", only for commits before all pages were copied" : ""
+      show(dependency: origin, settings.places.address(of: origin, own: settings.place) + scope)
+    } else {
+      context.status.withLock { $0.dependsOn = nil }
+    }
+    return true
+  }
+  private func show(dependency origin: VolumeOrigin, _ address: String) {
+    context.status.withLock { $0.dependsOn = "backup \(hexadecimal(origin.history, digits: 16)) in \(address)" }
+  }
+}

@@ -1,0 +1,326 @@
+import BorealisArchive
+import BorealisBackupSink
+import BorealisCore
+import BorealisSystem
+import BorealisTransport
+import BorealisVolume
+import BorealisVolumeHost
+import BorealisWire
+
+/// Runs the continuous backup of one writer.
+///
+/// It writes the log files that a `LogArchiver` produces, and starts a task for each of the other jobs, which its
+/// components implement. The components are not `Sendable`, and their methods run on the caller's actor, which is
+/// always this one. Code between two suspension points is therefore atomic across all components. An async closure in a
+/// component must have no capture list, because Swift 6.3 runs such a closure outside the actor.
+///
+/// Commits never wait for the backup. The objects describe only durable records and never become invalid, so the
+/// archiver of a fenced writer cannot corrupt the backup.
+package actor LogArchiverHost {
+  private let context: ArchiverContext
+  private let jobs: ArchiverJobs
+  private let progress: ArchiverProgress
+  private let space: BackupSpace
+  private let verification: BackupVerification
+  private let checkpoints: CheckpointWriter
+  private let bases: BaseBackupWriter
+  private let maintenance: BackupMaintenance
+  private let pageCopier: InheritedPageCopier
+  private let sourceCopier: CloneSourceCopier
+  private let inbox = Inbox()
+  private let peer: PeerID
+  private var tasks: [Task<Void, Never>] = []
+  private var isHandingOver: Bool = false
+
+  /// Makes the writer retain its durable records from now on; `start` begins to archive them.
+  package init(
+    _ volume: Volume, _ settings: ArchiverSettings, onEvent: @escaping @Sendable (BackupEvent) -> Void,
+    onNotice: @escaping @Sendable (BackupNotice) -> Void = { _ in }
+  ) {
+    let status = BackupStatus(
+      place: settings.isOn ? settings.place.address : nil, windowSeconds: settings.window.nanoseconds / 1_000_000_000)
+    let context = ArchiverContext(
+      volume: volume, settings: settings, emit: onEvent, notify: onNotice, status: Guarded(status))
+    self.context = context
+    jobs = ArchiverJobs(context)
+    progress = ArchiverProgress(context, jobs)
+    space = BackupSpace(context)
+    verification = BackupVerification(context, jobs, progress, space)
+    checkpoints = CheckpointWriter(context, progress)
+    bases = BaseBackupWriter(context, jobs, progress, space, verification)
+    maintenance = BackupMaintenance(context, jobs, progress, space, verification, checkpoints)
+    pageCopier = InheritedPageCopier(context, jobs, progress)
+    sourceCopier = CloneSourceCopier(context, jobs, progress)
+    peer = volume.access.newPeer()
+    guard settings.isOn else { return }
+    _ = volume.takeDurableBatches()
+    volume.holdLog(after: volume.vdl)
+  }
+  private nonisolated var volume: Volume { context.volume }
+  private nonisolated var settings: ArchiverSettings { context.settings }
+  /// The current state of the backup, which can be read without waiting for the actor.
+  package nonisolated var status: BackupStatus {
+    var status = context.status.withLock { $0 }
+    status.windowSeconds = settings.window.nanoseconds / 1_000_000_000
+    let start = context.retentionStart
+    if SystemClock.now < context.verifiedUntil.withLock({ $0 }), let latest = status.latest, latest >= start {
+      status.earliest = status.earliest.map { max($0, start) }
+    } else {
+      (status.earliest, status.latest, status.gaps) = (nil, nil, 0)
+    }
+    if settings.isOn, let spool = settings.place.spool {
+      status.backlogBytes += spool.backlogBytes
+      status.trouble =
+        status.trouble ?? spool.forwardingFailure.map { "archived log is waiting in the local spool: \($0)" }
+    }
+    return status
+  }
+
+  /// Starts archiving, and stops the archiver of the previous writer.
+  package func start(succeeding former: LogArchiverHost? = nil) async {
+    jobs.owner = self
+    guard settings.isOn else { return await former?.stop(isOrderly: false) ?? () }
+    volume.access.transport.register(peer, inbox)
+    tasks = [
+      Task {
+        await former?.handOver()
+        await jobs.run(.log) { () async throws(BackupError) in try await archiveLog() }
+      },
+      Task { await jobs.run(.base) { () async throws(BackupError) in try await bases.runJob() } },
+      Task { await jobs.run(.maintenance) { () async throws(BackupError) in try await maintenance.runJob() } },
+      Task { await jobs.run(.verify) { () async throws(BackupError) in try await verification.runJob() } },
+      Task { await jobs.watchCalls { verification.callTimeout } },
+    ]
+  }
+  /// Stores the buffered records and stops, because the nodes may coalesce them once this writer is fenced.
+  private func handOver() async {
+    isHandingOver = true
+    jobs.wake(.log)
+    if let log = tasks.first { _ = await withTimeLimit(milliseconds: 2000) { await log.value } }
+    await stop(isOrderly: false)
+  }
+  /// Starts the jobs that copy inherited pages to the volume and to its backup, if either needs them.
+  package func startCopying() {
+    tasks.append(Task { await sourceCopier.runJob() })
+    tasks.append(Task { await jobs.run(.copy) { () async throws(BackupError) in try await pageCopier.runJob() } })
+  }
+  /// Makes a clone copy its inherited pages, even after a restart, and returns whether it inherits any.
+  package func detach() async throws(BackupError) -> Bool { try await pageCopier.detach() }
+  /// Makes the hold on an origin that the volume no longer inherits expire after the retention period.
+  package func retire(_ origin: VolumeOrigin) async { await pageCopier.retire(origin) }
+  /// Passes the history's identifier to `settings.onPosition`, with the volume's last LSN if the writer has stopped.
+  package func reportPosition(end: LSN?) async { await context.reportPosition(end: end) }
+
+  /// Waits a few seconds at most for the commit with which archiving begins, which a closed volume would refuse.
+  package func prepareToStop() async {
+    let begin = SystemClock.now
+    while progress.run == nil, !tasks.isEmpty, jobs.problem(of: .log) == nil, !volume.isMirroring {
+      guard SystemClock.now.nanoseconds(since: begin) < ArchiverJobs.stallTimeout else { return }
+      guard (try? await Task.sleep(for: .milliseconds(1))) != nil else { return }
+    }
+  }
+  /// Stops all jobs; if `isOrderly` is true, it first archives the durable log, unless the sink fails.
+  package func stop(isOrderly: Bool) async {
+    if isOrderly, settings.isOn {
+      let end = volume.vdl
+      _ = await withTimeLimit(milliseconds: 30_000) { try? await self.waitForLastLog(upTo: end) }
+      // The first base backup of a small volume takes only milliseconds, so it is worth a short wait.
+      for _ in 0..<100 where !verification.isRestorable && progress.baseInProgress != nil {
+        try? await Task.sleep(for: .milliseconds(5))
+      }
+      if jobs.problem(of: .log) == nil {
+        _ = await withTimeLimit(milliseconds: 5000) { try? await self.writeLastCheckpoint() }
+      }
+      // Objects that remain in the spool are forwarded after the next start.
+      let isForwarded = await withTimeLimit(milliseconds: 30_000) { [place = settings.place] in
+        (try? await place.forward()) != nil
+      }
+      warnIfIncomplete(upTo: end, isForwarded: isForwarded == true)
+    }
+    for task in tasks { task.cancel() }
+    jobs.stop()
+    volume.access.transport.unregister(peer)
+    // `holdLog` stays in effect, so that the nodes keep the records that the next writer has to archive.
+    let ending = tasks
+    tasks = []
+    // The jobs must have ended on return, because the caller may remove the cluster directory next.
+    if isOrderly { _ = await withTimeLimit(milliseconds: 5000) { for task in ending { await task.value } } }
+  }
+  private func waitForLastLog(upTo end: LSN) async throws(BackupError) {
+    try await progress.waitForLog(upTo: end, returnsOnProblem: true)
+  }
+  private func writeLastCheckpoint() async throws(BackupError) { try await checkpoints.writeLast() }
+  /// Warns if a graceful stop leaves commits up to `end` outside the destination.
+  private func warnIfIncomplete(upTo end: LSN, isForwarded: Bool) {
+    let isArchived = progress.run.map { $0.archived.lsn >= end && $0.archived.run == $0.number } ?? false
+    let spool = settings.place.spool
+    guard !jobs.isStopped, !volume.isMirroring, !isArchived || !isForwarded else { return }
+    let reason = jobs.problem(of: .log) ?? spool?.forwardingFailure.map { "\($0)" } ?? "archiving timed out"
+    let message =
+      "the writer has stopped, but the backup in \(settings.place.address) may lack its last commits (\(reason)); "
+      + "keep the cluster's storage until a writer has run with a working destination"
+    context.notify(BackupNotice(name: "backupWarning", message: message))
+  }
+
+  /// Waits until a listing of the destination shows that every durable commit can be restored.
+  ///
+  /// If objects are missing, it waits for the base backup that repairs the backup.
+  ///
+  /// - Returns: The history and the end of its log.
+  /// - Throws: The problem that has stalled the backup for several seconds.
+  package func flush() async throws(BackupError) -> (history: BackupHistory, head: ArchivePosition) {
+    guard settings.isOn else { throw BackupError(.refused, "backups are disabled for cluster \(settings.cluster)") }
+    let (end, begin) = (volume.vdl, SystemClock.now)
+    while true {
+      do throws(BackupError) { try await progress.waitForLog(upTo: end) } catch { throw namingGap(error) }
+      try await verification.waitForNext()
+      if let run = progress.run, let head = verification.restorableHead, head.lsn >= end {
+        try await settings.place.forward()
+        return (run.history, head)
+      }
+      jobs.wake(.base)
+      do throws(BackupError) {
+        while !verification.isRestorable { try await jobs.pause(since: begin, for: [.base, .verify, .log]) }
+      } catch { throw namingGap(error) }
+    }
+  }
+  /// Adds the commits that cannot be restored to the error of a repair that has stalled.
+  private func namingGap(_ error: BackupError) -> BackupError {
+    guard verification.isDamaged, error.code == .sink else { return error }
+    let gap = context.status.withLock { $0.latest }.map { "the commits after \(utc($0))" } ?? "all commits"
+    return BackupError(
+      .notRestorable,
+      "\(gap) are missing from the backup in \(settings.place.address), and cannot be restored until a new base "
+        + "backup is complete; \(error)")
+  }
+
+  // MARK: The log
+
+  private func archiveLog() async throws(BackupError) {
+    var isAfterGap = false
+    while !Task.isCancelled {
+      var machine = try await beginRun(isAfterGap: isAfterGap)
+      try await follow(&machine)
+      guard machine.isLost || progress.run?.number == progress.abandonedRun && !isHandingOver else { return }
+      context.emit(machine.isLost ? .gap(afterLSN: machine.reached.value) : .startedOver)
+      isAfterGap = true
+    }
+  }
+
+  /// Records a new run in the volume, and finds the archived position from which it continues.
+  private func beginRun(isAfterGap: Bool) async throws(BackupError) -> LogArchiver {
+    progress.endRun()
+    verification.runDidEnd()
+    var (start, time) = (ArchivePosition(volume.vdl, run: 0), UInt64(0))
+    if isAfterGap { volume.holdLog(after: start.lsn) }
+    var lineage = try await context.readLineage()
+    var history = BackupHistory(lineage.history, in: settings.place)
+    let isUsable = try await jobs.retrying(.log, isWatched: true) { () async throws(BackupError) in
+      lineage.runs.isEmpty ? true : try await history.maintainKey()
+    }
+    if !isUsable {
+      lineage = VolumeLineage(history: .random(in: 1...UInt64.max))
+      history = BackupHistory(lineage.history, in: settings.place)
+      context.emit(.newHistory(history.identifier))
+    }
+    var wasCardLost = false
+    let map = try await jobs.retrying(.log, isWatched: true) { () async throws(BackupError) in
+      // A destination that looks empty but rejects writes is unavailable, and may return with the log to continue.
+      if !lineage.runs.isEmpty, try await history.repair(context.card) { wasCardLost = true }
+      return try await history.map()
+    }
+    var former = map.head
+    checkpoints.reset(to: map.checkpoints)
+    if let head = map.head {
+      // Another copy of the volume has written to this history if the head has an unknown run, or if it continues a
+      // known run beyond the LSN at which that run ended in this volume.
+      if !lineage.runs.contains(head.run) || head.lsn > start.lsn || volume.truncation.isVoid(head.lsn) {
+        lineage = VolumeLineage(history: .random(in: 1...UInt64.max))
+        history = BackupHistory(lineage.history, in: settings.place)
+        former = nil
+        verification.forgetHistory()
+        checkpoints.reset(to: [])
+        context.emit(.newHistory(history.identifier))
+      } else if !isAfterGap {
+        (start, time) = (head, map.steps(backFrom: head).first { _ in true }?.layer.lastTime ?? 0)
+      }
+    }
+    let number = UInt32.random(in: 1...UInt32.max)
+    let hadBase = wasCardLost || !checkpoints.isEmpty || !map.allBases.isEmpty
+    let isResumed = hadBase && !isAfterGap && !lineage.runs.isEmpty
+    lineage.runs = lineage.runs.suffix(VolumeLineage.runsMax - 1) + [number]
+    // A secondary Region may have to catch up before it can write. The nodes retain the log in the meantime.
+    try await jobs.retrying(.log) { () async throws(BackupError) in try await context.write(lineage) }
+    try await jobs.retrying(.log, isWatched: true) { () async throws(BackupError) in
+      try await history.writeCardIfAbsent(context.card)
+    }
+    progress.beginRun(
+      ArchiverRun(
+        history: history, lineage: lineage, number: number, archived: start, former: former, isResumed: isResumed))
+    context.status.withLock { $0.history = history.identifier }
+    verification.request()
+    return LogArchiver(
+      after: start, time: time, run: number, truncation: volume.truncation,
+      envelope: MessageHeader(volume: volume.access.volume, sender: peer, volumeEpoch: volume.epoch))
+  }
+
+  /// Archives until the task is cancelled, or records are lost.
+  private func follow(_ machine: inout LogArchiver) async throws(BackupError) {
+    var due = SystemClock.now
+    while !Task.isCancelled, !machine.isLost, let current = progress.run, current.number != progress.abandonedRun {
+      let (seenAt, vdl, now) = (SystemClock.wallClock, volume.vdl, SystemClock.now)
+      for batch in volume.takeDurableBatches() { machine.add(batch) }
+      for answer in inbox.take() { machine.receive(answer, vdl: vdl) }
+      let isWanted = progress.wanted > current.archived.lsn && machine.reached >= progress.wanted
+      if let cut = machine.take(isDue: isWanted || isHandingOver || now >= due) {
+        context.status.withLock { [backlog = machine.backlog] in $0.backlogBytes = UInt64(backlog + cut.size) }
+        guard try await store(cut, in: current) else { return }
+        due = now.advanced(byNanoseconds: settings.interval.nanoseconds)
+        noteArchived(upTo: cut.layer.through.lsn >= vdl ? seenAt : cut.layer.lastTime)
+        machine.recycle(cut)
+        continue
+      }
+      guard !isHandingOver else { return }
+      context.status.withLock { [backlog = machine.backlog] in $0.backlogBytes = UInt64(backlog) }
+      if current.archived.lsn >= vdl { noteArchived(upTo: seenAt) }
+      var out: [Outgoing] = []
+      machine.pull(upTo: vdl, from: machine.reached < vdl ? volume.configurations : [], now: now, into: &out)
+      // A node in this process may read its disk on the sender's thread.
+      if !out.isEmpty { await onThread { [transport = volume.access.transport, out] in transport.send(out) } }
+      let isIdle = out.isEmpty && progress.wanted <= current.archived.lsn
+      if isIdle, current.archived.lsn >= vdl {
+        machine.releaseMemory()
+        volume.whenVDLPasses(vdl, owner: "archiver") { [weak self] in Task { [self] in await self?.wakeLogJob() } }
+        await jobs.sleep(.log, for: SystemClock.untilNextSecond)
+      } else {
+        await jobs.sleep(.log, for: .milliseconds(isIdle ? 50 : 1))
+      }
+    }
+  }
+  private func wakeLogJob() { jobs.wake(.log) }
+  /// Writes a log file, retrying indefinitely, and returns false if the run was abandoned in the meantime.
+  private func store(_ cut: LogArchiver.Cut, in current: ArchiverRun) async throws(BackupError) -> Bool {
+    let bytes = await onThread { [pageSize = volume.pageSize, compresses = context.compresses] in
+      cut.encoded(pageSize: pageSize, compresses: compresses)
+    }
+    if context.compresses { maintenance.recordUncompressedSize(cut.size, of: cut.layer) }
+    space.pendingLogBytes = UInt64(bytes.count)
+    defer { space.pendingLogBytes = 0 }
+    try await jobs.retrying(.log, isWatched: true) { () async throws(BackupError) in
+      guard current.number != progress.abandonedRun else { return }
+      try space.checkCapacity(for: bytes.count, cut.layer.name)
+      try await current.history.write(cut.layer.name, bytes)
+      await space.refreshFreeBytes()
+    }
+    guard current.number != progress.abandonedRun else { return false }
+    verification.didWrite(cut.layer.name, size: bytes.count)
+    space.addLog(bytes: bytes.count)
+    progress.didStore(cut.layer)
+    if space.isLow { jobs.wake(.base) }
+    return true
+  }
+  private func noteArchived(upTo time: UInt64) {
+    progress.markComplete(upTo: time)
+    if verification.isRestorable { context.status.withLock { $0.latest = time } }
+  }
+}
