@@ -39,6 +39,10 @@ package struct ArchiveCollection: Sendable {
   private var steps: ArraySlice<Step> = [.readPins]
   /// Whether the last step was `readPins` and the driver has not called `spare` yet.
   private var awaitsPins = false
+  /// The objects that this collection has announced.
+  private var announced: Set<String> = []
+  /// Whether the snapshots and holds have been read since the announcements were stored.
+  private var hasRereadPins: Bool = false
 
   /// Plans a collection.
   ///
@@ -95,6 +99,7 @@ package struct ArchiveCollection: Sendable {
         announce()
         stage = .announcing
       case .announcing:
+        checkDeletions()
         // The list of a base backup sorts before its parts and is deleted first, so no list outlives its parts.
         steps += (doomed.sorted() + announcements).map(Step.delete)
         stage = .deleting
@@ -104,8 +109,17 @@ package struct ArchiveCollection: Sendable {
     if case .readPins = steps.first { awaitsPins = true }
     return steps.popFirst()
   }
+  private func checkDeletions() {
+    guard !doomed.isEmpty else { return }
+    ensure(doomed.isSubset(of: announced), "backup objects would be deleted without an announcement")
+    ensure(hasRereadPins || all.plantedBug != nil, "backup objects would be deleted without regard to new holds")
+    for base in all.allBases where !doomed.contains(base.name) {
+      ensure(doomed.isDisjoint(with: all.names(of: base)), "parts of a base backup that is kept would be deleted")
+    }
+  }
   private mutating func announce() {
     let names = doomed.sorted()
+    announced = doomed
     for (part, first) in stride(from: 0, to: names.count, by: Self.namesMax).enumerated() {
       announcements.append("\(announcement)-\(part)")
       steps.append(.announce("\(announcement)-\(part)", TrashList(Array(names[first...].prefix(Self.namesMax)))))
@@ -118,7 +132,7 @@ package struct ArchiveCollection: Sendable {
   /// The names must include their folder.
   package mutating func spare(_ pins: [(name: String, pin: ArchivePin)], now: UInt64) {
     ensure(stage != .deleting, "snapshots and holds were read after the deletion had begun")
-    awaitsPins = false
+    (awaitsPins, hasRereadPins) = (false, stage == .announcing && steps.isEmpty)
     steps += pins.filter { $0.pin.expires < now }.map { .delete($0.name) }
     let pinned = pins.filter { $0.pin.expires >= now }.map(\.pin.position)
     // A position may be in a log file that was stored after the listing, even by an archiver that has been replaced.

@@ -39,16 +39,24 @@ final class ArchiverProgress {
     (self.context, self.jobs) = (context, jobs)
   }
 
-  func beginRun(_ new: ArchiverRun) { run = new }
+  func beginRun(_ new: ArchiverRun) {
+    ensure(new.lineage.runs.last == new.number, "the backup would be written by a run that the volume does not record")
+    run = new
+  }
   func endRun() { run = nil }
   /// Records that a log file is durable in the sink, and lets the storage nodes discard its records.
   func didStore(_ layer: LogLayer) {
+    ensure(layer.after == run?.archived, "storage nodes would discard log that is not in the backup")
+    ensure(layer.through.run == run?.number, "a log file of another archiver run would count as archived")
     run?.archived = layer.through
     context.volume.holdLog(after: layer.through.lsn)
   }
   /// Records that every commit that was acknowledged up to `time` is archived.
   func markComplete(upTo time: UInt64) { run?.completeAt = time }
-  func beginBase(_ base: ArchiveBase) { baseInProgress = base.partPrefix }
+  func beginBase(_ base: ArchiveBase) {
+    ensure(baseInProgress == nil, "a base backup in progress would lose its protection from deletion")
+    baseInProgress = base.partPrefix
+  }
   func endBase() { baseInProgress = nil }
 
   /// Waits until the log is archived up to `lsn`; with `returnsOnProblem`, it returns as soon as archiving fails.

@@ -85,6 +85,8 @@ final class BackupMaintenance {
     }
     let parts = try await readIntact(small, in: history)
     guard parts.count == small.count else { return false }
+    ensure(
+      zip(small, small.dropFirst()).allSatisfy { $0.through == $1.after }, "a joined log file would hide a gap in the log")
     let joined = LogLayer(
       after: first.after, through: last.through, firstTime: first.firstTime, lastTime: last.lastTime)
     let bytes = await onThread { [compresses = context.compresses] in WholeLayer.join(parts, compresses: compresses) }
@@ -165,6 +167,7 @@ final class BackupMaintenance {
       // The next run must begin before the deletion, because it uses the end of the archived log to verify that the
       // history belongs to this volume.
       try await progress.abandon(stuck)
+      ensure(progress.run?.number != stuck.number, "the log that the archiver continues would be deleted")
       context.status.withLock { ($0.earliest, $0.latest) = (nil, nil) }
       try await collector.collect(upTo: head, keeping: kept)
       jobs.wake(.log)

@@ -168,6 +168,7 @@ final class BackupVerification {
     if let pins, wasMaintenanceIdle, report.lost.isEmpty {
       let intact = pins.compactMap { name, pin in pin.map { (name: name, pin: $0) } }
       let all = intact.count == pins.count ? intact : nil
+      ensure(inventory == nil, "backup objects would be deleted on the basis of a listing that overlapped deletions")
       inventory = Inventory(
         run: current, objects: objects, unusable: unusable, basesInProgress: basesInProgress, pins: all)
       jobs.wake(.maintenance)

@@ -72,6 +72,8 @@ final class BaseBackupWriter {
     try await progress.waitForLog(upTo: base.end)
     // A new run means that the log has a gap after the start of this base backup, which makes it unusable.
     guard progress.run?.number == run.number else { return }
+    ensure(progress.run?.archived.lsn ?? .zero >= base.end, "a base backup would be completed without its log")
+    ensure(base.isIncremental == (list.generation > 0), "the parts that a base backup reuses could be deleted")
     // A write that reports failure may still have stored the list, so the parts must not change from here on.
     try await jobs.retrying(.base) { () async throws(BackupError) in
       try await run.history.write(base.name, list.encoded)

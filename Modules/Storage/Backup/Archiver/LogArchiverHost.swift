@@ -175,6 +175,9 @@ package actor LogArchiverHost {
       do throws(BackupError) { try await progress.waitForLog(upTo: end) } catch { throw namingGap(error) }
       try await verification.waitForNext()
       if let run = progress.run, let head = verification.restorableHead, head.lsn >= end {
+        ensure(
+          verification.verifiedRun == run.number && head.lsn <= run.archived.lsn,
+          "commits would be reported as restorable before they are archived and verified")
         try await settings.place.forward()
         return (run.history, head)
       }
