@@ -38,6 +38,7 @@ struct ArchiverContext: Sendable {
     return (origin, source)
   }
 
+  func warn(_ message: String) { notify(BackupNotice(name: "backupWarning", message: message)) }
   /// Opens a reader of the volume's pages at the current VDL or later; the caller must close it.
   func livePages() async throws(BackupError) -> LivePages {
     let (volume, begin) = (volume, volume.vdl)
@@ -62,7 +63,14 @@ struct ArchiverContext: Sendable {
       }
       return Array(buffer)
     })
-    return (try? VolumeLineage(decoding: page)) ?? new
+    guard page.contains(where: { $0 != 0 }) else { return new }
+    do throws(DecodeError) { return try VolumeLineage(decoding: page) } catch {
+      // Refusing to continue would leave all later commits without a backup.
+      warn(
+        "the volume's record of its backup cannot be read (\(error)), so a new backup begins in "
+          + "\(settings.place.address); earlier commits and snapshots remain in the previous one")
+      return new
+    }
   }
   /// Commits the lineage, followed by the time so that the page always changes.
   func write(_ lineage: VolumeLineage) async throws(BackupError) {

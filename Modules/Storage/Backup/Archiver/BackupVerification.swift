@@ -155,9 +155,7 @@ final class BackupVerification {
     }
     // Objects that are announced for deletion count as present, because a collection still keeps them for a pin.
     if let pins { reportDamage(of: pins, in: readable.without(unusable), upTo: current.head) }
-    for warning in settings.place.sink.warnings where warnings.insert(warning).inserted {
-      context.notify(BackupNotice(name: "backupWarning", message: warning))
-    }
+    for warning in settings.place.sink.warnings where warnings.insert(warning).inserted { context.warn(warning) }
     adopt(report, of: current)
     let validity = sourceProblem == nil ? verificationInterval + callTimeout : .zero
     context.verifiedUntil.withLock { $0 = begin.advanced(byNanoseconds: validity.nanoseconds) }

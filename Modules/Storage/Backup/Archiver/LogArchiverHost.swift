@@ -159,7 +159,7 @@ package actor LogArchiverHost {
     let message =
       "the writer has stopped, but the backup in \(settings.place.address) may lack its last commits (\(reason)); "
       + "keep the cluster's storage until a writer has run with a working destination"
-    context.notify(BackupNotice(name: "backupWarning", message: message))
+    context.warn(message)
   }
 
   /// Waits until a listing of the destination shows that every durable commit can be restored.
