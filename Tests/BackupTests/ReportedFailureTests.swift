@@ -42,4 +42,40 @@ import Testing
       #expect(messages.contains { $0.contains("a new backup begins") } == isDamaged)
     }
   }
+
+  private static let point: ArchivedPoint = ArchivedPoint(commit: ArchivedCommit(lsn: LSN(2), time: 1), run: 1)
+  /// Writes a history that restores only `point`, at which the volume inherits from `origin` if that is given.
+  private func history(_ number: UInt64, in place: BackupDestination, origin: VolumeOrigin? = nil) async throws
+    -> BackupHistory
+  {
+    let history = BackupHistory(number, in: place)
+    var writer = LayerWriter(pageSize: 4096)
+    if let origin {
+      let header = Inheritance(generation: 1, origin: origin.encoded, pageSize: 4096).header
+      header.withUnsafeBytes { writer.add(Inheritance.headerPage, lsn: LSN(2), kind: .image, payload: $0) }
+    }
+    let layer = LogLayer(after: .init(LSN(1), run: 0), through: Self.point.position, firstTime: 1, lastTime: 1)
+    try await history.write(layer.name, writer.finish(commits: [Self.point.commit]))
+    try await history.write(ArchiveBase(begin: LSN(1), end: LSN(2), run: 1, time: 1).name, BaseList().encoded)
+    try await history.writeCardIfAbsent(HistoryCard(cluster: "test", engine: "none", pageSize: 4096))
+    return history
+  }
+
+  @Test func failedExpiryOfAHoldIsReportedAndRetried() async throws {
+    let sink = FaultyBackupSink(InMemoryBackupSink())
+    let place = BackupDestination("source", sink: sink)
+    let source = try await history(1, in: place)
+    let origin = try await source.origin(at: Self.point, for: "test", isCopied: true, KnownPlaces([place]))
+    try await withArchiver(in: place) { _, archiver in
+      sink.fault = .away
+      await archiver.retire(origin)
+      let messages = notices.withLock { $0 }
+      #expect(messages.count == 1 && messages[0].contains(origin.hold))
+      sink.fault = nil
+      await archiver.startCopying()
+      try await eventually("only a hold that expires is left") {
+        try await source.pins(in: ArchiveName.holds).map { $0.pin.expires < UInt64.max } == [true]
+      }
+    }
+  }
 }

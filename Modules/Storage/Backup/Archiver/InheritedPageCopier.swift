@@ -15,6 +15,8 @@ final class InheritedPageCopier {
   private let context: ArchiverContext
   private let jobs: ArchiverJobs
   private let progress: ArchiverProgress
+  /// The origins for which `retire` has failed and may succeed later.
+  private var unretired: [VolumeOrigin] = []
 
   init(_ context: ArchiverContext, _ jobs: ArchiverJobs, _ progress: ArchiverProgress) {
     (self.context, self.jobs, self.progress) = (context, jobs, progress)
@@ -33,8 +35,19 @@ final class InheritedPageCopier {
     jobs.wake(.copy)
     return true
   }
-  /// Copies the inherited pages, resuming where an earlier writer stopped, and ends the inheritance.
+  /// Copies the inherited pages, and then retries the calls of `retire` that have failed.
   func runJob() async throws(BackupError) {
+    try await copyPages()
+    var pause = Duration.zero
+    while !unretired.isEmpty {
+      await jobs.sleep(.copy, for: pause)
+      guard !Task.isCancelled else { return }
+      await retire(unretired.removeFirst(), isRetry: true)
+      pause = min(pause * 2 + .seconds(10), .seconds(3600))
+    }
+  }
+  /// Copies the inherited pages, resuming where an earlier writer stopped, and ends the inheritance.
+  private func copyPages() async throws(BackupError) {
     guard let reader = volume.heir, let (origin, source) = context.inherited else { return }
     let (history, point) = (source.history, ArchivedPoint(commit: origin.commit, run: origin.run))
     context.status.withLock { $0.origin = "\(history.place.address), \(point.described)" }
@@ -89,10 +102,22 @@ final class InheritedPageCopier {
   }
   /// Makes the hold on an origin that the volume no longer inherits expire after the retention period.
   ///
-  /// If this fails, the hold remains, and `borealis backups` lists it.
-  func retire(_ origin: VolumeOrigin) async {
-    try? await settings.places.history(of: origin, own: settings.place).retire(
-      origin, after: settings.window, for: settings.cluster, settings.places)
+  /// A failure is reported, and `runJob` retries a transient one. Until then, the hold does not expire.
+  func retire(_ origin: VolumeOrigin, isRetry: Bool = false) async {
+    var history: BackupHistory?
+    do throws(BackupError) {
+      history = try await settings.places.history(of: origin, own: settings.place)
+      try await history?.retire(origin, after: settings.window, for: settings.cluster, settings.places)
+    } catch {
+      // A restore from a read-only destination has no hold. If this listing fails, the hold is assumed to exist.
+      let holds = try? await history?.sizes(ArchiveName.hold(origin.hold, at: origin.position))
+      guard holds?.isEmpty != true else { return }
+      if error.isRetryable { unretired.append(origin) }
+      guard !isRetry else { return }
+      context.warn(
+        "hold '\(origin.hold)' in backup \(hexadecimal(origin.history, digits: 16)) could not be set to expire "
+          + "(\(error)); it keeps old objects from being deleted for as long as `borealis backups` lists it")
+    }
   }
   /// Starts reading the next portion of inherited pages.
   private static func read(from first: PageID, _ spans: Spans, _ source: PastVolume)
