@@ -78,4 +78,22 @@ import Testing
       }
     }
   }
+
+  @Test func snapshotIsKeptUntilItsHoldInTheSourceIsReleased() async throws {
+    let sink = FaultyBackupSink(InMemoryBackupSink())
+    let place = BackupDestination("source", sink: sink)
+    let source = try await history(1, in: place)
+    let origin = try await source.origin(at: Self.point, for: "clone", isCopied: false, KnownPlaces([place]))
+    let clone = try await history(2, in: .inMemory(), origin: origin)
+    try await clone.makeSnapshot("first", at: Self.point, KnownPlaces([place]))
+    sink.fault = .failsBeforeStoring
+    await #expect(throws: BackupError.self) { try await clone.deleteSnapshot("first", sources: [place]) }
+    sink.fault = nil
+    try await clone.deleteSnapshot("first", sources: [place])
+    #expect(try await source.holders() == ["clone"])
+
+    try await clone.makeSnapshot("second", at: Self.point, KnownPlaces([place]))
+    sink.fault = .away
+    try await clone.deleteSnapshot("second", sources: [place])
+  }
 }

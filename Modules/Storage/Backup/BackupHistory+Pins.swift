@@ -36,12 +36,27 @@ extension BackupHistory {
   }
   /// Releases a hold, and the corresponding holds in those source backups that are reachable.
   package func release(_ name: String, at position: ArchivePosition, _ places: KnownPlaces) async throws(BackupError) {
-    await releaseInherited(name, at: position, places)
+    try await releaseInherited(name, at: position, places)
     try await delete(ArchiveName.hold(name, at: position))
   }
-  private func releaseInherited(_ name: String, at position: ArchivePosition, _ places: KnownPlaces) async {
-    guard let (_, origin) = try? await PastPages(self, at: position).origin() else { return }
-    try? await places.history(of: origin, own: place).release(name, at: origin.position, places)
+  /// Releases the hold that a pin at `position` has in its source backup.
+  ///
+  /// It throws a transient failure, so that the caller keeps its pin and the release can be repeated. A source that is
+  /// unreachable, damaged or read-only keeps its hold, because it must not prevent the deletion of the pin for ever.
+  private func releaseInherited(_ name: String, at position: ArchivePosition, _ places: KnownPlaces)
+    async throws(BackupError)
+  {
+    do throws(BackupError) {
+      guard let (_, origin) = try await PastPages(self, at: position).origin() else { return }
+      let source = try await places.history(of: origin, own: place)
+      guard (try? await source.card()) != nil else {
+        try? await source.delete(ArchiveName.hold(name, at: origin.position))
+        return
+      }
+      try await source.release(name, at: origin.position, places)
+    } catch {
+      if error.isRetryable { throw error }
+    }
   }
 
   /// Holds a commit for a volume that will inherit its pages, and returns the origin to store in that volume.
@@ -136,7 +151,7 @@ extension BackupHistory {
   /// - Throws: `.notFound` if the snapshot does not exist.
   public func deleteSnapshot(_ name: String, sources: [BackupDestination] = []) async throws(BackupError) {
     let (pin, name) = (try await snapshot(name), name.lowercased())
-    await releaseInherited("\(identifier)-\(name)", at: pin.position, KnownPlaces([place] + sources))
+    try await releaseInherited("\(identifier)-\(name)", at: pin.position, KnownPlaces([place] + sources))
     try await delete(ArchiveName.snapshots + name)
   }
   /// Copies a snapshot to another backup destination and returns the new, self-contained history.
