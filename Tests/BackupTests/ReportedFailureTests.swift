@@ -96,4 +96,13 @@ import Testing
     sink.fault = .away
     try await clone.deleteSnapshot("second", sources: [place])
   }
+
+  @Test func conflictInTheSpoolBecomesAWarning() async throws {
+    let far = InMemoryBackupSink()
+    try await far.write("a", [2])
+    let spool = SpoolingBackupSink(near: InMemoryBackupSink(), far: far)
+    try await spool.write("a", [1])
+    try await spool.forward()
+    #expect(spool.warnings.count == 1 && spool.warnings[0].contains("'a'"))
+  }
 }

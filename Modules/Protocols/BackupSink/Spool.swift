@@ -30,6 +30,8 @@ final class Spool: Sendable {
     var isStopped = false
     var failure: BackupSinkError?
     var conflict: BackupSinkError?
+    /// A warning for each of the first 16 conflicts, for callers that never use `drain`.
+    var warnings: [String] = []
 
     mutating func add(_ entry: Entry) {
       queue.insert(entry, at: queue.lastIndex { $0.number <= entry.number }.map { $0 + 1 } ?? 0)
@@ -60,6 +62,7 @@ final class Spool: Sendable {
 
   init(near: any BackupSink, far: any BackupSink) { (self.near, self.far) = (near, far) }
 
+  var warnings: [String] { state.withLock { $0.warnings } }
   var backlogBytes: UInt64 { state.withLock { $0.bytes } }
   var failure: BackupSinkError? { state.withLock { $0.failure } }
 
@@ -237,7 +240,13 @@ final class Spool: Sendable {
     do { try await far.write(name, bytes) } catch {
       // A retry cannot resolve a conflict, and would block all later objects forever.
       guard error.code == .exists else { throw error }
-      state.withLock { $0.conflict = error }
+      let warning =
+        "the spooled backup object '\(name)' was discarded, because the destination has different contents under "
+        + "that name; verify the backup"
+      state.withLock { state in
+        state.conflict = error
+        if state.warnings.count < 16 { state.warnings.append(warning) }
+      }
     }
     try await nearLocks.with(name) { () throws(BackupSinkError) in try await removeFromNear(name) }
   }

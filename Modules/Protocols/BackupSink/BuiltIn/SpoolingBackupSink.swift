@@ -20,8 +20,8 @@ public final class SpoolingBackupSink: BackupSink {
 
   /// The capacity of `far`, which is the final destination.
   public var capacity: UInt64? { spool.far.capacity }
-  /// The warnings of `far`.
-  public var warnings: [String] { spool.far.warnings }
+  /// The warnings of `far`, and warnings about objects that were discarded because `far` had other contents.
+  public var warnings: [String] { spool.far.warnings + spool.warnings }
   /// The bytes that `far` does not have yet, including those of an earlier process once `near` has been listed.
   public var backlogBytes: UInt64 { spool.backlogBytes }
   /// Why the last attempt to forward failed, or nil if it succeeded.
