@@ -105,4 +105,38 @@ import Testing
     try await spool.forward()
     #expect(spool.warnings.count == 1 && spool.warnings[0].contains("'a'"))
   }
+
+  /// Keys that only show whether a history is treated as encrypted.
+  private final class StubKeys: DataEncryption, KeyedBackupSink {
+    let keyName: String?
+    let keyNames: [String] = []
+    init(_ keyName: String?) { self.keyName = keyName }
+    func wrap(_ sink: any BackupSink) -> any KeyedBackupSink { self }
+    func wrap(_ backend: any StorageBackend) -> any StorageBackend { backend }
+    func adoptKeys(of other: any DataEncryption) {}
+    func prepare() {}
+    func protect(_ folder: SecretFolder) {}
+    func newCipher() -> (envelope: [UInt8], cipher: any MessageCipher) { fatalError("not used") }
+    func cipher(of envelope: [UInt8]) -> any MessageCipher { fatalError("not used") }
+    func maintainKey() async throws(BackupSinkError) -> Bool { true }
+    func rewrapKeys() async throws(BackupSinkError) {}
+    func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {}
+    func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] { [] }
+    func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] { [] }
+    func delete(_ name: String) async throws(BackupSinkError) {}
+  }
+
+  @Test func damagedManifestDoesNotDecideEncryption() async throws {
+    let sink = InMemoryBackupSink()
+    for name in ["histories/a", "a/zz.keys/key-1", "histories/b"] { try await sink.write(name, [0]) }
+    let encrypted = try await HistoryEncryption(StubKeys(nil)).sink(of: "a", in: sink)
+    #expect(encrypted != nil)
+
+    let encryption = HistoryEncryption(StubKeys("key"))
+    _ = try await encryption.sink(of: "b", in: sink)
+    try await sink.delete("histories/b")
+    try await sink.write("histories/b", HistoryCard(cluster: "test", engine: "none", pageSize: 4096).encoded)
+    let repaired = try await encryption.sink(of: "b", in: sink)
+    #expect(repaired == nil)
+  }
 }

@@ -21,12 +21,23 @@ final class HistoryEncryption: Sendable {
   func sink(of history: String, in base: any BackupSink) async throws(BackupSinkError) -> (any KeyedBackupSink)? {
     let entry = base is SpoolingBackupSink ? history + " spooled" : history
     if let known = sinks.withLock({ $0[entry] }) { return known }
-    var isEncrypted = keys.keyName != nil
+    var (isEncrypted, isMissing): (Bool?, Bool) = (nil, false)
     do throws(BackupSinkError) {
       let bytes = try await base.read(BackupHistory.cards + history, nil)
-      isEncrypted = (try? HistoryCard(decoding: bytes))?.isEncrypted ?? isEncrypted
-    } catch { guard error.code == .notFound || error.code == .damaged else { throw error } }
-    let sink = isEncrypted ? keys.wrap(FolderSink(base: base, folder: history + "/")) : nil
+      isEncrypted = (try? HistoryCard(decoding: bytes))?.isEncrypted
+    } catch {
+      guard error.code == .notFound || error.code == .damaged else { throw error }
+      isMissing = error.code == .notFound
+    }
+    let folder = FolderSink(base: base, folder: history + "/")
+    if isMissing, keys.keyName != nil { isEncrypted = true }
+    // Without a readable manifest, a stored data key shows that the history is encrypted.
+    if isEncrypted == nil, try await !folder.list(EncryptedFormat.keyFolder, after: nil, limit: 1).isEmpty {
+      isEncrypted = true
+    }
+    let sink = isEncrypted ?? (keys.keyName != nil) ? keys.wrap(folder) : nil
+    // An assumption about a damaged manifest is not cached, because the history's archiver repairs the manifest.
+    guard isEncrypted != nil || isMissing else { return sink }
     return sinks.withLock { sinks in
       if let known = sinks[entry] { return known }
       sinks.updateValue(sink, forKey: entry)
