@@ -57,7 +57,7 @@ import Testing
     let layer = LogLayer(after: .init(LSN(1), run: 0), through: Self.point.position, firstTime: 1, lastTime: 1)
     try await history.write(layer.name, writer.finish(commits: [Self.point.commit]))
     try await history.write(ArchiveBase(begin: LSN(1), end: LSN(2), run: 1, time: 1).name, BaseList().encoded)
-    try await history.writeCardIfAbsent(HistoryCard(cluster: "test", engine: "none", pageSize: 4096))
+    try await history.writeManifestIfAbsent(HistoryCard(cluster: "test", engine: "none", pageSize: 4096))
     return history
   }
 

@@ -21,7 +21,9 @@ final class CountingLane: LogLane {
   }
 }
 
-private func isOver(_ landing: LogFlight.Landing) -> Bool { if case .over = landing { true } else { false } }
+private func isOver(_ nextStep: QueuedLogWrite.NextStep) -> Bool {
+  if case .finished = nextStep { true } else { false }
+}
 
 func flush(_ id: Int, at offset: Int, _ bytes: [UInt8]) -> StorageJob {
   StorageJob(id: UInt64(id), lane: .log, operations: [.write(.log, at: UInt64(offset), bytes), .sync(.log)])
@@ -173,7 +175,7 @@ func flush(_ id: Int, at offset: Int, _ bytes: [UInt8]) -> StorageJob {
 
   // How requests end that no device here ends so.
 
-  private func flight(_ place: TemporaryDirectory) throws -> (DataFile, LogFlight, CountingLane, UseLock) {
+  private func logWrite(_ place: TemporaryDirectory) throws -> (DataFile, QueuedLogWrite, CountingLane, UseLock) {
     let path = "\(place.path)/log"
     let descriptor = try Descriptor.open(path, flags: O_RDWR | O_CREAT, mode: 0o600)
     let direct = try #require(directWrites(to: path))
@@ -181,18 +183,18 @@ func flush(_ id: Int, at offset: Int, _ bytes: [UInt8]) -> StorageJob {
     try file.reserve(upTo: 1 << 20)
     try file.sync()
     let (use, lane) = (UseLock(), CountingLane())
-    let flight = LogFlight(use)
+    let logWrite = QueuedLogWrite(use)
     #expect(use.enter())
     let bytes = [UInt8](repeating: 7, count: 1024)
-    #expect(flight.take(bytes, at: 0, of: flush(1, at: 0, bytes), in: file, direct, for: lane))
-    #expect(!flight.take(bytes, at: 0, of: flush(2, at: 0, bytes), in: file, direct, for: lane), "one at a time")
-    return (file, flight, lane, use)
+    #expect(logWrite.take(bytes, at: 0, of: flush(1, at: 0, bytes), in: file, direct, for: lane))
+    #expect(!logWrite.take(bytes, at: 0, of: flush(2, at: 0, bytes), in: file, direct, for: lane), "one at a time")
+    return (file, logWrite, lane, use)
   }
 
   @Test("a write that failed on the device is a failed flush: the file refuses changes from then on")
   func failedWrite() throws {
-    let (file, flight, lane, use) = try flight(TemporaryDirectory())
-    #expect(isOver(flight.landed(-EIO)))
+    let (file, logWrite, lane, use) = try logWrite(TemporaryDirectory())
+    #expect(isOver(logWrite.didComplete(-EIO)))
     #expect(lane.errors.withLock { $0.map { $0?.code } } == [.inputOutput])
     #expect(throws: StorageBackendError.self) { try file.sync() }
     #expect(file.directWrites(at: 0, 512) == nil, "the queue must not go on with it")
@@ -201,15 +203,15 @@ func flush(_ id: Int, at offset: Int, _ bytes: [UInt8]) -> StorageJob {
   @Test("a write over written blocks is durable with its device's flush; a failed one ends changes of the file")
   func flushOfTheDevice() throws {
     for fails in [false, true] {
-      let (file, flight, lane, _) = try flight(TemporaryDirectory())
-      guard flight.wantsFlush else { continue }
-      guard case .written = flight.landed(1024) else {
+      let (file, logWrite, lane, _) = try logWrite(TemporaryDirectory())
+      guard logWrite.wantsFlush else { continue }
+      guard case .written = logWrite.didComplete(1024) else {
         Issue.record("durable without a flush")
         return
       }
       #expect(lane.heard == 0, "nothing is said before the flush")
-      #expect(flight.flushDevice() == nil)
-      #expect(isOver(flight.flushed(fails ? SystemFailure(number: EIO) : nil)))
+      #expect(logWrite.flushDevice() == nil)
+      #expect(isOver(logWrite.flushed(fails ? SystemFailure(number: EIO) : nil)))
       #expect(lane.errors.withLock { $0.map { $0?.code } } == [fails ? .inputOutput : nil])
       #expect((file.directWrites(at: 0, 512) == nil) == fails)
     }
@@ -262,8 +264,8 @@ func flush(_ id: Int, at offset: Int, _ bytes: [UInt8]) -> StorageJob {
   }
   @Test("a full device loses nothing: the same write may be tried again")
   func fullDevice() throws {
-    let (file, flight, lane, _) = try flight(TemporaryDirectory())
-    #expect(isOver(flight.landed(-ENOSPC)))
+    let (file, logWrite, lane, _) = try logWrite(TemporaryDirectory())
+    #expect(isOver(logWrite.didComplete(-ENOSPC)))
     #expect(lane.errors.withLock { $0.map { $0?.code } } == [.noSpace])
     try file.sync()
     #expect(file.directWrites(at: 0, 512) != nil)
@@ -272,15 +274,15 @@ func flush(_ id: Int, at offset: Int, _ bytes: [UInt8]) -> StorageJob {
     "what was written in part, or was interrupted, goes to a thread that may block",
     arguments: [512, 0, -EINTR, -EAGAIN])
   func inPart(result: Int32) throws {
-    let (file, flight, lane, _) = try flight(TemporaryDirectory())
-    #expect(isOver(flight.landed(result)))
+    let (file, logWrite, lane, _) = try logWrite(TemporaryDirectory())
+    #expect(isOver(logWrite.didComplete(result)))
     #expect(lane.returns.withLock { $0 } == 1)
     #expect(file.directWrites(at: 0, 512) != nil)
   }
   @Test("a device that asks for larger sectors is not asked again")
   func largerSectors() throws {
-    let (file, flight, lane, _) = try flight(TemporaryDirectory())
-    #expect(isOver(flight.landed(-EINVAL)))
+    let (file, logWrite, lane, _) = try logWrite(TemporaryDirectory())
+    #expect(isOver(logWrite.didComplete(-EINVAL)))
     #expect(lane.returns.withLock { $0 } == 1)
     #expect(file.directWrites(at: 0, 512) == nil)
     try file.sync()
@@ -288,12 +290,12 @@ func flush(_ id: Int, at offset: Int, _ bytes: [UInt8]) -> StorageJob {
   @Test("unflushed changes of others are flushed behind the write; where that fails the file refuses changes")
   func flushBehind() throws {
     for fails in [false, true] {
-      let (file, flight, lane, _) = try flight(TemporaryDirectory())
+      let (file, logWrite, lane, _) = try logWrite(TemporaryDirectory())
       try [UInt8](repeating: 9, count: 100).withUnsafeBytes { bytes throws in try file.write(at: 4096, bytes) }
-      #expect(!isOver(flight.landed(1024)), "a flush has to follow")
-      guard case .flush = flight.request else { throw CancellationError() }
+      #expect(!isOver(logWrite.didComplete(1024)), "a flush has to follow")
+      guard case .flush = logWrite.request else { throw CancellationError() }
       #expect(lane.heard == 0)
-      #expect(isOver(flight.landed(fails ? -EIO : 0)))
+      #expect(isOver(logWrite.didComplete(fails ? -EIO : 0)))
       #expect(lane.errors.withLock { $0.map { $0?.code } } == [fails ? .inputOutput : nil])
       #expect((file.unflushed == nil) == !fails)
       #expect(file.directWrites(at: 0, 512) == nil ? fails : !fails)

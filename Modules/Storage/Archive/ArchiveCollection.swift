@@ -24,7 +24,7 @@ package struct ArchiveCollection: Sendable {
     case announce(String, TrashList)
     case delete(String)
   }
-  private enum Stage { case firstLook, announcing, deleting }
+  private enum Stage { case readingPins, announcing, deleting }
   /// The maximum number of names in one announcement, because a full sink accepts only small objects.
   private static let namesMax = 400
 
@@ -35,7 +35,7 @@ package struct ArchiveCollection: Sendable {
   private var announcements: [String]
   /// The objects to delete, given the snapshots and holds that have been read so far.
   package private(set) var doomed: Set<String>
-  private var stage = Stage.firstLook
+  private var stage = Stage.readingPins
   private var steps: ArraySlice<Step> = [.readPins]
   /// Whether the last step was `readPins` and the driver has not called `spare` yet.
   private var awaitsPins = false
@@ -95,7 +95,7 @@ package struct ArchiveCollection: Sendable {
     ensure(!awaitsPins, "backup objects would be deleted without regard to snapshots and holds")
     while steps.isEmpty {
       switch stage {
-      case .firstLook:
+      case .readingPins:
         announce()
         stage = .announcing
       case .announcing:

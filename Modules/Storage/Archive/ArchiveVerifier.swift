@@ -42,7 +42,7 @@ package struct ArchiveVerifier: Sendable {
   /// The sizes of corrupt objects, which stay unusable for as long as they are listed with that size.
   private var corrupt: [String: Int] = [:]
   /// The objects that the latest collection deletes, and those of all collections that overlap with the listing.
-  private var (doomed, removed): (Set<String>, Set<String>) = ([], [])
+  private var (deleting, removed): (Set<String>, Set<String>) = ([], [])
 
   package init() {}
 
@@ -50,7 +50,7 @@ package struct ArchiveVerifier: Sendable {
   package mutating func wrote(_ name: String, size: Int) { written[name] = size }
   /// Records that a collection is about to delete objects, whose absence is therefore no loss.
   package mutating func willDelete(_ names: Set<String>) {
-    doomed = names
+    deleting = names
     removed.formUnion(names)
   }
   /// Records that the contents of an object failed their checksums.
@@ -60,7 +60,7 @@ package struct ArchiveVerifier: Sendable {
   package mutating func beginListing() {
     expected.merge(written.filter { !removed.contains($0.key) }) { $1 }
     expected = expected.filter { !removed.contains($0.key) }
-    (written, removed) = ([:], doomed)
+    (written, removed) = ([:], deleting)
   }
   /// The base backups whose lists the driver has to read.
   package func unknownBases(in listing: ArchiveMap) -> [String] {

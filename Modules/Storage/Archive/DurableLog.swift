@@ -13,7 +13,7 @@ package struct DurableLog: Sendable {
   /// The time without progress before the first pull, and the length of a retry round, in nanoseconds.
   private static let pullAfter: UInt64 = 50_000_000
   /// The rounds without progress after which records count as lost, with and without a rejection from a node.
-  private static let (refusedRounds, silentRounds) = (40, 1200)
+  private static let (refusedRounds, unansweredRounds) = (40, 1200)
   /// The minimum number of requests before records count as lost, so that each of six members has been asked.
   private static let requestsMin = 7
   /// The maximum number of rounds to wait for a reply before another node is asked.
@@ -51,7 +51,7 @@ package struct DurableLog: Sendable {
   package var bytes: Int { stream.bytes }
   /// Whether the records after `reached` can no longer be obtained.
   package var isLost: Bool {
-    requests >= Self.requestsMin && rounds >= (refusals > 0 ? Self.refusedRounds : Self.silentRounds)
+    requests >= Self.requestsMin && rounds >= (refusals > 0 ? Self.refusedRounds : Self.unansweredRounds)
   }
 
   /// Adds a batch from the writer, all of whose records must be durable.

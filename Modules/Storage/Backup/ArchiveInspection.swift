@@ -67,7 +67,7 @@ extension BackupHistory {
     do throws(BackupSinkError) {
       if !isMissing { try await place.sink.delete("histories/" + identifier) }
     } catch { throw BackupError(error, in: place.address) }
-    try await writeCardIfAbsent(replacement)
+    try await writeManifestIfAbsent(replacement)
     return true
   }
 }

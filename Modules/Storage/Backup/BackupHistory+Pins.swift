@@ -176,7 +176,7 @@ extension BackupHistory {
     let point = ArchivedPoint(commit: ArchivedCommit(lsn: pin.position.lsn, time: pin.time), run: pin.position.run)
     try await copy.writeState(of: source, at: point, compresses: source.isCompressed, progress: progress)
     try await copy.write(ArchiveName.snapshots + name.lowercased(), pin.encoded)
-    try await copy.writeCardIfAbsent(card)
+    try await copy.writeManifestIfAbsent(card)
     return copy
   }
   /// Writes a base backup and a log file that restore exactly one commit of `source`, with all inherited pages.

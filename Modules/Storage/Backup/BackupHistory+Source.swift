@@ -30,7 +30,7 @@ extension BackupHistory {
       let point = ArchivedPoint(commit: origin.commit, run: origin.run)
       let copy = BackupHistory(.random(in: 1...UInt64.max), in: destination(forCopyOf: origin))
       try await copy.writeState(of: source, at: point, compresses: compresses) { _ in }
-      try await copy.writeCardIfAbsent(try await card())
+      try await copy.writeManifestIfAbsent(try await card())
     } catch {
       // An incomplete copy would take the space that the log needs.
       if error.sinkError?.code == .full { try? await deleteCopies() }

@@ -6,7 +6,7 @@ import BorealisSystem
 
 /// The backups of one volume, stored in a folder of a sink that is named by a random number.
 public struct BackupHistory: Sendable {
-  static let cards = "histories/"
+  static let manifestFolder = "histories/"
   /// The backup destination that stores the history.
   public let place: BackupDestination
   package let number: UInt64
@@ -48,7 +48,7 @@ public struct BackupHistory: Sendable {
         let folder = String(name.prefix { $0 != "/" })
         // "0" is the character after "/", so the next listing skips the whole folder.
         after = folder == name ? name : folder + "0"
-        if (try? await place.sink.list("\(folder)/\(cards)", after: nil, limit: 1).first) != nil {
+        if (try? await place.sink.list("\(folder)/\(manifestFolder)", after: nil, limit: 1).first) != nil {
           folders.append("\(place.address.hasSuffix("/") ? place.address : place.address + "/")\(folder)")
         }
       }
@@ -69,33 +69,33 @@ public struct BackupHistory: Sendable {
     history: BackupHistory, cluster: String
   )] {
     var found: [(BackupHistory, String)] = []
-    for object in try await list(cards, in: place) {
-      guard let number = UInt64(object.name.dropFirst(cards.count), radix: 16) else { continue }
+    for object in try await list(manifestFolder, in: place) {
+      guard let number = UInt64(object.name.dropFirst(manifestFolder.count), radix: 16) else { continue }
       let history = BackupHistory(number, in: place)
-      found.append((history, try await history.storedCard().cluster))
+      found.append((history, try await history.storedManifest().cluster))
     }
     return found
   }
 
   /// Returns the history's description, and throws if the history is encrypted and the destination has no keys.
   package func card() async throws(BackupError) -> HistoryCard {
-    let card = try await storedCard()
+    let card = try await storedManifest()
     try checkKeys(for: card)
     return card
   }
-  func storedCard() async throws(BackupError) -> HistoryCard {
+  func storedManifest() async throws(BackupError) -> HistoryCard {
     let bytes = try await calling { () async throws(BackupSinkError) in
-      try await place.sink.read(Self.cards + identifier, nil)
+      try await place.sink.read(Self.manifestFolder + identifier, nil)
     }
-    return try decoding(Self.cards + identifier) { () throws(DecodeError) in try HistoryCard(decoding: bytes) }
+    return try decoding(Self.manifestFolder + identifier) { () throws(DecodeError) in try HistoryCard(decoding: bytes) }
   }
   /// Writes the `HistoryCard` that lists the history in its destination, unless the card exists.
-  func writeCardIfAbsent(_ described: HistoryCard) async throws(BackupError) {
+  func writeManifestIfAbsent(_ described: HistoryCard) async throws(BackupError) {
     var card = described
     card.isEncrypted = place.keys?.keyName != nil
-    guard try await Self.list(Self.cards + identifier, in: place).isEmpty else { return }
+    guard try await Self.list(Self.manifestFolder + identifier, in: place).isEmpty else { return }
     try await calling { () async throws(BackupSinkError) in
-      try await place.sink.write(Self.cards + identifier, card.encoded)
+      try await place.sink.write(Self.manifestFolder + identifier, card.encoded)
     }
   }
 
@@ -163,12 +163,12 @@ public struct BackupHistory: Sendable {
   /// Lists the objects that a restore can use: those neither in an archive storage class nor announced for deletion.
   package func map() async throws(BackupError) -> ArchiveMap {
     // The announcements are read first. If one is already gone, its objects were deleted before the listing below.
-    var doomed: [String] = []
+    var announced: [String] = []
     for name in try await sizes(ArchiveName.trash).keys {
-      doomed += try await (document(name) as TrashList?)?.names ?? []
+      announced += try await (document(name) as TrashList?)?.names ?? []
     }
     let listed = try await listing()
-    return ArchiveMap(listed.sizes).without(doomed + listed.archived)
+    return ArchiveMap(listed.sizes).without(announced + listed.archived)
   }
   /// The snapshots or the holds, by their names within `folder`.
   func pins(in folder: String) async throws(BackupError) -> [(name: String, pin: ArchivePin)] {

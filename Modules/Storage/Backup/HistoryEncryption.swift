@@ -23,7 +23,7 @@ final class HistoryEncryption: Sendable {
     if let known = sinks.withLock({ $0[entry] }) { return known }
     var (isEncrypted, isMissing): (Bool?, Bool) = (nil, false)
     do throws(BackupSinkError) {
-      let bytes = try await base.read(BackupHistory.cards + history, nil)
+      let bytes = try await base.read(BackupHistory.manifestFolder + history, nil)
       isEncrypted = (try? HistoryCard(decoding: bytes))?.isEncrypted
     } catch {
       guard error.code == .notFound || error.code == .damaged else { throw error }

@@ -30,18 +30,18 @@ package struct DigestList: Hashable, Sendable {
   /// Two different pages collide with a probability of about 2^-64. The function is not cryptographic, but the key is
   /// chosen at random for each comparison, after the pages were written.
   package static func digest(_ page: UnsafeRawBufferPointer, key: UInt64) -> UInt64 {
-    func fold(_ a: UInt64, _ b: UInt64) -> UInt64 {
+    func mix(_ a: UInt64, _ b: UInt64) -> UInt64 {
       let (high, low) = a.multipliedFullWidth(by: b)
       return high ^ low
     }
-    let (left, right) = (fold(key ^ 0x9E37_79B9_7F4A_7C15, 0xD6E8_FEB8_6659_FD93), fold(~key, 0xC2B2_AE3D_27D4_EB4F))
+    let (left, right) = (mix(key ^ 0x9E37_79B9_7F4A_7C15, 0xD6E8_FEB8_6659_FD93), mix(~key, 0xC2B2_AE3D_27D4_EB4F))
     var (state, any) = (right, UInt64(0))
     for at in stride(from: 0, to: page.count, by: 16) {
       let a = UInt64(littleEndian: page.loadUnaligned(fromByteOffset: at, as: UInt64.self))
       let b = UInt64(littleEndian: page.loadUnaligned(fromByteOffset: at + 8, as: UInt64.self))
       any |= a | b
       // Adding the state ensures that a product of zero does not erase the effect of earlier bytes.
-      state = fold(a ^ left, b ^ state) &+ state &+ right
+      state = mix(a ^ left, b ^ state) &+ state &+ right
     }
     return any == 0 ? 0 : max(1, state)
   }

@@ -15,7 +15,7 @@
     let response: HTTPResponse
     private let document: XMLText?
     /// The store's error code, or an empty string if it has sent none.
-    private let word: String
+    private let errorCode: String
 
     /// Returns nil for a response that the caller has to interpret.
     init?(_ response: HTTPResponse, to request: S3Client.Request) {
@@ -26,41 +26,43 @@
       // Some stores send the status 200 early, and their failure after it.
       let document = XMLText(response.body[...]).all("Error").first
       if isSuccess, document == nil { return nil }
-      (self.response, self.document, word) = (response, document, document?["Code"] ?? "")
+      (self.response, self.document, errorCode) = (response, document, document?["Code"] ?? "")
     }
 
-    var isClockSkew: Bool { word == "RequestTimeTooSkewed" }
-    var isExpiredToken: Bool { ["ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired"].contains(word) }
+    var isClockSkew: Bool { errorCode == "RequestTimeTooSkewed" }
+    var isExpiredToken: Bool { ["ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired"].contains(errorCode) }
 
     var code: BackupSinkError.Code {
       let status = response.status
       // Only the store's own code counts: the 404 of a proxy or of a wrong endpoint says nothing about the object.
-      if word == "NoSuchKey" { return .notFound }
+      if errorCode == "NoSuchKey" { return .notFound }
       // With `.notFound`, an archived snapshot or hold would be mistaken for a deleted one.
-      if word == "InvalidObjectState" { return .damaged }
-      if status == 507 || word.hasSuffix("QuotaExceeded") || word.hasSuffix("StorageFull") { return .full }
-      if isClockSkew || isExpiredToken || Self.transient.contains(word) { return .unavailable }
+      if errorCode == "InvalidObjectState" { return .damaged }
+      if status == 507 || errorCode.hasSuffix("QuotaExceeded") || errorCode.hasSuffix("StorageFull") { return .full }
+      if isClockSkew || isExpiredToken || Self.transient.contains(errorCode) { return .unavailable }
       if [200, 408, 429].contains(status) || status >= 500 && status != 501 { return .unavailable }
-      return ["KeyTooLongError", "EntityTooLarge"].contains(word) || status == 413 ? .invalid : .denied
+      return ["KeyTooLongError", "EntityTooLarge"].contains(errorCode) || status == 413 ? .invalid : .denied
     }
 
     /// The sink's error, which says what to do and contains no secret.
     func error(
       for name: String, at address: BucketAddress, _ options: S3BackupSink.Options, _ keys: AWSCredentials
     ) -> BackupSinkError {
-      guard word != "NoSuchBucket" else {
+      guard errorCode != "NoSuchBucket" else {
         return BackupSinkError(
           code, "", "the bucket \(address.url) does not exist; create the bucket '\(options.bucket)' first")
       }
       // The rest of the response repeats the request, with its session token.
-      let said = keys.hidden(in: [word, document?["Message"] ?? ""].filter { !$0.isEmpty }.joined(separator: ": "))
-      var detail = "\(address.url) returned HTTP \(response.status)" + (said.isEmpty ? "" : " \(said.prefix(300))")
+      let message = keys.hidden(
+        in: [errorCode, document?["Message"] ?? ""].filter { !$0.isEmpty }.joined(separator: ": "))
+      var detail =
+        "\(address.url) returned HTTP \(response.status)" + (message.isEmpty ? "" : " \(message.prefix(300))")
       if let region = response.headers["x-amz-bucket-region"] ?? document?["Region"], region != options.region {
         detail += "; the bucket is in region \(keys.hidden(in: region).prefix(40)), so set AWS_REGION to that region"
         if options.isRegionSaved { detail += " and specify the destination again as s3://BUCKET/PREFIX" }
-      } else if word == "SignatureDoesNotMatch" || word == "InvalidAccessKeyId" {
+      } else if errorCode == "SignatureDoesNotMatch" || errorCode == "InvalidAccessKeyId" {
         detail += "; check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the credentials of the profile"
-      } else if word == "InvalidObjectState" {
+      } else if errorCode == "InvalidObjectState" {
         detail += "; objects of the backup are in an archive storage class, so " + Self.archiveAdvice
       } else if isClockSkew {
         detail += "; this machine's clock differs from the store's, so synchronize the clocks with NTP"

@@ -75,17 +75,17 @@
       } catch { throw KeyProviderError(error, key: name) }
       if status == 200 { return json["data"] as? [String: Any] ?? [:] }
       let errors = (json["errors"] as? [String] ?? []).joined(separator: " ").split(whereSeparator: \.isWhitespace)
-      let said =
+      let message =
         "Vault answered HTTP \(status)" + (errors.isEmpty ? "" : " (\(errors.joined(separator: " ").prefix(300)))")
-      if status == 404 || said.contains("key not found") {
-        throw failure(.notFound, "\(said); check the mount and the key")
+      if status == 404 || message.contains("key not found") {
+        throw failure(.notFound, "\(message); check the mount and the key")
       }
-      if status == 403 { throw failure(.denied, "\(said); check the token and its policy") }
-      if said.contains("too old") { throw failure(.denied, "\(said); lower the key's min_decryption_version") }
+      if status == 403 { throw failure(.denied, "\(message); check the token and its policy") }
+      if message.contains("too old") { throw failure(.denied, "\(message); lower the key's min_decryption_version") }
       if status == 400, operation == "decrypt" {
-        throw failure(.wrongKey, "\(said); specify the key with which the data was encrypted")
+        throw failure(.wrongKey, "\(message); specify the key with which the data was encrypted")
       }
-      throw failure(status == 400 ? .invalid : .unavailable, "\(said); check that Vault is running and unsealed")
+      throw failure(status == 400 ? .invalid : .unavailable, "\(message); check that Vault is running and unsealed")
     }
   }
 

@@ -11,14 +11,14 @@ import Synchronization
 /// A failure leaves no dirty pages that could be lost silently. The device flush may have failed, however, so the
 /// caller must treat it as a failed flush.
 final class DirectWrites: @unchecked Sendable {
-  // @unchecked: `buffer` is used only under `turn`, and `largeBuffer` only under `largeLock`.
+  // @unchecked: `buffer` is used only under `recentRange`, and `largeBuffer` only under `largeLock`.
 
   /// The number of written bytes that are read back into the page cache in one asynchronous request.
   ///
   /// Coalescing soon reads them record by record.
   private static let fetchLength: UInt64 = 256 << 10
   /// The size of the ranges that are evicted from the page cache before the first write to each.
-  private static let emptiedLength: UInt64 = 1 << 20
+  private static let evictionLength: UInt64 = 1 << 20
 
   /// The longest write of a commit; longer ones use `writeLarge`.
   static let lengthMax = 64 << 10
@@ -45,11 +45,11 @@ final class DirectWrites: @unchecked Sendable {
   /// The latest contiguous range that was written and not yet read back.
   ///
   /// The lock also protects `buffer`.
-  private let turn = Mutex<Range<UInt64>>(0..<0)
+  private let recentRange = Mutex<Range<UInt64>>(0..<0)
   /// The start of the range that was last evicted from the page cache.
   ///
   /// Relaxed: it guards nothing.
-  private let emptied: Atomic<UInt64> = Atomic(.max)
+  private let evictedStart: Atomic<UInt64> = Atomic(.max)
   private let largeBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: largeLength, alignment: 4096)
   private let largeLock = Mutex(())
   /// Whether what is written is fetched back into the page cache.
@@ -71,8 +71,8 @@ final class DirectWrites: @unchecked Sendable {
     self.device = device
     // ext4 accepts O_DIRECT for all files, but silently uses the page cache for journaled or encrypted data, which a
     // device flush would not make durable. It then reports either no alignment or its block size.
-    let isAround = (1...DirectWrites.sector).contains(descriptor.directAlignment)
-    unflushed = device != nil && isAround ? try? Descriptor.open(path, flags: O_RDWR | flags & ~O_DSYNC) : nil
+    let bypassesCache = (1...DirectWrites.sector).contains(descriptor.directAlignment)
+    unflushed = device != nil && bypassesCache ? try? Descriptor.open(path, flags: O_RDWR | flags & ~O_DSYNC) : nil
     buffer = .allocate(byteCount: DirectWrites.lengthMax, alignment: 4096)
   }
   deinit {
@@ -101,9 +101,9 @@ final class DirectWrites: @unchecked Sendable {
   /// Writes up to `lengthMax` aligned bytes durably, or declines the write.
   func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(SystemFailure) -> Outcome {
     guard takes(offset, bytes.count) else { return .declined }
-    emptyCache(offset)
+    evictCache(offset)
     // If another thread is using the buffer, decline instead of waiting.
-    let outcome = try turn.withLockIfAvailable {
+    let outcome = try recentRange.withLockIfAvailable {
       (recent: inout sending Range<UInt64>) throws(SystemFailure) -> Outcome in
       buffer.copyMemory(from: bytes)
       do throws(SystemFailure) {
@@ -152,17 +152,17 @@ final class DirectWrites: @unchecked Sendable {
   /// Evicts the range that is overwritten next, which holds the zeros of a new chunk or the records of an old one.
   ///
   /// Cached pages would make the kernel defer the write to a worker thread.
-  func emptyCache(_ offset: UInt64) {
-    let start = offset - offset % DirectWrites.emptiedLength
-    guard emptied.exchange(start, ordering: .relaxed) != start else { return }
+  func evictCache(_ offset: UInt64) {
+    let start = offset - offset % DirectWrites.evictionLength
+    guard evictedStart.exchange(start, ordering: .relaxed) != start else { return }
     #if os(Linux)
       _ = posix_fadvise(
-        descriptor.number, off_t(start), off_t(DirectWrites.emptiedLength), Int32(POSIX_FADV_DONTNEED))
+        descriptor.number, off_t(start), off_t(DirectWrites.evictionLength), Int32(POSIX_FADV_DONTNEED))
     #endif
   }
   /// Records a queued or large write, so that it is read back into the page cache.
   func note(_ offset: UInt64, _ length: Int) {
-    turn.withLock { recent in note(offset, UInt64(length), in: &recent) }
+    recentRange.withLock { recent in note(offset, UInt64(length), in: &recent) }
   }
   private func note(_ offset: UInt64, _ length: UInt64, in recent: inout Range<UInt64>) {
     recent = (recent.upperBound == offset ? recent.lowerBound : offset)..<(offset + length)

@@ -20,7 +20,7 @@ public final class FileStorageBackend: StorageBackend {
   private let renewal = Guarded(DeviceFileRenewal(openedAt: SystemClock.now))
   private let use = UseLock()
   private let queue: FlushQueue?
-  private let flight: LogFlight?
+  private let logWrite: QueuedLogWrite?
 
   /// Opens `directory` exclusively, and creates the directory and its files if they are missing.
   ///
@@ -76,7 +76,7 @@ public final class FileStorageBackend: StorageBackend {
       self.lock = lock
       names = FileNames(in: directory, files, lock)
       queue = options.logWrites == .queued && options.flush == .device ? FlushQueue.of(device: device) : nil
-      flight = queue == nil ? nil : LogFlight(use)
+      logWrite = queue == nil ? nil : QueuedLogWrite(use)
     } catch {
       // The lock is the second one.
       if opened.count > 1 { opened[1].unlock() }
@@ -160,17 +160,17 @@ public final class FileStorageBackend: StorageBackend {
   public var leadership: (any FlushLeadership)? { queue }
   /// Queues a small sector-aligned write to the log's reserved space, followed by its flush.
   public func begin(_ job: StorageJob, for lane: any LogLane) -> Bool {
-    guard let queue, let flight, job.operations.count == 2, case .sync(.log) = job.operations[1],
+    guard let queue, let logWrite, job.operations.count == 2, case .sync(.log) = job.operations[1],
       case .write(.log, let offset, let bytes) = job.operations[0], use.enter()
     else { return false }
     let file = files[Int(StorageFile.log.rawValue)]
     guard let direct = file.directWrites(at: offset, bytes.count),
-      flight.take(bytes, at: offset, of: job, in: file, direct, for: lane)
+      logWrite.take(bytes, at: offset, of: job, in: file, direct, for: lane)
     else {
       use.leave()
       return false
     }
-    queue.put(flight)
+    queue.put(logWrite)
     return true
   }
   /// The free space of the disk, or the minimum if the files are on several disks.

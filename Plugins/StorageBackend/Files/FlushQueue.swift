@@ -27,7 +27,7 @@ final class FlushQueue: FlushLeadership {
     }
   }
 
-  private let inbox = Guarded<[LogFlight]>([])
+  private let inbox = Guarded<[QueuedLogWrite]>([])
   /// Whether the thread is sleeping or about to sleep, so that `put` must wake it.
   private let isAsleep = Atomic(false)
   /// Whether the thread has no requests in progress.
@@ -37,17 +37,17 @@ final class FlushQueue: FlushLeadership {
   /// The ID of the thread that is performing its own flush, or 0.
   private let leader = Atomic<UInt>(0)
   /// The ring that only the leader uses.
-  private let ledRing: FlushRing
-  private let led = Guarded<[LogFlight]>([])
+  private let leaderRing: FlushRing
+  private let leaderWrites = Guarded<[QueuedLogWrite]>([])
 
   private init?() {
-    wakeup = borealis_flush_ring_bell()
+    wakeup = borealis_flush_ring_make_wakeup()
     if wakeup < 0 { return nil }
     guard let shared = FlushRing(isShared: true) else {
       _ = close(wakeup)
       return nil
     }
-    ledRing = shared
+    leaderRing = shared
     let isAllowed = Guarded(false)
     let isMade = ThreadSignal()
     // The ring belongs to the thread that makes it, and lives as long as the process.
@@ -64,20 +64,20 @@ final class FlushQueue: FlushLeadership {
   }
 
   /// Queues a write, whose lane is notified on completion.
-  func put(_ flight: LogFlight) {
-    if leader.load(ordering: .relaxed) == currentThreadID { return led.withLock { $0.append(flight) } }
-    inbox.withLock { $0.append(flight) }
+  func put(_ logWrite: QueuedLogWrite) {
+    if leader.load(ordering: .relaxed) == currentThreadID { return leaderWrites.withLock { $0.append(logWrite) } }
+    inbox.withLock { $0.append(logWrite) }
     // Sequential consistency ensures that either this call sees the flag or the thread sees the write.
     if isAsleep.load(ordering: .sequentiallyConsistent),
       isAsleep.exchange(false, ordering: .sequentiallyConsistent)
     {
-      borealis_flush_ring_ring(wakeup)
+      borealis_flush_ring_wake(wakeup)
     }
   }
 
   private func run(_ ring: FlushRing) {
     WorkerThread.letOthersFinish()
-    var taken: [LogFlight] = []
+    var taken: [QueuedLogWrite] = []
     while true {
       inbox.withLock { swap(&$0, &taken) }
       ring.begin(taken)
@@ -105,23 +105,23 @@ final class FlushQueue: FlushLeadership {
   }
   func lead() {
     var isLeading = true
-    func takeLed() -> [LogFlight] {
-      led.withLock { led in
-        defer { led.removeAll(keepingCapacity: true) }
-        return led
+    func takeLeaderWrites() -> [QueuedLogWrite] {
+      leaderWrites.withLock { leaderWrites in
+        defer { leaderWrites.removeAll(keepingCapacity: true) }
+        return leaderWrites
       }
     }
     func releaseLeadership() {
-      let rest = takeLed()
+      let rest = takeLeaderWrites()
       leader.store(0, ordering: .releasing)
       isLeading = false
-      for flight in rest { put(flight) }
+      for logWrite in rest { put(logWrite) }
     }
-    ledRing.begin(takeLed())
+    leaderRing.begin(takeLeaderWrites())
     // A completed write may submit a flush of its file, and the ring must be left empty.
-    while ledRing.count > 0 { ledRing.take(least: ledRing.count) }
+    while leaderRing.count > 0 { leaderRing.take(least: leaderRing.count) }
     // Release leadership before the lanes are notified, so that their next writes go to the queue's thread.
-    ledRing.flush(then: releaseLeadership)
+    leaderRing.flush(then: releaseLeadership)
     // Without a device flush, leadership is still held. The leader must not wait for writes queued since.
     if isLeading { releaseLeadership() }
   }

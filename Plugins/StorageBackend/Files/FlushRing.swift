@@ -24,7 +24,7 @@ final class FlushRing: @unchecked Sendable {
   /// The number of incomplete writes that will need a device flush.
   private(set) var writing = 0
   /// Flights that wait for the device's flush.
-  private var written: [LogFlight] = []
+  private var written: [QueuedLogWrite] = []
 
   /// Creates a ring, or returns nil if io_uring is unavailable.
   ///
@@ -40,10 +40,10 @@ final class FlushRing: @unchecked Sendable {
   }
 
   /// Submits the writes to the kernel.
-  func begin(_ flights: [LogFlight]) {
-    for (i, flight) in flights.enumerated() {
-      if flight.wantsFlush { writing += 1 }
-      submit(flight)
+  func begin(_ logWrites: [QueuedLogWrite]) {
+    for (i, logWrite) in logWrites.enumerated() {
+      if logWrite.wantsFlush { writing += 1 }
+      submit(logWrite)
       // Submit in pairs, because the kernel holds back a larger batch until it has prepared all of it.
       if i % 2 == 1 { enter(least: 0) }
     }
@@ -64,13 +64,13 @@ final class FlushRing: @unchecked Sendable {
         isWakeupArmed = false
         continue
       }
-      let flight = flight(tag)
+      let logWrite = logWrite(tag)
       count -= 1
-      if flight.wantsFlush { writing -= 1 }
-      switch flight.landed(result) {
-      case .again: submit(flight)
-      case .written: written.append(flight)
-      case .over(let lane): lane.goOn()
+      if logWrite.wantsFlush { writing -= 1 }
+      switch logWrite.didComplete(result) {
+      case .again: submit(logWrite)
+      case .written: written.append(logWrite)
+      case .finished(let lane): lane.goOn()
       }
     }
   }
@@ -81,19 +81,19 @@ final class FlushRing: @unchecked Sendable {
   func flush(then: () -> Void = {}) {
     guard writing == 0, let first = written.first else { return }
     let failure = first.flushDevice()
-    var flights: [LogFlight] = []
-    swap(&flights, &written)
+    var logWrites: [QueuedLogWrite] = []
+    swap(&logWrites, &written)
     then()
-    let lanes = flights.map { $0.flushed(failure) }
-    for case .over(let lane) in lanes { lane.goOn() }
+    let lanes = logWrites.map { $0.flushed(failure) }
+    for case .finished(let lane) in lanes { lane.goOn() }
   }
 
   /// Queues the next request of a log write, and retains the write until it completes.
-  private func submit(_ flight: LogFlight) {
+  private func submit(_ logWrite: QueuedLogWrite) {
     count += 1
-    let tag = UInt64(UInt(bitPattern: Unmanaged.passRetained(flight).toOpaque()))
+    let tag = UInt64(UInt(bitPattern: Unmanaged.passRetained(logWrite).toOpaque()))
     queue {
-      switch flight.request {
+      switch logWrite.request {
       case .write(let descriptor, let bytes, let offset):
         borealis_flush_ring_write(ring, descriptor, bytes.baseAddress, UInt32(bytes.count), offset, tag)
       case .flush(let descriptor): borealis_flush_ring_data_sync(ring, descriptor, tag)
@@ -101,11 +101,11 @@ final class FlushRing: @unchecked Sendable {
     }
   }
   /// Returns the log write of a completed request, and consumes the request's reference to it.
-  private func flight(_ tag: UInt64) -> LogFlight {
+  private func logWrite(_ tag: UInt64) -> QueuedLogWrite {
     guard let pointer = UnsafeMutableRawPointer(bitPattern: UInt(tag)) else {
       preconditionFailure("an io_uring completion has no owner")
     }
-    return Unmanaged<LogFlight>.fromOpaque(pointer).takeRetainedValue()
+    return Unmanaged<QueuedLogWrite>.fromOpaque(pointer).takeRetainedValue()
   }
 
   private func queue(_ request: () -> Int32) {

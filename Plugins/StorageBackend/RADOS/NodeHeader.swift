@@ -26,7 +26,7 @@
       var found = [UInt64](repeating: 0, count: StorageFile.allCases.count)
       if bytes.isEmpty {
         for file in StorageFile.allCases {
-          let first = ObjectRow.name(of: node, file, 0)
+          let first = StripedFile.name(of: node, file, 0)
           guard try opening({ () throws(RADOSFailure) in try objects.size(of: first) }) != nil else { continue }
           throw .refusal(
             "\(objects.place(of: name)) was removed, and the node's other objects cannot be read without it",

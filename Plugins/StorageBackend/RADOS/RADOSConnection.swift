@@ -18,7 +18,7 @@
     let locks = Guarded<Set<String>>([])
     /// The addresses of the clients that this connection has blocklisted.
     private let fencedClients = Guarded<Set<String>>([])
-    private let shutOut = Atomic(false)
+    private let blocklisted = Atomic(false)
     private let listeners = Guarded<[@Sendable () -> Void]>([])
 
     /// Ten years, where Ceph's default is an hour: a process that is stopped for longer than this could write again.
@@ -86,7 +86,7 @@
     @discardableResult
     func check(_ result: Int32, _ subject: @autoclosure () -> String) throws(RADOSFailure) -> Int {
       guard result < 0 else { return Int(result) }
-      if result == -RADOSFailure.shutOut { noteFenced() }
+      if result == -RADOSFailure.blocklisted { noteFenced() }
       throw RADOSFailure(number: -result, subject: subject())
     }
 
@@ -133,14 +133,14 @@
     }
 
     /// Whether Ceph has reported that this connection is blocklisted.
-    var isFenced: Bool { shutOut.load(ordering: .relaxed) }
+    var isFenced: Bool { blocklisted.load(ordering: .relaxed) }
     /// Calls `listener` once, on a new thread, when the connection is known to be blocklisted.
     func onFenced(_ listener: @escaping @Sendable () -> Void) {
       listeners.withLock { $0.append(listener) }
       if isFenced { noteFenced() }
     }
     private func noteFenced() {
-      shutOut.store(true, ordering: .relaxed)
+      blocklisted.store(true, ordering: .relaxed)
       let waiting = listeners.withLock { listeners in
         defer { listeners = [] }
         return listeners

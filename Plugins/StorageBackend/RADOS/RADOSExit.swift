@@ -48,7 +48,7 @@
 
     private static func prepare(_ status: Int32) {
       state.withLock { $0.isExiting = true }
-      if state.withLock({ $0.skipsDestructors }) { borealis_rados_leave(status) }
+      if state.withLock({ $0.skipsDestructors }) { borealis_rados_exit(status) }
       for _ in 0..<timeoutMilliseconds where state.withLock({ $0.shutdowns > 0 }) { usleep(1000) }
     }
   }

@@ -12,14 +12,14 @@
     let subject: String
 
     /// The error that Ceph returns to a blocklisted client.
-    static let shutOut = ESHUTDOWN
+    static let blocklisted = ESHUTDOWN
 
     var isFull: Bool { number == ENOSPC || number == EDQUOT }
     private var isForbidden: Bool { number == EPERM || number == EACCES }
 
     private var explanation: (detail: String, advice: String) {
       switch number {
-      case Self.shutOut:
+      case Self.blocklisted:
         (
           "\(subject): another process has taken over the volume",
           "this process is fenced and can no longer write; stop it"

@@ -16,7 +16,7 @@
     /// The number of the watch; nil while there is none.
     private let watch = Guarded<UInt64?>(nil)
     private let ending = ThreadSignal()
-    private let keeper = Guarded<WorkerThread?>(nil)
+    private let watchThread = Guarded<WorkerThread?>(nil)
 
     /// The name of the lock, and its cookie.
     private static let name = "borealis"
@@ -25,7 +25,7 @@
     /// The maximum number of attempts to acquire a lock whose holder keeps changing.
     private static let holdersMax = 8
     /// The description with which this process responds to probes.
-    private static let introduction: String = {
+    private static let holderDescription: String = {
       var host = [CChar](repeating: 0, count: 256)
       gethostname(&host, host.count - 1)
       return "process \(getpid()) on \(text(of: host))"
@@ -57,14 +57,14 @@
         objects.connection.locks.withLock { _ = $0.remove(key) }
         throw refusal(holder)
       }
-      keeper.withLock { $0 = WorkerThread("ceph lock") { [self] in keep() } }
+      watchThread.withLock { $0 = WorkerThread("ceph lock") { [self] in maintainWatch() } }
     }
 
     /// Releases the lock synchronously.
     ///
     /// If that fails, the next owner takes it over as from a dead process.
     func release() {
-      guard let thread = keeper.withLock({ $0.take() }) else { return }
+      guard let thread = watchThread.withLock({ $0.take() }) else { return }
       ending.raise()
       thread.join()
       endWatch()
@@ -78,7 +78,7 @@
     private func take() throws(RADOSFailure) -> String? {
       let connection = objects.connection
       for _ in 0..<Self.holdersMax {
-        let result = rados_lock_exclusive(objects.context, object, Self.name, Self.name, Self.introduction, nil, 0)
+        let result = rados_lock_exclusive(objects.context, object, Self.name, Self.name, Self.holderDescription, nil, 0)
         // EEXIST means that this connection failed to release the lock earlier.
         if result == 0 || result == -EEXIST {
           // Another client may have blocklisted the previous holder. This connection's reads must enforce that too.
@@ -114,11 +114,12 @@
     private func call(_ holder: Holder) throws(RADOSFailure) -> String? {
       for _ in 0..<objects.connection.options.patience.components.seconds {
         let end = SystemClock.now.advanced(byMilliseconds: Self.roundMilliseconds)
-        var said = [CChar](repeating: 0, count: 300)
-        if try check(borealis_rados_call_watchers(objects.context, object, Self.roundMilliseconds, &said, said.count))
+        var response = [CChar](repeating: 0, count: 300)
+        if try check(
+          borealis_rados_call_watchers(objects.context, object, Self.roundMilliseconds, &response, response.count))
           > 0
         {
-          return String(text(of: said).filter { $0.isASCII && $0 >= " " })
+          return String(text(of: response).filter { $0.isASCII && $0 >= " " })
         }
         guard try findHolder() == holder else { return nil }
         // Without a watcher the call returns immediately, but the holder may be about to register its watch.
@@ -139,7 +140,7 @@
       let answer: rados_watchcb2_t = { argument, call, watch, _, _, _ in
         // The lock's thread, and then `release`, retain the object until all callbacks have finished.
         guard let lock = argument.map({ Unmanaged<RADOSLock>.fromOpaque($0).takeUnretainedValue() }) else { return }
-        let words = RADOSLock.introduction
+        let words = RADOSLock.holderDescription
         rados_notify_ack(lock.objects.context, lock.object, call, watch, words, Int32(words.utf8.count))
       }
       let argument = Unmanaged.passUnretained(self).toOpaque()
@@ -153,7 +154,7 @@
     }
 
     /// Renews the watch whenever Ceph drops it, which happens after 30 s without a heartbeat.
-    private func keep() {
+    private func maintainWatch() {
       while !ending.wait(milliseconds: Self.roundMilliseconds), !objects.connection.isFenced {
         if let number = watch.withLock({ $0 }), (try? check(rados_watch_check(objects.context, number))) != nil {
           continue

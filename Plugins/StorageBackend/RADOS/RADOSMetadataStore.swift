@@ -49,7 +49,7 @@
     private func read() throws(MetadataStoreError) -> (bytes: [UInt8], metadata: VolumeMetadata?) {
       let bytes: [UInt8]
       do throws(RADOSFailure) {
-        bytes = try objects.inTime { [objects] () throws(RADOSFailure) in try objects.contents(of: Self.object) }
+        bytes = try objects.withTimeout { [objects] () throws(RADOSFailure) in try objects.contents(of: Self.object) }
       } catch { throw error.ofMetadata }
       return (bytes, bytes.isEmpty ? nil : try VolumeMetadata(CheckedRecord(bytes, at: place)))
     }
@@ -63,7 +63,7 @@
         let condition = found == nil ? ObjectChange().ifMissing() : ObjectChange().ifPresent().ifBeginning(with: bytes)
         let swap = condition.replace(with: new.record.text)
         do throws(RADOSFailure) {
-          try objects.inTime { [objects] () throws(RADOSFailure) in
+          try objects.withTimeout { [objects] () throws(RADOSFailure) in
             try objects.perform(swap, on: Self.object, whenFull: .force)
           }
           return new

@@ -22,7 +22,7 @@
       }
     }
     /// The maximum number of objects that are changed concurrently.
-    private static let flightMax = 16
+    private static let concurrencyMax = 16
 
     init(_ connection: RADOSConnection, pool: String) throws(StorageBackendError) {
       var made: rados_ioctx_t?
@@ -53,9 +53,9 @@
     func place(of object: String) -> String { "rados:\(pool)/\(connection.options.name)/\(object)" }
 
     /// Runs `body`, and throws ETIMEDOUT without cancelling it if it exceeds `RADOSOptions.answerLimit`.
-    func inTime<T: Sendable>(_ body: @escaping @Sendable () throws(RADOSFailure) -> T) throws(RADOSFailure) -> T {
-      let silence = RADOSFailure(number: ETIMEDOUT, subject: "the pool '\(pool)'")
-      return try within(connection.options.answerLimit, or: silence, body)
+    func withTimeout<T: Sendable>(_ body: @escaping @Sendable () throws(RADOSFailure) -> T) throws(RADOSFailure) -> T {
+      let timeoutError = RADOSFailure(number: ETIMEDOUT, subject: "the pool '\(pool)'")
+      return try within(connection.options.answerLimit, or: timeoutError, body)
     }
 
     /// Bytes of an object; nil where there is none.
@@ -98,9 +98,9 @@
     ///
     /// No change is in progress after the return.
     func perform(_ changes: [(object: String, change: ObjectChange)]) throws(RADOSFailure) {
-      for first in stride(from: 0, to: changes.count, by: Self.flightMax) {
-        let flight = changes[first...].prefix(Self.flightMax)
-        let begun = flight.map { object, change in
+      for first in stride(from: 0, to: changes.count, by: Self.concurrencyMax) {
+        let batch = changes[first...].prefix(Self.concurrencyMax)
+        let begun = batch.map { object, change in
           var completion: rados_completion_t?
           rados_aio_create_completion2(nil, nil, &completion)
           let flags = WhenFull.force.flags
@@ -112,7 +112,7 @@
           rados_aio_wait_for_complete(completion)
           return rados_aio_get_return_value(completion)
         }
-        for (entry, result) in zip(flight, results) where !(result == -ENOENT && entry.change.isRemoval) {
+        for (entry, result) in zip(batch, results) where !(result == -ENOENT && entry.change.isRemoval) {
           try connection.check(result, place(of: entry.object))
         }
       }

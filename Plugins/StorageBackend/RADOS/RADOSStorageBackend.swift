@@ -16,9 +16,9 @@
     private let lock: RADOSLock
     private let header: NodeHeader
     private let cache: BlockCache
-    private let room: PoolRoom
+    private let space: PoolSpace
     /// By the number of the file.
-    private let rows: [ObjectRow]
+    private let stripedFiles: [StripedFile]
     // The number of calls in progress. Sequential consistency ensures that either `close` sees a call or the call sees
     // `isClosed`.
     private let calls = Atomic(0)
@@ -35,27 +35,27 @@
     public static func open(_ node: NodeID, in options: RADOSOptions) throws(StorageBackendError) -> RADOSStorageBackend
     {
       let connection = try RADOSConnection(options)
-      return try open(node, in: options.pool, on: connection, PoolRoom(connection))
+      return try open(node, in: options.pool, on: connection, PoolSpace(connection))
     }
 
     static func open(
-      _ node: NodeID, in pool: String, on connection: RADOSConnection, _ room: PoolRoom
+      _ node: NodeID, in pool: String, on connection: RADOSConnection, _ space: PoolSpace
     ) throws(StorageBackendError) -> RADOSStorageBackend {
-      let silence = RADOSFailure(number: ETIMEDOUT, subject: "the pool '\(pool)'").of("open")
+      let timeoutError = RADOSFailure(number: ETIMEDOUT, subject: "the pool '\(pool)'").of("open")
       let limit = connection.options.answerLimit + connection.options.patience
-      return try within(limit, or: silence, late: { $0.close() }) { () throws(StorageBackendError) in
-        try RADOSStorageBackend("node-\(node.value)", in: RADOSObjects(connection, pool: pool), room)
+      return try within(limit, or: timeoutError, late: { $0.close() }) { () throws(StorageBackendError) in
+        try RADOSStorageBackend("node-\(node.value)", in: RADOSObjects(connection, pool: pool), space)
       }
     }
 
-    private init(_ node: String, in objects: RADOSObjects, _ room: PoolRoom) throws(StorageBackendError) {
+    private init(_ node: String, in objects: RADOSObjects, _ space: PoolSpace) throws(StorageBackendError) {
       let lock = try RADOSLock(NodeHeader.name(of: node), in: objects, of: objects.place(of: node))
       let cache = BlockCache(capacity: objects.connection.options.cacheBytes)
       do throws(StorageBackendError) {
         let header = try NodeHeader(of: node, in: objects)
-        rows = try opening { () throws(RADOSFailure) in
+        stripedFiles = try opening { () throws(RADOSFailure) in
           try StorageFile.allCases.map { file throws(RADOSFailure) in
-            try ObjectRow(file, of: node, in: objects, header, cache)
+            try StripedFile(file, of: node, in: objects, header, cache)
           }
         }
         self.header = header
@@ -63,12 +63,12 @@
         lock.release()
         throw error
       }
-      (self.objects, self.lock, self.cache, self.room) = (objects, lock, cache, room)
+      (self.objects, self.lock, self.cache, self.space) = (objects, lock, cache, space)
     }
 
     /// Runs an operation on a file, unless the backend is closed or blocklisted.
     private func call<T>(
-      _ operation: String, _ file: StorageFile, _ body: (ObjectRow) throws(RADOSFailure) -> T
+      _ operation: String, _ file: StorageFile, _ body: (StripedFile) throws(RADOSFailure) -> T
     ) throws(StorageBackendError) -> T {
       calls.add(1, ordering: .sequentiallyConsistent)
       defer { calls.subtract(1, ordering: .sequentiallyConsistent) }
@@ -77,9 +77,9 @@
       }
       do throws(RADOSFailure) {
         guard !objects.connection.isFenced else {
-          throw RADOSFailure(number: RADOSFailure.shutOut, subject: objects.connection.options.address)
+          throw RADOSFailure(number: RADOSFailure.blocklisted, subject: objects.connection.options.address)
         }
-        return try body(rows[Int(file.rawValue)])
+        return try body(stripedFiles[Int(file.rawValue)])
       } catch { throw error.of(operation, file) }
     }
 
@@ -91,7 +91,7 @@
     public func read(
       _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
     ) throws(StorageBackendError) {
-      try call("read", file) { row throws(RADOSFailure) in try row.read(at: offset, into: buffer) }
+      try call("read", file) { striped throws(RADOSFailure) in try striped.read(at: offset, into: buffer) }
     }
     /// Reads only from the cache.
     public func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool
@@ -102,37 +102,39 @@
     public func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer)
       throws(StorageBackendError)
     {
-      try call("write", file) { row throws(RADOSFailure) in try row.write(at: offset, bytes) }
+      try call("write", file) { striped throws(RADOSFailure) in try striped.write(at: offset, bytes) }
     }
     /// Returns when Ceph has acknowledged every change of the file as durable.
     public func sync(_ file: StorageFile) throws(StorageBackendError) {
-      try call("sync", file) { row throws(RADOSFailure) in try row.sync() }
+      try call("sync", file) { striped throws(RADOSFailure) in try striped.sync() }
     }
     /// Extends the objects to `size`, so that writes within them succeed even when the pool is full.
     public func reserve(_ file: StorageFile, upTo size: ByteCount) throws(StorageBackendError) {
-      try call("reserve", file) { row throws(RADOSFailure) in try row.reserve(upTo: size.value) }
+      try call("reserve", file) { striped throws(RADOSFailure) in try striped.reserve(upTo: size.value) }
     }
     /// Removes whole objects and deallocates parts of others, even in a full pool.
     public func release(_ file: StorageFile, from offset: UInt64, length: ByteCount) throws(StorageBackendError) {
-      try call("release", file) { row throws(RADOSFailure) in try row.release(from: offset, length: length.value) }
+      try call("release", file) { striped throws(RADOSFailure) in
+        try striped.release(from: offset, length: length.value)
+      }
     }
     /// Truncates a file, even in a full pool, or extends it.
     public func truncate(_ file: StorageFile, to size: ByteCount) throws(StorageBackendError) {
-      try call("truncate", file) { row throws(RADOSFailure) in try row.truncate(to: size.value) }
+      try call("truncate", file) { striped throws(RADOSFailure) in try striped.truncate(to: size.value) }
     }
     /// Returns an error if the node's header object or its pool was removed.
     public func findLoss() -> StorageBackendError? { (try? call("look", .log) { _ in header.findLoss() }) ?? nil }
     /// The pool's free space as of a few seconds ago, or nil if no Ceph manager reports it.
     ///
     /// Reading it does not block.
-    public var freeBytes: ByteCount? { room.last(of: objects.pool)?.free }
+    public var freeBytes: ByteCount? { space.last(of: objects.pool)?.free }
 
     /// Waits for calls in progress, sends pending writes and releases the lock.
     public func close() {
       guard !isClosed.exchange(true, ordering: .sequentiallyConsistent) else { return }
       while calls.load(ordering: .sequentiallyConsistent) > 0 { usleep(1000) }
       // Errors can be ignored, because these writes were never reported as durable.
-      for row in rows { try? row.sync() }
+      for striped in stripedFiles { try? striped.sync() }
       cache.removeAll()
       lock.release()
     }

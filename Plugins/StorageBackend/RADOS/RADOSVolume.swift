@@ -13,7 +13,7 @@
   /// nodes each. All calls block.
   package final class RADOSVolume: Sendable {
     private let objects: RADOSObjects
-    private let room: PoolRoom
+    private let space: PoolSpace
     /// The volume's lock, whose mutex is held while it is acquired or released.
     private let lock = Guarded<RADOSLock?>(nil)
 
@@ -29,7 +29,7 @@
     package init(_ options: RADOSOptions) throws(StorageBackendError) {
       let connection = try RADOSConnection(options)
       objects = try RADOSObjects(connection, pool: options.pool)
-      room = PoolRoom(connection)
+      space = PoolSpace(connection)
     }
 
     package var options: RADOSOptions { objects.connection.options }
@@ -75,8 +75,10 @@
     package func hold() throws(StorageBackendError) {
       try lock.withLock { lock throws(StorageBackendError) in
         guard lock == nil else { return }
-        let silence = RADOSFailure(number: ETIMEDOUT, subject: options.address).of("open")
-        let taken: RADOSLock = try within(options.answerLimit + options.patience, or: silence, late: { $0.release() }) {
+        let timeoutError = RADOSFailure(number: ETIMEDOUT, subject: options.address).of("open")
+        let taken: RADOSLock = try within(
+          options.answerLimit + options.patience, or: timeoutError, late: { $0.release() }
+        ) {
           [objects, options] () throws(StorageBackendError) in
           try RADOSLock(Self.lockObject, in: objects, of: options.address)
         }
@@ -121,7 +123,7 @@
         ) { [self] (placement) throws(StorageBackendError) in
           try hold()
           let pool = pools[Int(placement.zone.value) % pools.count]
-          return try RADOSStorageBackend.open(placement.node, in: pool, on: objects.connection, room)
+          return try RADOSStorageBackend.open(placement.node, in: pool, on: objects.connection, space)
         }
       } catch {
         atStop()
@@ -151,9 +153,11 @@
 
     /// Returns a nonblocking function for the total and free space of the fullest pool, or nil if Ceph reports none.
     package func watchRoom() -> (@Sendable () -> (total: ByteCount, free: ByteCount))? {
-      room.refresh()
+      space.refresh()
       let pools = pools(try? VolumeLayout.load(from: objects))
-      let fullest: @Sendable () -> PoolRoom.Room? = { [room] in pools.compactMap(room.last).min { $0.free < $1.free } }
+      let fullest: @Sendable () -> PoolSpace.Space? = { [space] in
+        pools.compactMap(space.last).min { $0.free < $1.free }
+      }
       guard let first = fullest() else { return nil }
       return { fullest() ?? first }
     }
@@ -163,7 +167,7 @@
     /// Returns the text that `writeNotes` last stored, or nil if there is none.
     package func readNotes() throws(StorageBackendError) -> String? {
       let bytes = try opening { () throws(RADOSFailure) in
-        try objects.inTime { [objects] () throws(RADOSFailure) in
+        try objects.withTimeout { [objects] () throws(RADOSFailure) in
           try objects.contents(of: Self.notesObject, bytesMax: Self.notesBytesMax)
         }
       }
@@ -178,7 +182,7 @@
         guard text.utf8.count <= Self.notesBytesMax else {
           throw RADOSFailure(number: EFBIG, subject: objects.place(of: Self.notesObject))
         }
-        try objects.inTime { [objects] () throws(RADOSFailure) in
+        try objects.withTimeout { [objects] () throws(RADOSFailure) in
           try objects.perform(ObjectChange().replace(with: text), on: Self.notesObject, whenFull: .force)
         }
       } catch { throw error.of("write") }

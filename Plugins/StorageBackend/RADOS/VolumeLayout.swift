@@ -16,7 +16,7 @@
     /// Reads the layout; nil where there is no volume.
     static func load(from objects: RADOSObjects) throws(StorageBackendError) -> VolumeLayout? {
       let bytes = try opening { () throws(RADOSFailure) in
-        try objects.inTime { () throws(RADOSFailure) in try objects.contents(of: object) }
+        try objects.withTimeout { () throws(RADOSFailure) in try objects.contents(of: object) }
       }
       guard !bytes.isEmpty else { return nil }
       do throws(MetadataStoreError) {
@@ -31,7 +31,7 @@
       let pools = zonePools.isEmpty ? [] : [("zonePools", zonePools.joined(separator: ","))]
       let text = CheckedRecord([("volume", "\(volume.value)")] + pools).text
       try opening { () throws(RADOSFailure) in
-        try objects.inTime { () throws(RADOSFailure) in
+        try objects.withTimeout { () throws(RADOSFailure) in
           try objects.perform(ObjectChange().ifMissing().replace(with: text), on: Self.object, whenFull: .fail)
         }
       }

@@ -86,7 +86,8 @@ final class BackupMaintenance {
     let parts = try await readIntact(small, in: history)
     guard parts.count == small.count else { return false }
     ensure(
-      zip(small, small.dropFirst()).allSatisfy { $0.through == $1.after }, "a joined log file would hide a gap in the log")
+      zip(small, small.dropFirst()).allSatisfy { $0.through == $1.after },
+      "a joined log file would hide a gap in the log")
     let joined = LogLayer(
       after: first.after, through: last.through, firstTime: first.firstTime, lastTime: last.lastTime)
     let bytes = await onThread { [compresses = context.compresses] in WholeLayer.join(parts, compresses: compresses) }

@@ -100,10 +100,10 @@ final class BackupVerification {
         continue
       }
       isMaintenanceWanted = false
-      let isOver = try await jobs.retrying(.verify, isWatched: true) { () async throws(BackupError) in
+      let isComplete = try await jobs.retrying(.verify, isWatched: true) { () async throws(BackupError) in
         try await verify(isPeriodic: isPeriodic)
       }
-      if isPeriodic { due = isOver ? begin + verificationInterval : begin }
+      if isPeriodic { due = isComplete ? begin + verificationInterval : begin }
     }
   }
   /// Requests a verification that begins after this call, and returns its number.
@@ -142,14 +142,14 @@ final class BackupVerification {
     }
     let pins = isPeriodic ? try await history.readPins(in: objects) : nil
     if isPeriodic { await verifySource() }
-    let wasCardLost = try await history.repair(context.card)
+    let wasManifestLost = try await history.repair(context.card)
     await space.refreshFreeBytes()
     guard progress.run?.number == current.number else { return false }
 
     let report = verifier.verify(readable, announced: announced, upTo: current.head, since: context.retentionStart)
     let unusable = report.unusable.union(listed.archived)
     (objectCount, objects.lists) = (objects.names.count, verifier.incrementalLists)
-    if wasCardLost {
+    if wasManifestLost {
       context.notify(
         .damaged("the entry of backup \(history.identifier) in \(history.place.address) was lost and rewritten"))
     }

@@ -226,10 +226,10 @@ package actor LogArchiverHost {
       history = BackupHistory(lineage.history, in: settings.place)
       context.emit(.newHistory(history.identifier))
     }
-    var wasCardLost = false
+    var wasManifestLost = false
     let map = try await jobs.retrying(.log, isWatched: true) { () async throws(BackupError) in
       // A destination that looks empty but rejects writes is unavailable, and may return with the log to continue.
-      if !lineage.runs.isEmpty, try await history.repair(context.card) { wasCardLost = true }
+      if !lineage.runs.isEmpty, try await history.repair(context.card) { wasManifestLost = true }
       return try await history.map()
     }
     var former = map.head
@@ -249,13 +249,13 @@ package actor LogArchiverHost {
       }
     }
     let number = UInt32.random(in: 1...UInt32.max)
-    let hadBase = wasCardLost || !checkpoints.isEmpty || !map.allBases.isEmpty
+    let hadBase = wasManifestLost || !checkpoints.isEmpty || !map.allBases.isEmpty
     let isResumed = hadBase && !isAfterGap && !lineage.runs.isEmpty
     lineage.runs = lineage.runs.suffix(VolumeLineage.runsMax - 1) + [number]
     // A secondary Region may have to catch up before it can write. The nodes retain the log in the meantime.
     try await jobs.retrying(.log) { () async throws(BackupError) in try await context.write(lineage) }
     try await jobs.retrying(.log, isWatched: true) { () async throws(BackupError) in
-      try await history.writeCardIfAbsent(context.card)
+      try await history.writeManifestIfAbsent(context.card)
     }
     progress.beginRun(
       ArchiverRun(

@@ -54,11 +54,11 @@
       if response.status == 200 { return response.body }
       let (xml, json) = (XMLText(response.body[...]), Self.object(response.body))
       let fields = [xml["Code"], xml["Message"]] + ["code", "error", "message"].map { json[$0] as? String }
-      let said = secrets.compactMap { $0 }.reduce(fields.compactMap { $0 }.joined(separator: ": ")) {
+      let message = secrets.compactMap { $0 }.reduce(fields.compactMap { $0 }.joined(separator: ": ")) {
         $0.replacingOccurrences(of: $1, with: "(secret)")
       }
       let isTransient = response.status >= 500 || response.status == 429 || xml["Code"] == "Throttling"
-      let detail = "\(service) returned HTTP \(response.status)" + (said.isEmpty ? "" : " \(said.prefix(300))")
+      let detail = "\(service) returned HTTP \(response.status)" + (message.isEmpty ? "" : " \(message.prefix(300))")
       throw BackupSinkError(isTransient ? .unavailable : .denied, "", (detail + (isTransient ? "" : advice)).asOneLine)
     }
 

@@ -36,8 +36,8 @@
       }
       let output = lines.withLock { $0 }
       guard ending == .exited(0) else {
-        let said = output.drop { $0 != Self.errorMark }.dropFirst().joined(separator: " ")
-        throw .credentials("\(origin) \(ending)" + (said.isEmpty ? "" : ": \(said.suffix(300))"))
+        let message = output.drop { $0 != Self.errorMark }.dropFirst().joined(separator: " ")
+        throw .credentials("\(origin) \(ending)" + (message.isEmpty ? "" : ": \(message.suffix(300))"))
       }
       let keys = Self.object(Array(output.joined(separator: "\n").utf8))
       guard (keys["Version"] as? NSNumber)?.intValue == 1 else {

@@ -94,13 +94,13 @@
       pthread_sigmask(SIG_BLOCK, &signals, nil)
 
       let headers = request.headers.reduce(nil) { curl_slist_append($0, "\($1.key): \($1.value)") }
-      let detour = options.connectingTo.flatMap { curl_slist_append(nil, "::" + $0) }
+      let connectTo = options.connectingTo.flatMap { curl_slist_append(nil, "::" + $0) }
       let message = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
       message.initialize(to: 0)
       defer {
         curl_easy_reset(easy)
         curl_slist_free_all(headers)
-        curl_slist_free_all(detour)
+        curl_slist_free_all(connectTo)
         message.deallocate()
         response = HTTPResponse()
       }
@@ -109,7 +109,7 @@
       borealis_curl_text(easy, CURLOPT_CUSTOMREQUEST, request.method)
       if request.method == "HEAD" { borealis_curl_number(easy, CURLOPT_NOBODY, 1) }
       borealis_curl_pointer(easy, CURLOPT_HTTPHEADER, headers)
-      borealis_curl_pointer(easy, CURLOPT_CONNECT_TO, detour)
+      borealis_curl_pointer(easy, CURLOPT_CONNECT_TO, connectTo)
       borealis_curl_pointer(easy, CURLOPT_ERRORBUFFER, message)
       let code = (request.body ?? []).withUnsafeBytes { body in
         if request.body != nil {

@@ -159,11 +159,11 @@ int borealis_flush_ring_take(borealis_flush_ring *ring, uint64_t *tag, int32_t *
   return 1;
 }
 
-int borealis_flush_ring_bell(void) { return eventfd(0, EFD_CLOEXEC); }
+int borealis_flush_ring_make_wakeup(void) { return eventfd(0, EFD_CLOEXEC); }
 
-void borealis_flush_ring_ring(int bell) {
+void borealis_flush_ring_wake(int wakeup) {
   const uint64_t one = 1;
-  (void)!write(bell, &one, sizeof one);
+  (void)!write(wakeup, &one, sizeof one);
 }
 
 #else
@@ -180,7 +180,7 @@ int borealis_flush_ring_read(borealis_flush_ring *ring, int descriptor, void *by
 }
 int borealis_flush_ring_enter(borealis_flush_ring *ring, unsigned least) { return ENOSYS; }
 int borealis_flush_ring_take(borealis_flush_ring *ring, uint64_t *tag, int32_t *result) { return 0; }
-int borealis_flush_ring_bell(void) { return -1; }
-void borealis_flush_ring_ring(int bell) {}
+int borealis_flush_ring_make_wakeup(void) { return -1; }
+void borealis_flush_ring_wake(int wakeup) {}
 
 #endif

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 // Ends the process at once. Only the standard output is flushed: a thread that waits for input has that stream locked.
-static inline void borealis_rados_leave(int status) {
+static inline void borealis_rados_exit(int status) {
   fflush(stdout);
   _exit(status);
 }
@@ -35,26 +35,26 @@ static inline int borealis_rados_find_locker(rados_ioctx_t io, const char *objec
                                  locker->cookie, &lengths[2], locker->address, &lengths[3]);
 }
 
-// Asks those who watch an object for a sign of life. Returns 1 and puts the beginning of the first answer into `said`,
+// Asks those who watch an object for a sign of life. Returns 1 and puts the beginning of the first answer into `response`,
 // ended by a zero; 0 where nobody has answered in time; and a negative error number otherwise.
-static inline int borealis_rados_call_watchers(rados_ioctx_t io, const char *object, uint64_t milliseconds, char *said,
+static inline int borealis_rados_call_watchers(rados_ioctx_t io, const char *object, uint64_t milliseconds, char *response,
                                                size_t capacity) {
   char *reply = NULL;
-  size_t length = 0, answer_count = 0, silence_count = 0;
+  size_t length = 0, answer_count = 0, timeout_count = 0;
   struct notify_ack_t *answers = NULL;
-  struct notify_timeout_t *silences = NULL;
+  struct notify_timeout_t *timeouts = NULL;
   int result = rados_notify2(io, object, "", 0, milliseconds, &reply, &length);
   // One that has answered counts, also beside another one that is silent.
   if (result == -ETIMEDOUT) result = 0;
   if (result == 0 && length > 0) {
-    result = rados_decode_notify_response(reply, length, &answers, &answer_count, &silences, &silence_count);
+    result = rados_decode_notify_response(reply, length, &answers, &answer_count, &timeouts, &timeout_count);
     if (result == 0 && answer_count > 0) {
       size_t count = answers[0].payload_len < capacity ? answers[0].payload_len : capacity - 1;
-      if (count > 0) memcpy(said, answers[0].payload, count);
-      said[count] = 0;
+      if (count > 0) memcpy(response, answers[0].payload, count);
+      response[count] = 0;
       result = 1;
     }
-    rados_free_notify_response(answers, answer_count, silences);
+    rados_free_notify_response(answers, answer_count, timeouts);
   }
   rados_buffer_free(reply);
   return result;

@@ -30,8 +30,8 @@ int borealis_flush_ring_enter(borealis_flush_ring *ring, unsigned least);
 int borealis_flush_ring_take(borealis_flush_ring *ring, uint64_t *tag, int32_t *result);
 
 /// A counter that wakes who reads it (eventfd), or -1 with errno; adding to it is safe from any thread.
-int borealis_flush_ring_bell(void);
+int borealis_flush_ring_make_wakeup(void);
 /// Rings the bell.
-void borealis_flush_ring_ring(int bell);
+void borealis_flush_ring_wake(int wakeup);
 
 #endif

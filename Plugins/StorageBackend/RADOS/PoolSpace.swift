@@ -6,11 +6,11 @@
   /// Caches the total and free space of Ceph's pools, as reported by `ceph df`.
   ///
   /// The values are unavailable if the cluster has no Ceph manager.
-  final class PoolRoom: Sendable {
+  final class PoolSpace: Sendable {
     /// Bytes before the pool's own copies or parity are counted.
-    typealias Room = (total: ByteCount, free: ByteCount)
+    typealias Space = (total: ByteCount, free: ByteCount)
     private struct State: Sendable {
-      var pools: [String: Room] = [:]
+      var pools: [String: Space] = [:]
       /// The earliest time of the next refresh, or nil during one.
       var next: Instant? = .zero
     }
@@ -22,7 +22,7 @@
     init(_ connection: RADOSConnection) { self.connection = connection }
 
     /// Returns the cached capacity of a pool, and starts a background refresh if one is due.
-    func last(of pool: String) -> Room? {
+    func last(of pool: String) -> Space? {
       state.withLock { state in
         if let next = state.next, next <= SystemClock.now {
           state.next = nil
@@ -34,24 +34,24 @@
 
     /// Queries the monitors synchronously, and keeps the previous values on failure.
     func refresh() {
-      let found = (try? connection.ask("df", ["detail": "detail"])).map(Self.rooms)
+      let found = (try? connection.ask("df", ["detail": "detail"])).map(Self.spaces)
       state.withLock { state in
         state.pools.merge(found ?? [:]) { $1 }
         state.next = SystemClock.now.advanced(byMilliseconds: Self.intervalMilliseconds)
       }
     }
 
-    private static func rooms(in answer: [String: Any]) -> [String: Room] {
-      var rooms: [String: Room] = [:]
+    private static func spaces(in answer: [String: Any]) -> [String: Space] {
+      var spaces: [String: Space] = [:]
       for pool in answer["pools"] as? [[String: Any]] ?? [] {
         guard let name = pool["name"] as? String, let figures = pool["stats"] as? [String: Any] else { continue }
         func bytes(_ name: String) -> UInt64 { (figures[name] as? NSNumber)?.uint64Value ?? 0 }
         let (stored, quota) = (bytes("stored"), bytes("quota_bytes"))
         let free = min(bytes("max_avail"), quota == 0 ? .max : quota - min(quota, stored))
         // A pool shows zeros until its OSDs have reported.
-        if stored + free > 0 { rooms[name] = (ByteCount(stored + free), ByteCount(free)) }
+        if stored + free > 0 { spaces[name] = (ByteCount(stored + free), ByteCount(free)) }
       }
-      return rooms
+      return spaces
     }
   }
 #endif

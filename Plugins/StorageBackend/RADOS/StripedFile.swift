@@ -10,20 +10,20 @@
   /// 2. Only extending an object can fail on a full pool. It is done immediately, so that the caller gets the error.
   /// 3. Other writes stay in the cache until the next sync sends one change per object, because even a small change
   ///   takes milliseconds.
-  final class ObjectRow: Sendable {
+  final class StripedFile: Sendable {
     /// Bytes of an object.
     static let objectBytes: UInt64 = 4 << 20
     /// Bytes of a file at most, so that no sum of offsets overflows.
     static let bytesMax: UInt64 = 1 << 60
     /// The maximum number of buffered bytes, where each write counts as at least one cache block.
-    private static let gatheredMax: UInt64 = 16 << 20
+    private static let bufferedMax: UInt64 = 16 << 20
 
     private struct State: Sendable {
       var last: UInt64
       /// The sizes of the objects that were asked for or changed; 0 also for one that is missing.
       var sizes: [UInt64: UInt64]
-      var gathered: [UInt64: ObjectChange] = [:]
-      var gatheredBytes: UInt64 = 0
+      var buffered: [UInt64: ObjectChange] = [:]
+      var bufferedBytes: UInt64 = 0
       /// A failure that left the state in Ceph unknown.
       ///
       /// All later changes are rejected.
@@ -111,14 +111,14 @@
         for piece in Self.pieces(offset..<offset + UInt64(bytes.count)) {
           let part = UnsafeRawBufferPointer(rebasing: bytes[piece.outer])
           if try piece.inner.upperBound <= size(of: piece.object, &state) {
-            let change = state.gathered[piece.object] ?? ObjectChange()
-            state.gathered[piece.object] = change.write(part, at: piece.inner.lowerBound)
-            state.gatheredBytes += max(UInt64(part.count), BlockCache.blockBytes)
+            let change = state.buffered[piece.object] ?? ObjectChange()
+            state.buffered[piece.object] = change.write(part, at: piece.inner.lowerBound)
+            state.bufferedBytes += max(UInt64(part.count), BlockCache.blockBytes)
             cache.write(file, at: piece.start, part, isUnsent: true)
-            if state.gatheredBytes >= Self.gatheredMax { try send(&state) }
+            if state.bufferedBytes >= Self.bufferedMax { try send(&state) }
           } else {
             // Send the buffered writes first, because they are older and may overlap.
-            if state.gathered[piece.object] != nil { try send(&state) }
+            if state.buffered[piece.object] != nil { try send(&state) }
             let change = ObjectChange().write(part, at: piece.inner.lowerBound)
             try lengthen(piece.object, to: piece.inner.upperBound, by: change, &state) {
               cache.write(file, at: piece.start, part, isUnsent: false)
@@ -222,9 +222,9 @@
 
     /// Makes the gathered writes durable.
     private func send(_ state: inout State) throws(RADOSFailure) {
-      guard !state.gathered.isEmpty else { return }
-      let changes = state.gathered.map { (object: name($0.key), change: $0.value) }
-      (state.gathered, state.gatheredBytes) = ([:], 0)
+      guard !state.buffered.isEmpty else { return }
+      let changes = state.buffered.map { (object: name($0.key), change: $0.value) }
+      (state.buffered, state.bufferedBytes) = ([:], 0)
       do throws(RADOSFailure) { try objects.perform(changes) } catch {
         // The writes are lost even if the pool was only full, so no later sync may report them as durable.
         state.failure = error.isFull ? RADOSFailure(number: EIO, subject: error.subject) : error

@@ -6,7 +6,7 @@ import Synchronization
 /// The state of one commit's log write while it passes through a `FlushQueue`.
 ///
 /// Each log reuses one instance, because a node has at most one such write in progress.
-final class LogFlight: @unchecked Sendable {
+final class QueuedLogWrite: @unchecked Sendable {
   // @unchecked: the mutable state belongs to the thread that sets `isTaken`. From `put` on, it belongs to the flushing
   // thread, until that clears `isTaken`.
 
@@ -50,7 +50,7 @@ final class LogFlight: @unchecked Sendable {
   ) -> Bool {
     if isTaken.exchange(true, ordering: .acquiring) { return false }
     bytes.withUnsafeBytes { buffer.copyMemory(from: $0) }
-    direct.emptyCache(offset)
+    direct.evictCache(offset)
     let unflushed = file.isWritten(offset..<(offset + UInt64(bytes.count))) ? direct.unflushed : nil
     pending = PendingWrite(
       file: file, direct: direct, job: job, lane: lane, offset: offset, length: bytes.count,
@@ -65,17 +65,17 @@ final class LogFlight: @unchecked Sendable {
   var wantsFlush: Bool { pending?.wantsFlush ?? false }
 
   /// The next action after a request has completed.
-  enum Landing {
+  enum NextStep {
     /// `request` must be submitted next.
     case again
     /// The write is done, and durable when its device is flushed: `flushed` follows.
     case written
     /// The lane has been notified and can continue.
-    case over(any LogLane)
+    case finished(any LogLane)
   }
 
   /// Handles a completion, whose result is a byte count or a negated errno value.
-  func landed(_ result: Int32) -> Landing {
+  func didComplete(_ result: Int32) -> NextStep {
     guard var pending else { preconditionFailure("an io_uring completion has no owner") }
     if case .flush = request {
       if result < 0 { return end(pending, pending.file.flushFailed(SystemFailure(number: -result))) }
@@ -108,22 +108,22 @@ final class LogFlight: @unchecked Sendable {
     return nil
   }
   /// Completes the write with the result of the device flush.
-  func flushed(_ failure: SystemFailure?) -> Landing {
+  func flushed(_ failure: SystemFailure?) -> NextStep {
     guard let pending else { preconditionFailure("a device flush completed for a write that has already finished") }
     return end(pending, failure.map { pending.file.flushFailed($0) })
   }
 
-  private func end(_ pending: PendingWrite, _ error: StorageBackendError?) -> Landing {
+  private func end(_ pending: PendingWrite, _ error: StorageBackendError?) -> NextStep {
     free()
     pending.lane.ended(pending.job, error: error)
     use.leave()
-    return .over(pending.lane)
+    return .finished(pending.lane)
   }
-  private func returnToLane(_ pending: PendingWrite) -> Landing {
+  private func returnToLane(_ pending: PendingWrite) -> NextStep {
     free()
     pending.lane.returned(pending.job)
     use.leave()
-    return .over(pending.lane)
+    return .finished(pending.lane)
   }
   /// Makes this object reusable.
   ///

@@ -7,7 +7,7 @@
   /// Calls of librados cannot be cancelled, and block indefinitely while an object's OSDs are unavailable. On a
   /// timeout, this throws the given error and passes any later result to `late` for cleanup.
   func within<T: Sendable, Failure>(
-    _ limit: Duration, or silence: Failure, late: @escaping @Sendable (T) -> Void = { _ in },
+    _ limit: Duration, or timeoutError: Failure, late: @escaping @Sendable (T) -> Void = { _ in },
     _ body: @escaping @Sendable () throws(Failure) -> T
   ) throws(Failure) -> T {
     let state = Guarded<(result: Result<T, Failure>?, isAwaited: Bool)>((nil, true))
@@ -25,6 +25,6 @@
       state.isAwaited = false
       return state.result.take()
     }
-    return try (result ?? .failure(silence)).get()
+    return try (result ?? .failure(timeoutError)).get()
   }
 #endif
