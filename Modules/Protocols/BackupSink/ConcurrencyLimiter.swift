@@ -13,7 +13,7 @@ package final class ConcurrencyLimiter: Sendable {
 
   package init(admitting count: Int) { state = Mutex(State(free: count)) }
 
-  /// Runs `body` once a slot is free, or throws `.unavailable` if the task is cancelled while it waits.
+  /// Runs `body` once the limit allows it, or throws `.unavailable` if the task is cancelled while it waits.
   package func pass<Value>(
     for name: String, _ body: () async throws(BackupSinkError) -> Value
   ) async throws(BackupSinkError) -> Value {

@@ -2,7 +2,8 @@ import Synchronization
 
 /// The persistent forwarding queue of a `SpoolingBackupSink`.
 ///
-/// It is a separate object so that the forwarding task does not keep the sink alive.
+/// Objects are written to the local sink `near`, and forwarded in order to the destination `far`. The queue is a
+/// separate object so that the forwarding task does not keep the sink alive.
 ///
 /// Each object in `near` has a marker object there, which preserves the order across restarts. The marker's name is the
 /// sequence number, and its content is the object's name. It is written before the object and deleted after it.
@@ -86,6 +87,7 @@ final class Spool: Sendable {
         // The failed write may have taken effect, and any readable object must reach `far`. It is therefore queued
         // unless it is known to be absent.
         if let found = try? await near.list(name, after: nil, limit: 1), found.first?.name != name {
+          // If the marker remains, the next process removes it.
           try? await near.delete(Self.marker(number))
         } else {
           state.withLock { $0.add(entry) }
@@ -238,7 +240,8 @@ final class Spool: Sendable {
     }
     guard let bytes else { return }
     do { try await far.write(name, bytes) } catch {
-      // A retry cannot resolve a conflict, and would block all later objects forever.
+      // A conflict means that `far` has other contents under this name. A retry cannot resolve it, and would block all
+      // later objects forever.
       guard error.code == .exists else { throw error }
       let warning =
         "the spooled backup object '\(name)' was discarded, because the destination has different contents under "

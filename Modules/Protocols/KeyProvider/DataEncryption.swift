@@ -8,15 +8,17 @@ package protocol DataEncryption: EnvelopeOpener {
   var keyName: String? { get }
   /// The names of the former keys, followed by `keyName`.
   var keyNames: [String] { get }
-  /// Also decrypts whatever `other` can decrypt from now on.
+  /// Adds the keys of `other` to those that this object tries when it decrypts.
   func adoptKeys(of other: any DataEncryption)
   /// Checks that the key works, and encrypts the temporary files of this process from now on; blocks.
   func prepare() throws(KeyProviderError)
-  /// Gives a folder a data key unless it has one, and maintains it until `SecretFolder.release()`; blocks.
+  /// Gives a folder of secret files a data key unless it has one; blocks.
+  ///
+  /// Until `SecretFolder.release()`, key checks and rotations include that data key.
   func protect(_ folder: SecretFolder) throws(KeyProviderError)
   /// Returns a new cipher, and the envelope from which `cipher(of:)` derives it again; blocks.
   func newCipher() throws(KeyProviderError) -> (envelope: [UInt8], cipher: any MessageCipher)
-  /// Opens the encrypted node in `backend`, which is closed after a failure; blocks.
+  /// Returns a backend that encrypts a storage node's files in `backend`, or closes `backend` and throws; blocks.
   func wrap(_ backend: any StorageBackend) throws(StorageBackendError) -> any StorageBackend
   /// Returns a sink that encrypts its objects and stores them in `sink`.
   func wrap(_ sink: any BackupSink) -> any KeyedBackupSink
@@ -38,7 +40,7 @@ package enum EncryptedFormat {
   package static let nodeMagic = Array("BLENCKEY".utf8)
   /// The folder of an encrypted sink that holds its wrapped data keys.
   package static let keyFolder = "zz.keys/"
-  /// The bytes that follow the header of an encrypted file of lost commits.
+  /// The bytes that follow the header of an encrypted file with the commits that a failover between Regions lost.
   package static let lostCommitsMagic = Array("BLENCLOG".utf8)
 }
 

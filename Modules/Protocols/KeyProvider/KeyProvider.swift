@@ -1,7 +1,8 @@
 /// A key that encrypts the data keys of a cluster, like a KMS key in Aurora.
 ///
-/// Install one with `Encryption(key: MyKey())` from `BorealisEncryption`, and test it with `KeyProviderConformance`.
-/// A provider never sees the data, and is called only when a process starts, for a rotation, and about once a minute.
+/// Install one with `Encryption(key: MyKey())` from `BorealisEncryption`, and test it with `KeyProviderConformance`. A
+/// provider never sees the data, and is called only when a process starts, for a key rotation, and about once a minute
+/// to check that the key still works.
 ///
 /// ## Contract
 ///

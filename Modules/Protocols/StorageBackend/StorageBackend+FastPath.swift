@@ -7,7 +7,8 @@
 // - `queuesLogJobs` and `begin` submit log writes to an asynchronous queue such as io_uring (contract 10).
 // - `leadership` lets a committing thread drive that queue itself.
 //
-// Each can be implemented without the ones after it. `FileStorageBackend` implements all three.
+// The contract numbers refer to the documentation of `StorageBackend`. Each of the three can be implemented without
+// those listed after it. `FileStorageBackend` implements all three.
 
 /// The receiver of the outcome of a job that `StorageBackend.begin` has accepted.
 public protocol LogLane: AnyObject, Sendable {

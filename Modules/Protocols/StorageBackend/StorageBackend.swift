@@ -4,9 +4,9 @@ public import BorealisCore
 public enum StorageFile: UInt8, CaseIterable, Hashable, Sendable, CustomStringConvertible {
   /// The append-only log that all segments of the node share.
   case log = 0
-  /// The materialized pages, stored in slots.
+  /// The materialized pages, each in a fixed-size slot.
   case pages = 1
-  /// The first of two journals for epochs, membership and the page index, which alternate at each compaction.
+  /// The first of two journals for epochs, membership and the page index; compaction rewrites one into the other.
   case journalA = 2
   /// The second journal.
   case journalB = 3
@@ -68,7 +68,7 @@ public enum StorageFile: UInt8, CaseIterable, Hashable, Sendable, CustomStringCo
 /// `leadership` form the fast path, which only reduces latency. The remaining rules apply to backends that implement
 /// these calls.
 ///
-/// 10. A job that `begin` accepts has the same outcome as with `perform`, and its lane is notified exactly once.
+/// 10. A job that `begin` accepts has the same outcome as with `perform`, and its `LogLane` is notified exactly once.
 ///     `close` waits for accepted jobs. Accepted jobs do not wait for one another.
 /// 11. `findLoss` returns nil as long as reopening the storage would show what was written. It may be called
 ///     concurrently with every other call.
@@ -116,7 +116,7 @@ public protocol StorageBackend: Sendable {
   func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool
   /// Whether `begin` may accept jobs; the default is false.
   var queuesLogJobs: Bool { get }
-  /// Starts a job of the log lane without blocking, and returns whether it was accepted.
+  /// Starts a `StorageJob` that appends to the log without blocking, and returns whether it was accepted.
   ///
   /// It may be called on any thread. After false, the node performs the job with the mandatory calls. The default
   /// returns false.

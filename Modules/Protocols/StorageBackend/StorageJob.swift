@@ -14,7 +14,7 @@ public enum StorageOperation: Sendable, Hashable {
   case truncate(StorageFile, to: UInt64)
 }
 
-/// The two lanes of a node, each of which has at most one job in progress.
+/// The two I/O queues of a storage node, each of which has at most one job in progress.
 public enum StorageLane: UInt8, Sendable, Hashable, CaseIterable {
   /// Appends to the log: the commit path.
   case log = 0

@@ -1,9 +1,9 @@
 import BorealisCore
 
-/// One round of garbage collection in a backup.
+/// One round of garbage collection in a history, which is the backup of one volume.
 ///
-/// It deletes the objects that are not needed by the restorable window, a snapshot or a hold (invariant I20). This is a
-/// pure state machine, whose driver performs the steps one at a time.
+/// It deletes the objects that are not needed by the restorable window, a snapshot or a hold (invariant I20 in
+/// Documentation/Internals/Protocol.md). This is a pure state machine, whose driver performs the steps one at a time.
 ///
 /// The collection stores an announcement with the names that it will delete, reads the snapshots and holds again,
 /// deletes the objects that are still not needed, and then deletes the announcement. A process that reads the backup
@@ -25,9 +25,13 @@ package struct ArchiveCollection: Sendable {
     case delete(String)
   }
   private enum Stage { case readingPins, announcing, deleting }
-  /// The maximum number of names in one announcement, because a full sink accepts only small objects.
+  /// The maximum number of names in one announcement.
+  ///
+  /// This keeps an announcement below 64 KiB. `DirectoryBackupSink` exempts such objects from its size limit, so that a
+  /// full destination can still be collected.
   private static let namesMax = 400
 
+  /// The listed objects that a restore can use.
   private let all: ArchiveMap
   /// The objects of `all` together with the unusable ones, or nil if none is unusable.
   private let withUnusable: ArchiveMap?
@@ -48,17 +52,17 @@ package struct ArchiveCollection: Sendable {
   ///
   /// - Parameters:
   ///   - listed: All objects of the history, including those that are announced for deletion.
-  ///   - runs: The archiver runs of this volume. Objects that another copy of the volume wrote are not deleted.
+  ///   - runs: The archiver runs of this volume. Objects that a copy of the cluster has written are not deleted.
   ///   - underWay: The name prefixes of the parts of base backups that were being written during the listing.
   ///   - number: A number that makes the names of this collection's announcements unique.
-  ///   - unusable: Listed objects that a restore cannot use. They replace no usable object, but they are kept until
+  ///   - unusable: Listed objects that a restore cannot use. They never make an older object obsolete, and stay until
   ///     they expire, because an operator may still repair them, for example by restoring them from an archive class.
   package init(
     of listed: ArchiveMap, upTo head: ArchivePosition, keeping kept: Kept, runs: [UInt32], underWay: [String],
     number: UInt64, unusable: Set<String> = []
   ) {
-    // A delayed write of a replaced archiver can store the list of a base backup after its parts were deleted. Such a
-    // base backup must not be kept in place of a complete one.
+    // A delayed write of a fenced writer's archiver can store the list of a base backup after its parts were deleted.
+    // Such a base backup must not be kept in place of a complete one.
     let bases = listed.allBases
     let incompleteBases = bases.filter { base in
       guard base.run != head.run else { return false }
@@ -129,13 +133,14 @@ package struct ArchiveCollection: Sendable {
 
   /// Keeps the objects that the given snapshots and holds need, and schedules the deletion of expired holds.
   ///
-  /// The names must include their folder.
+  /// Each name must be the complete object name, such as `snapshots/monday`.
   package mutating func spare(_ pins: [(name: String, pin: ArchivePin)], now: UInt64) {
     ensure(stage != .deleting, "snapshots and holds were read after the deletion had begun")
     (awaitsPins, hasRereadPins) = (false, stage == .announcing && steps.isEmpty)
     steps += pins.filter { $0.pin.expires < now }.map { .delete($0.name) }
     let pinned = pins.filter { $0.pin.expires >= now }.map(\.pin.position)
-    // A position may be in a log file that was stored after the listing, even by an archiver that has been replaced.
+    // A pinned position may be in a log file that was stored after the listing, even by a fenced writer's archiver.
+    // That file continues the last listed position of its run, so everything that restores that position is kept too.
     for position in Set(pinned + pinned.compactMap(all.endOfRun(before:))) {
       if let withUnusable, let plan = withUnusable.plan(to: position) { doomed.subtract(withUnusable.names(of: plan)) }
       guard let plan = all.plan(to: position) else {

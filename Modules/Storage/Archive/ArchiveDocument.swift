@@ -43,7 +43,7 @@ extension ArchiveDocument {
   }
 }
 
-/// Identifies the cluster to which a history (the backup of one volume) belongs.
+/// The manifest of a history (the backup of one volume), which identifies the cluster that it belongs to.
 package struct HistoryCard: ArchiveDocument, Hashable {
   package static let kind: UInt16 = 1
   package var cluster: String

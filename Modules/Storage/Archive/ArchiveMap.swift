@@ -6,7 +6,8 @@ import BorealisCore
 package struct ArchiveMap: Sendable {
   /// A log file in the chain that leads to a position.
   ///
-  /// Its records above `upTo` are not part of that chain.
+  /// Each log file names the position that it continues, and these links form the chain. The file's records above
+  /// `upTo` are not part of it, because they follow the target or because the next run continued from `upTo`.
   package struct Step: Hashable, Sendable {
     package let layer: LogLayer
     package let upTo: LSN
@@ -26,12 +27,12 @@ package struct ArchiveMap: Sendable {
   package let sizes: [String: Int]
   /// The names, in ascending order.
   package let names: [String]
-  /// The log files of each archiver run in LSN order, excluding those that a joined log file also contains.
+  /// The log files of each archiver run in LSN order, excluding those that have been joined into a larger log file.
   private var runs: [UInt32: [LogLayer]] = [:]
   private var bases: [UInt32: [ArchiveBase]] = [:]
   private var layers: [LogLayer] = []
   package var plantedBug: PlantedBug?
-  /// The lists of incremental base backups that have been read, by name.
+  /// The part lists of incremental base backups that have been read, by name.
   package var lists: [String: BaseList] = [:]
 
   package init(_ sizes: [String: Int]) {
@@ -93,7 +94,8 @@ package struct ArchiveMap: Sendable {
     var (steps, base): ([Step], ArchiveBase?) = ([], nil)
     for step in self.steps(backFrom: position) {
       steps.append(step)
-      // A base backup is usable only if the chain follows the run that wrote it up to the base backup's end.
+      // A base backup is usable only if the chain includes its run's log up to the base backup's end. Otherwise its
+      // pages could contain changes that are not in the chain.
       base =
         base
         ?? bases[step.layer.through.run]?.last {
@@ -103,7 +105,8 @@ package struct ArchiveMap: Sendable {
     }
     return nil
   }
-  /// Returns the log files with all changes that a backtrack from `left` to `lsn` undoes, or nil if any is missing.
+  /// Returns the log files with all changes that a backtrack from the position `left` to `lsn` undoes, or nil if any is
+  /// missing.
   package func steps(backFrom left: ArchivePosition, to lsn: LSN) -> [Step]? {
     let steps = Array(self.steps(backFrom: left).prefix { $0.upTo > lsn })
     return steps.last?.layer.after.lsn ?? left.lsn <= lsn ? steps : nil
@@ -174,7 +177,7 @@ extension ArchiveMap {
   }
   /// Returns the log files and base backups that `runs` wrote, including the parts of those base backups.
   package func objects(of runs: Set<UInt32>) -> [String] {
-    // A reused part can be older than all runs that are recorded in the volume.
+    // The volume records only its latest runs, so a reused part may have been written by a run that is not in `runs`.
     let reused = Set(allBases.filter { runs.contains($0.run) && lists[$0.name] != nil }.flatMap { names(of: $0) })
     return names.filter { name in
       let run =

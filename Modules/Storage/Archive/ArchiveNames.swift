@@ -52,9 +52,9 @@ package struct ArchiveBase: Hashable, Sendable {
   package var run: UInt32
   /// When its last page was read, in nanoseconds since 1970.
   package var time: UInt64
-  /// Whether its list also names parts of earlier base backups.
+  /// Whether its list of parts also names parts of earlier base backups.
   ///
-  /// The name of such a list has a fifth number, which is 2.
+  /// The name of such a list has a fifth number, 2, which is the version of the list's format.
   package var isIncremental = false
 
   package init(begin: LSN, end: LSN, run: UInt32, time: UInt64) {
@@ -76,7 +76,8 @@ package struct ArchiveBase: Hashable, Sendable {
 
 /// A record that the archived log was complete at some time, and of the retention period that applied then.
 ///
-/// Its name holds all of that, so reading it takes no request. Its contents are one byte with the format version.
+/// The object's name encodes all fields, so a listing is enough to read them. Its contents are one byte with the format
+/// version.
 package struct ArchiveCheckpoint: Hashable, Sendable {
   package static let contents: [UInt8] = [1]
   /// The end of the archived log.

@@ -12,7 +12,8 @@ package enum VerifierBug: CaseIterable, Sendable {
 ///
 /// This is a pure state machine. Its driver reports its own writes and deletions, which may overlap with a listing, and
 /// runs one verification at a time: `beginListing`, the listing itself, `learn` for each of `unknownBases`, and
-/// `verify`. A time is shown as restorable only if the latest listing contains everything that it needs (I20).
+/// `verify`. A time is shown as restorable only if the latest listing contains everything that it needs (invariant I20
+/// in Documentation/Internals/Protocol.md).
 package struct ArchiveVerifier: Sendable {
   /// The result of one verification.
   package struct Report: Sendable {
@@ -37,7 +38,7 @@ package struct ArchiveVerifier: Sendable {
   private var written: [String: Int] = [:]
   /// The list of each base backup, by its name.
   private var parts: [String: BaseList] = [:]
-  /// The lists that `ArchiveMap` needs in order to know the objects of each base backup.
+  /// The part lists of the incremental base backups, from which `ArchiveMap` learns which parts they reuse.
   package var incrementalLists: [String: BaseList] { parts.filter { $0.value.generation > 0 } }
   /// The sizes of corrupt objects, which stay unusable for as long as they are listed with that size.
   private var corrupt: [String: Int] = [:]
@@ -100,7 +101,8 @@ package struct ArchiveVerifier: Sendable {
     }
     expected = usable.sizes.filter { $0.key.hasPrefix("log/") || $0.key.hasPrefix("base/") }
 
-    // A base backup also needs the log file that contains its end, without which no commit resolves to it.
+    // A base backup also needs the log file that contains its end, because restore targets are looked up in the commit
+    // tables of log files.
     let stretches = usable.stretches(upTo: head)
     let plan = stretches.first?.bases.isEmpty == false ? head.flatMap(usable.plan) : nil
     return Report(
@@ -122,13 +124,13 @@ extension ArchiveMap {
 extension ArchiveMap.Stretch {
   /// The restorable times from `start` on, or nil if there are none.
   fileprivate func window(head: ArchivePosition?, since start: UInt64) -> ClosedRange<UInt64>? {
-    // The first commit of a volume has no time, so no time selects it.
+    // The first commit of a volume has no timestamp, so it cannot be the target of a restore by time.
     guard let base = bases.first, let last = steps.last, last.layer.lastTime > 0 else { return nil }
     // The commit at the head stays the current state, however old it is.
     let isHead = ArchivePosition(last.upTo, run: last.layer.through.run) == head
     let end = isHead ? max(start, last.layer.lastTime) : last.layer.lastTime
     guard end >= start else { return nil }
-    // Times are shown in milliseconds, and a time that is shown must lie within the window.
+    // Times are shown in milliseconds, so the start is rounded up to keep the displayed time within the window.
     let first = base.time + 999_999 - (base.time + 999_999) % 1_000_000
     return max(start, last.upTo == base.end ? last.layer.lastTime : min(first, last.layer.lastTime))...end
   }

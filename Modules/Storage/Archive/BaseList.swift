@@ -50,12 +50,12 @@ package struct BaseList: ArchiveDocument {
     }
   }
 
-  /// Returns the object name of a part; this must be the list of `base`.
+  /// Returns the object name of a part; `self` must be the list of `base`.
   package func name(ofPart number: Int, of base: ArchiveBase) -> String {
     guard let origin = parts[number].origin else { return base.partName(number) }
     return ArchiveBase(begin: origin.begin, end: .zero, run: origin.run, time: 0).partName(origin.number)
   }
-  /// Returns the entry with which a later base backup reuses a part; this must be the list of `base`.
+  /// Returns the entry with which a later base backup reuses a part; `self` must be the list of `base`.
   package func reusing(_ number: Int, of base: ArchiveBase) -> Part {
     var part = parts[number]
     part.origin = part.origin ?? (base.run, base.begin, number)

@@ -72,12 +72,12 @@ package struct CommitSearch: Sendable {
 }
 
 extension ArchiveMap.Stretch {
-  /// The time up to which `checkpoint` proves that no commit followed this stretch, or 0 if it proves nothing.
+  /// The time up to which `checkpoint` proves that no commit followed this range of log, or 0 if it proves nothing.
   package func completeTime(by checkpoint: ArchiveCheckpoint?) -> UInt64 {
     guard let checkpoint, let last = steps.last else { return 0 }
     return checkpoint.position == ArchivePosition(last.upTo, run: last.layer.through.run) ? checkpoint.time : 0
   }
-  /// Returns the indexes of the steps that cover `time`; there can be several if the clock was set back.
+  /// Returns the indexes of the log files that cover `time`; there can be several if the clock was set back.
   fileprivate func steps(at time: UInt64, until complete: UInt64) -> [Int] {
     steps.indices.filter { i in
       guard steps[i].layer.firstTime <= time else { return false }

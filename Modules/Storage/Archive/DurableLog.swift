@@ -5,14 +5,16 @@ import BorealisWire
 /// Delivers a volume's durable records in LSN order, to an archiver or to another Region.
 ///
 /// This is a pure state machine. The writer passes it each durable batch that the writer no longer needs. Records that
-/// are missing, after a crash or because the consumer is slow, are pulled from the storage nodes. It follows the volume
-/// back-link of each record, so it detects every gap and never skips a record.
+/// are missing, after a crash or because the consumer is slow, are pulled from the storage nodes. Each record has a
+/// back-link to its predecessor in the volume's log, so this type detects every gap and never skips a record.
 package struct DurableLog: Sendable {
   /// The buffer size in bytes at which the writer's batches are dropped; their records are pulled later.
   private static let waitingMax = 64 << 20
   /// The time without progress before the first pull, and the length of a retry round, in nanoseconds.
   private static let pullAfter: UInt64 = 50_000_000
-  /// The rounds without progress after which records count as lost, with and without a rejection from a node.
+  /// The numbers of retry rounds without progress after which records count as lost.
+  ///
+  /// The lower one applies once a node has replied that it has already discarded the records.
   private static let (refusedRounds, unansweredRounds) = (40, 1200)
   /// The minimum number of requests before records count as lost, so that each of six members has been asked.
   private static let requestsMin = 7
@@ -68,6 +70,7 @@ package struct DurableLog: Sendable {
     guard case .records(_, let batch) = message else { return }
     // A node that missed a recovery may still have void records below the VDL.
     var (kept, last): ([UInt8], LSN) = ([], .zero)
+    // Records that cannot be decoded stay missing, and are requested again.
     try? batch.forEach { record, bytes in
       guard record.lsn <= vdl || plantedBug == .archiveAboveVDL else { return }
       guard !truncation.isVoid(record.lsn) || plantedBug == .archiveVoidRecord else { return }
@@ -88,7 +91,7 @@ package struct DurableLog: Sendable {
       return
     }
     if stalledAt != reached {
-      // Only the reply to a single request shows how long a reply takes.
+      // The reply time is measured only if one request was sent, because a reply cannot be matched to one of several.
       if requests == 1 { waitRounds = min(Self.waitRoundsMax, max(waitRounds - 1, 2 * (rounds - requestRound) + 1)) }
       // The first pull is delayed, because the writer's batches normally arrive without one. After a pull has made
       // progress, the next one follows immediately.

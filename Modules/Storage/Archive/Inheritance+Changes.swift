@@ -2,10 +2,12 @@ import BorealisCore
 import BorealisVolume
 
 // Builds the mini-transactions of a volume that inherits pages from a backup. The caller must commit each result before
-// any other mini-transaction.
+// any other mini-transaction, because the result depends on the current ownership bitmaps. A page is owned once the
+// volume has changed it, and is then read from the storage nodes. The background copy writes the other pages to the
+// nodes, and stores its position in a cursor page.
 //
-// Invariant I21: a read returns either the volume's own version of a page or the inherited one. A discard is never
-// undone, and the background copy never overwrites a later write.
+// Invariant I21: a read returns either the volume's own version of a page or the inherited one. A page that was
+// discarded (freed) never shows its inherited contents again, and the background copy never overwrites a later write.
 extension Inheritance {
   /// Returns `transaction` extended to mark its pages as owned by the volume, or nil if all are already owned.
   ///
@@ -43,7 +45,7 @@ extension Inheritance {
       return n[0] == generation ? PageID(object: ObjectID(n[1]), index: n[2]) : PageID(object: ObjectID(1), index: 0)
     }
   }
-  /// Whether the position of a copy was stored, which is also how a clone records that it is being detached.
+  /// Whether the cursor was stored, which is also how a clone records that a user has asked it to copy its pages.
   package func hasCursor(_ read: RawRead) throws(VolumeError) -> Bool {
     try Self.whole(Self.cursorPage, size: pageSize, read).bytes.withUnsafeBytes {
       UInt64(littleEndian: $0.loadUnaligned(as: UInt64.self)) == generation
@@ -69,7 +71,8 @@ extension Inheritance {
     for number in [generation, next.object.value, next.index] { cursor.appendInteger(number) }
     transaction.write(Self.cursorPage, at: 0, cursor)
   }
-  /// Ends the inheritance, after every page that differs was copied.
+  /// Ends the inheritance, after the background copy has made the nodes' version of every inherited page equal to the
+  /// backup's.
   package func end(into transaction: inout MiniTransaction) {
     transaction.write(Self.headerPage, at: 0, [UInt8](repeating: 0, count: pageSize))
   }

@@ -5,8 +5,9 @@ import BorealisVolume
 ///
 /// The state is stored in ordinary pages, so the volume protocol needs no special case for it. A header page identifies
 /// the source. Each object has an ownership bitmap (`map`) with one bit per page, which is set by the mini-transaction
-/// that first changes the page. A bitmap page is valid only if it has the header's generation, so a single commit can
-/// make a volume inherit every page. Documentation/Internals/Formats-Archive.md specifies the format.
+/// that first changes the page. A bitmap page is valid only if it has the header's generation, so a single commit that
+/// writes a header with a new generation makes a volume inherit every page. Documentation/Internals/Formats-Archive.md
+/// specifies the format.
 package struct Inheritance: Sendable {
   /// Reads a page from the nodes without regard to inheritance, and returns the LSN of its last change.
   package typealias RawRead = (PageID, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
@@ -14,7 +15,7 @@ package struct Inheritance: Sendable {
   /// Objects from this number on are never inherited; they hold the header, the bitmaps and the archiver's state.
   package static let firstReserved = ObjectID(1 << 63)
   package static let headerPage = PageID(object: firstReserved, index: 0)
-  /// The page that records the progress of the background copy.
+  /// The page that records the progress of copying the inherited pages to the storage nodes.
   package static let cursorPage = PageID(object: firstReserved, index: 1)
   private static let magic: UInt64 = 0x5449_5245_484E_4942
   /// The size in bytes of a bitmap page's header: the generation, and whether the whole object was discarded.
@@ -108,7 +109,8 @@ package struct Inheritance: Sendable {
     throws(VolumeError) -> Source
   {
     if try isOwn(page, scratch: scratch, read) { return .own }
-    // The header is read after the bitmap, because bitmaps are no longer maintained once all pages are copied.
+    // Writes no longer set bits once the inheritance has ended. A clear bit therefore counts only if the header, which
+    // is read after it, is still unchanged.
     let lsn = try read(Self.headerPage, scratch)
     return lsn == since ? .inherited : .ended(lsn)
   }

@@ -14,7 +14,7 @@ package struct ArchivedCommit: Hashable, Sendable {
 
 /// Encodes a layer; pages must be added in ascending order.
 package struct LayerWriter: Sendable {
-  /// The changes; with a compressor, only those of the frame that is being filled.
+  /// The changes; with a compressor, only those of the frame (`LayerFrame`) that is being filled.
   private var data: [UInt8] = []
   private var index: [UInt8] = []
   private var open: (page: PageID, start: Int)?
@@ -23,7 +23,7 @@ package struct LayerWriter: Sendable {
   /// The finished frames, their table, and the size of their changes.
   private var frames: (stored: [UInt8], table: [UInt8], count: UInt32, size: Int) = ([], [], 0, 0)
 
-  /// Starts a layer, in version 2 if `compresses` is true and the library is installed.
+  /// Starts a layer, in the compressed format (version 2) if `compresses` is true and libzstd is installed.
   package init(pageSize: Int, capacity: Int = 0, compresses: Bool = false) {
     self.pageSize = pageSize
     compressor = compresses ? Zstandard.installed : nil
@@ -207,7 +207,7 @@ package struct LayerIndex: Sendable {
   /// Skips `count` distinct pages from `first` on in the union of `indexes`, and returns the next page, if any.
   package static func page(after count: Int, from first: PageID, in indexes: [LayerIndex]) -> PageID? {
     let places = indexes.map { $0.place(of: first) }
-    // No index can contribute more than `count` pages, which keeps the set small.
+    // The result cannot lie beyond the page `count` entries ahead in any one index, so later pages are not collected.
     let bound = zip(indexes, places).compactMap { $1 + count < $0.count ? $0[$1 + count].page : nil }.min()
     var pages: Set<PageID> = []
     for (index, place) in zip(indexes, places) {

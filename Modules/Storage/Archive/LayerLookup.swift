@@ -1,9 +1,11 @@
 import BorealisCore
 
 /// Finds the log files (layers) that may contain a page, so that the cost of a read does not grow with the log.
+///
+/// A layer's number is its position in the array that is passed to the initializer.
 package struct LayerLookup: Sendable {
   private static let groupPages: UInt64 = 256
-  /// The groups of adjacent pages that any layer has, in ascending order, each with the numbers of those layers.
+  /// The aligned ranges of 256 pages that any layer touches, in ascending order, with the numbers of those layers.
   private let groups: [(first: PageID, layers: [Int32])]
 
   package init(_ indexes: [LayerIndex]) {

@@ -42,7 +42,7 @@ package struct LogArchiver: Sendable {
 
   private var log: DurableLog
   private var cut: Cut
-  /// An empty buffer for the payloads of the next cut.
+  /// An empty buffer for the payloads of the next `Cut`.
   private var spare: [UInt8] = []
   private var isClockSetBack = false
   package var plantedBug: PlantedBug? {
@@ -98,7 +98,7 @@ package struct LogArchiver: Sendable {
     }
     return cut
   }
-  /// Keeps the buffer of a large cut for reuse, because new memory costs a page fault for every 4 KiB.
+  /// Keeps the buffer of a large `Cut` for reuse, because new memory costs a page fault for every 4 KiB.
   package mutating func recycle(_ used: consuming Cut) {
     spare = used.payloads.count >= Self.layerBytes / 8 ? used.payloads : []
     _ = consume used
@@ -111,7 +111,7 @@ package struct LogArchiver: Sendable {
   }
   private mutating func add(_ record: RecordHeader, _ payload: UnsafeRawBufferPointer) {
     ensure(record.previousInVolume == cut.layer.through.lsn, "the backup would skip or repeat a record of the log")
-    // The catalog's first commit has no time.
+    // A commit without a timestamp, such as the one that creates the volume's catalog, is not a restore point.
     if record.isConsistencyPoint && record.timestamp > 0 || plantedBug == .cutTakenForCommit {
       let isSetBack = record.timestamp + Self.clockJitter < cut.layer.lastTime
       if isSetBack, !cut.commits.isEmpty { return isClockSetBack = true }

@@ -2,8 +2,8 @@ import BorealisSystem
 
 /// The system's libzstd, which is loaded when it is first needed.
 ///
-/// Every program that can restore a backup must be able to decompress it, so this does not depend on a package trait
-/// or on a header. Without the library, backups are written uncompressed.
+/// Every program that can restore a backup must be able to decompress it, so the library is loaded at run time instead
+/// of being an optional build dependency. Without the library, backups are written uncompressed.
 package struct Zstandard: Sendable {
   private typealias Compress = @convention(c) (UnsafeMutableRawPointer?, Int, UnsafeRawPointer?, Int, Int32) -> Int
   private typealias Decompress = @convention(c) (UnsafeMutableRawPointer?, Int, UnsafeRawPointer?, Int) -> Int
@@ -20,9 +20,9 @@ package struct Zstandard: Sendable {
       compress: unsafeBitCast(compress, to: Compress.self), decompress: unsafeBitCast(decompress, to: Decompress.self))
   }()
 
-  // Both functions return an error as a negative size.
+  // `ZSTD_compress` and `ZSTD_decompress` return an error as a size that is negative when read as `Int`.
 
-  /// Returns a frame at level 1, or nil unless it is shorter than `bytes`.
+  /// Returns a Zstandard frame at compression level 1, or nil unless it is shorter than `bytes`.
   func compressed(_ bytes: ArraySlice<UInt8>) -> [UInt8]? {
     let frame = [UInt8](unsafeUninitializedCapacity: bytes.count) { frame, count in
       count = bytes.withUnsafeBytes { max(0, compress(frame.baseAddress, $0.count - 1, $0.baseAddress, $0.count, 1)) }

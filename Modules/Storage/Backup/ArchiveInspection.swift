@@ -4,7 +4,8 @@ import BorealisCore
 
 // Reads and checks the backup metadata that cannot be derived from the names in a listing.
 extension BackupHistory {
-  /// Returns `map()` without the base backups that lack parts, at the cost of one request for each base backup.
+  /// Lists the usable objects, without the base backups that lack parts, at the cost of one request for each base
+  /// backup.
   package func wholeMap() async throws(BackupError) -> ArchiveMap {
     let map = try await map()
     let lists = Dictionary(try await baseLists(map.allBases.map(\.name))) { first, _ in first }
@@ -25,7 +26,7 @@ extension BackupHistory {
     if let failure { throw failure }
     return nil
   }
-  /// Reads the lists of base backups, and omits those that are missing or damaged.
+  /// Reads the part lists of base backups, and omits those that are missing or damaged.
   func baseLists(_ names: [String]) async throws(BackupError) -> [(String, BaseList)] {
     let lists = try await concurrentMap(names) { name async throws(BackupError) -> BaseList? in
       do throws(BackupError) { return try await document(name) } catch {
@@ -54,7 +55,7 @@ extension BackupHistory {
     }
     return found
   }
-  /// Rewrites the `HistoryCard` if it is missing or damaged, and returns whether it was rewritten.
+  /// Rewrites the history's manifest if it is missing or damaged, and returns whether it was rewritten.
   func repair(_ replacement: HistoryCard) async throws(BackupError) -> Bool {
     let isMissing: Bool
     do throws(BackupError) {

@@ -16,7 +16,7 @@ public struct BackupDestination: Sendable {
   ///
   /// This is the form that is saved, so that a process with other settings finds the same destination.
   package var location: String
-  /// Opens other destinations of the same kind by their locations, and returns nil for one of another kind.
+  /// Opens another destination by its location, or returns nil if it needs a different type of sink.
   let sibling: @Sendable (String) -> BackupDestination?
 
   /// Creates a backup destination.
@@ -52,7 +52,7 @@ extension BackupDestination {
   }
   /// The keys with which encrypted histories are read, and new ones are written.
   package var keys: (any DataEncryption)? { encryption?.keys }
-  /// Returns the destination with `keys` in place of its own, unless they are nil.
+  /// Returns the destination with `keys` in place of its own, or unchanged if `keys` is nil.
   package func using(_ keys: (any DataEncryption)?) -> BackupDestination {
     guard let keys, keys !== self.keys else { return self }
     var destination = self

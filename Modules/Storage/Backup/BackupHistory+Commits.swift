@@ -39,7 +39,8 @@ extension BackupHistory {
             && times?.contains($0.commit.time) ?? true
         }
         guard times != nil else { continue }
-        // A freed page counts as much as one kibibyte of changes, because its record has no payload.
+        // For the ranking by size, a freed page counts as much as one kibibyte of changes, because its record has no
+        // payload.
         func weight(_ size: CommitSize) -> UInt64 { size.bytes + UInt64(size.pagesFreed) << 10 }
         found = Array(found.sorted { weight($0) > weight($1) }.prefix(count))
       }

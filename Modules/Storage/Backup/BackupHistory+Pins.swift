@@ -30,6 +30,7 @@ extension BackupHistory {
       try await places.history(of: origin, own: place).hold(
         point, as: name, for: pin.owner, expires: pin.expires, places)
     } catch {
+      // If this fails too, the pin only retains objects, and `borealis backups` lists it. The first error matters more.
       try? await delete(object)
       throw error
     }
@@ -50,6 +51,7 @@ extension BackupHistory {
       guard let (_, origin) = try await PastPages(self, at: position).origin() else { return }
       let source = try await places.history(of: origin, own: place)
       guard (try? await source.card()) != nil else {
+        // The source's manifest cannot be read, but deleting the hold may still work.
         try? await source.delete(ArchiveName.hold(name, at: origin.position))
         return
       }
@@ -71,7 +73,7 @@ extension BackupHistory {
   /// Like `origin(at:for:isCopied:expires:_:)`, but continues without a hold if the destination rejects writes.
   ///
   /// Without a hold, a running source cluster may delete objects that are still needed. Reads then fail with an error.
-  /// A clone that does not copy its pages and does not expire is therefore refused.
+  /// A permanent clone that never copies its pages would stay exposed to that, so it is refused.
   ///
   /// - Returns: The origin, and the reason why no hold was stored, if none was.
   package func readableOrigin(
@@ -147,7 +149,7 @@ extension BackupHistory {
   ///
   /// - Parameters:
   ///   - name: The name of the snapshot.
-  ///   - sources: The destinations of the volume's source backups, if they are of a different kind from this one.
+  ///   - sources: The destinations of the volume's source backups, if they need a different type of sink.
   /// - Throws: `.notFound` if the snapshot does not exist.
   public func deleteSnapshot(_ name: String, sources: [BackupDestination] = []) async throws(BackupError) {
     let (pin, name) = (try await snapshot(name), name.lowercased())
@@ -162,7 +164,7 @@ extension BackupHistory {
   /// - Parameters:
   ///   - name: The name of the snapshot.
   ///   - target: The destination of the copy.
-  ///   - sources: The destinations of the volume's source backups, if they are of a different kind from this one.
+  ///   - sources: The destinations of the volume's source backups, if they need a different type of sink.
   ///   - progress: Called with the number of bytes copied so far.
   @discardableResult
   public func copySnapshot(

@@ -42,7 +42,7 @@ extension BackupHistory {
       try await Timeline(self, head: head, reaching: end, complete: complete, retention: retention).commit(at: moment)
     }
   }
-  /// Runs `body` again if a log file has disappeared, because a running cluster joins small files at any time.
+  /// Runs `body` again if a log file has disappeared, because a running cluster may merge small log files at any time.
   func repeatingAfterJoins<T>(_ body: () async throws(BackupError) -> T) async throws(BackupError) -> T {
     for _ in 0..<3 {
       do throws(BackupError) { return try await body() } catch {
@@ -53,16 +53,16 @@ extension BackupHistory {
   }
 }
 
-/// The restorable commits of a history at one listing.
+/// The restorable commits of a history, as determined from one listing of its objects.
 struct Timeline {
   let history: BackupHistory
   let map: ArchiveMap
   let head: ArchivePosition?
-  /// The parts of the log that have a base backup, newest first.
+  /// The gap-free ranges of the log that have a base backup, newest first.
   let stretches: [ArchiveMap.Stretch]
-  /// Whether the newest of those parts ends with the last commit that is known to exist.
+  /// Whether the newest of `stretches` ends with the last commit that is known to exist.
   private let reachesEnd: Bool
-  /// The time up to which that last commit was the latest one, or nil if that is unknown or it is not restorable.
+  /// The time up to which no commit followed the end of `stretches`, or nil if unknown or if `reachesEnd` is false.
   private let complete: UInt64?
   /// The start of the retention period, which is counted back from the end of the backup.
   let start: UInt64

@@ -32,7 +32,7 @@ extension BackupHistory {
       try await copy.writeState(of: source, at: point, compresses: compresses) { _ in }
       try await copy.writeManifestIfAbsent(try await card())
     } catch {
-      // An incomplete copy would take the space that the log needs.
+      // An incomplete copy would take the space that the log needs. If the deletion fails, the next attempt repeats it.
       if error.sinkError?.code == .full { try? await deleteCopies() }
       throw error
     }
@@ -41,10 +41,10 @@ extension BackupHistory {
     for name in try await unspooled.sizes(Self.sourceFolder).keys.sorted() { try await unspooled.delete(name) }
   }
 
-  /// Returns the other backup and commit from which the oldest state in `map` or in a pin inherits pages.
+  /// Returns the other backup and commit from which the oldest state in `map` or in a snapshot or hold inherits pages.
   ///
-  /// A volume inherits from another backup only from its creation until its pages are copied. If the oldest state does
-  /// not, no later state does.
+  /// A volume inherits from another backup only from its creation until its pages are copied. If the oldest state
+  /// inherits nothing from one, neither does any later state.
   func oldestOrigin(in map: ArchiveMap) async throws(BackupError) -> VolumeOrigin? {
     var positions = map.stretches(upTo: map.head).compactMap(\.bases.first).map { ArchivePosition($0.end, run: $0.run) }
     for folder in [ArchiveName.snapshots, ArchiveName.holds] {
@@ -58,7 +58,7 @@ extension BackupHistory {
     // After a backtrack, the volume inherits from an earlier position of its own history.
     return origin.history == number ? try await otherOrigin(at: origin.position) : origin
   }
-  /// Describes the other backup that this one was created from, if it still contains states that inherit from it.
+  /// Describes the source backup of this history, or returns nil if no state in this history inherits from one.
   func source(in timeline: Timeline, _ places: KnownPlaces) async throws(BackupError) -> BackupSummary.Source? {
     guard let origin = try await oldestOrigin(in: timeline.map) else { return nil }
     let isNeeded = try await copy(of: origin) == nil

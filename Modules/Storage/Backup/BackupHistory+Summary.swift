@@ -17,7 +17,7 @@ public struct BackupSummary: Hashable, Sendable, Codable {
   }
   /// The backup from which a cluster was cloned or restored.
   public struct Source: Hashable, Sendable, Codable {
-    /// The address that its destination had at that time.
+    /// The address that the source's destination had when the cluster was created.
     public let place: String
     /// The identifier of its history.
     public let history: String
@@ -82,7 +82,7 @@ extension BackupHistory {
   /// Reads every object that a restorable window, snapshot or hold needs, and verifies its checksums.
   ///
   /// - Parameters:
-  ///   - sources: The destinations of the volume's source backups, if they are of a different kind from this one.
+  ///   - sources: The destinations of the volume's source backups, if they need a different type of sink.
   ///   - progress: Called with the number of bytes verified and the total number of bytes.
   /// - Returns: A description of each problem, including gaps in the log. The array is empty if the backup is intact.
   /// - Throws: `BackupError` if the sink cannot be read.

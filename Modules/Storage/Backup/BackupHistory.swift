@@ -5,6 +5,8 @@ import BorealisCore
 import BorealisSystem
 
 /// The backups of one volume, stored in a folder of a sink that is named by a random number.
+///
+/// Each history also has a manifest, `histories/IDENTIFIER`, with its cluster's name, engine and page size.
 public struct BackupHistory: Sendable {
   static let manifestFolder = "histories/"
   /// The backup destination that stores the history.
@@ -77,7 +79,7 @@ public struct BackupHistory: Sendable {
     return found
   }
 
-  /// Returns the history's description, and throws if the history is encrypted and the destination has no keys.
+  /// Returns the history's manifest, and throws if the history is encrypted and the destination has no keys.
   package func card() async throws(BackupError) -> HistoryCard {
     let card = try await storedManifest()
     try checkKeys(for: card)
@@ -89,7 +91,7 @@ public struct BackupHistory: Sendable {
     }
     return try decoding(Self.manifestFolder + identifier) { () throws(DecodeError) in try HistoryCard(decoding: bytes) }
   }
-  /// Writes the `HistoryCard` that lists the history in its destination, unless the card exists.
+  /// Writes the manifest that lists the history in its destination, unless it exists.
   func writeManifestIfAbsent(_ described: HistoryCard) async throws(BackupError) {
     var card = described
     card.isEncrypted = place.keys?.keyName != nil
@@ -127,7 +129,7 @@ public struct BackupHistory: Sendable {
   func destinationBytes() async throws(BackupError) -> UInt64 {
     try await Self.list("", in: place).reduce(0) { $0 + UInt64($1.size) }
   }
-  /// Reads a document, and returns nil if it was deleted after it was listed.
+  /// Reads a small metadata object, and returns nil if it was deleted after it was listed.
   func document<Document: ArchiveDocument>(_ name: String) async throws(BackupError) -> Document? {
     let bytes: [UInt8]
     do throws(BackupError) { bytes = try await read(name) } catch {
@@ -162,7 +164,8 @@ public struct BackupHistory: Sendable {
 
   /// Lists the objects that a restore can use: those neither in an archive storage class nor announced for deletion.
   package func map() async throws(BackupError) -> ArchiveMap {
-    // The announcements are read first. If one is already gone, its objects were deleted before the listing below.
+    // Garbage collection's announcements of deletions are read first. If one is already gone, its objects were deleted
+    // before the listing below.
     var announced: [String] = []
     for name in try await sizes(ArchiveName.trash).keys {
       announced += try await (document(name) as TrashList?)?.names ?? []

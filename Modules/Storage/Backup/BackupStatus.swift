@@ -5,6 +5,8 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   /// The address of the backup destination, or nil if backups are disabled.
   public var place: String?
   /// The identifier of the backup history, or nil until the sink has responded.
+  ///
+  /// A history is the backup of one volume. It is a folder in the destination, which can hold many histories.
   public var history: String?
   /// The retention period, in seconds.
   public var windowSeconds: UInt64
@@ -22,7 +24,7 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   public var gaps = 0
   /// The size of the backup in the sink at the last count, in bytes.
   public var bytes: UInt64 = 0
-  /// The size in bytes of the base backup in progress, or nil if none is in progress.
+  /// The bytes written so far for the base backup in progress, or nil if none is in progress.
   public var fullCopyBytes: UInt64?
   /// A description of the problem that has stalled the backup, or nil if there is none.
   public var trouble: String?
@@ -60,7 +62,10 @@ public enum BackupEvent: Hashable, Sendable, CustomStringConvertible {
   /// The restorable window was discarded, because the destination could not hold a new base backup in addition to the
   /// previous one and its log.
   case startedOver
-  /// Another copy of the volume has written to the same history, so a new history with this identifier was started.
+  /// The backup continues in a new history (a new folder of the destination) with this identifier.
+  ///
+  /// Either a second cluster that was started from a copy of this cluster's files has written to the previous history,
+  /// or that history has lost its encryption key.
   case newHistory(String)
   /// A restore or backtrack has copied all pages to the storage nodes.
   case copied

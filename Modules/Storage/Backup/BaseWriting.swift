@@ -23,7 +23,7 @@ struct LivePages: PageSource {
   let volume: Volume
   /// The objects at the start of the scan; all pages of objects that are created later are in the log.
   let objects: [ObjectID]
-  /// A reader with its own small cache, so that the scan does not evict the writer's; nil if only spans are needed.
+  /// A reader with its own small cache, so that the scan does not evict the writer's; nil if no page is read.
   var reader: VolumeReaderHost?
 
   var pageSize: Int { volume.pageSize }
@@ -42,7 +42,7 @@ struct LivePages: PageSource {
   }
 }
 
-/// The pages of an archived position up to `last`, which are merged from the backup many at a time.
+/// The pages of an archived position up to `last`, which are rebuilt in batches from a base backup and its log.
 final class MergedPages: PageSource {
   private typealias Batch = (pages: [PageID], images: [PageID: [UInt8]], next: PageID?)
   private static let batchBytes = 32 << 20
@@ -91,7 +91,8 @@ extension BackupHistory {
       next = part.next
       guard let last = part.last else { continue }
       try await write(base.partName(list.parts.count), part.bytes)
-      // Each part is forwarded immediately, because a spool is sized for the log and not for the whole volume.
+      // Each part is forwarded from the spool to the destination immediately, because a spool is sized for the log and
+      // not for the whole volume.
       try await place.forward()
       list.parts.append(BaseList.Part(last: last, size: part.bytes.count))
       bytes += UInt64(part.bytes.count)

@@ -6,13 +6,14 @@ import BorealisSystem
 
 /// Decides for each history of a destination whether it is encrypted, because one destination can hold both kinds.
 ///
-/// The card of a history says which it is. A history without a card is being created, and is encrypted if there is a
-/// key for writing. Cards and all other objects outside the histories pass unchanged.
+/// The manifest of a history, the object `histories/IDENTIFIER`, says whether it is encrypted. A history without a
+/// manifest is being created, and is encrypted if there is a key for writing. Manifests and all other objects outside
+/// the folders of the histories are never encrypted.
 final class HistoryEncryption: Sendable {
   let keys: any DataEncryption
   /// The encrypting sink of each known history, or nil for a history in plaintext.
   ///
-  /// Access through the spool has an entry of its own.
+  /// A history has separate entries for access with and without the spool, because they wrap different sinks.
   private let sinks = Guarded<[String: (any KeyedBackupSink)?]>([:])
 
   init(_ keys: any DataEncryption) { self.keys = keys }
@@ -54,7 +55,7 @@ struct HistorySink: BackupSink {
   var capacity: UInt64? { base.capacity }
   var warnings: [String] { base.warnings }
 
-  /// Returns the sink for a name or a prefix, and the part of the name that the sink adds by itself.
+  /// Returns the sink for a name or a prefix, and the folder to remove from the name because that sink prepends it.
   private func route(_ name: String) async throws(BackupSinkError) -> (sink: any BackupSink, folder: String) {
     let history = String(name.prefix { $0 != "/" })
     guard history.count == 16, name.count > 16, UInt64(history, radix: 16) != nil,

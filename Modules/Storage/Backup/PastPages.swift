@@ -26,7 +26,7 @@ final class PastPages: Sendable {
     let number: Int
   }
   private static let chunkBytes = 64 << 10
-  /// The number of chunks to read ahead when an object is read sequentially.
+  /// The number of 64 KiB cache blocks to read ahead when an object is read sequentially.
   private static let chunksAhead = 16
   /// The time in milliseconds for which reads from an unavailable sink are retried.
   private static let retryTimeout: UInt64 = 60_000
@@ -52,8 +52,8 @@ final class PastPages: Sendable {
   private static func plan(_ history: BackupHistory, _ position: ArchivePosition, tries: Int = 4)
     async throws(BackupError) -> Layers
   {
-    // Objects that are announced for deletion are kept if the collector sees the hold in time, so planning is retried
-    // after the collection.
+    // Objects that are announced for deletion are kept if the collector sees the hold in time, so a failed search for
+    // the objects is repeated after the collection.
     var found = try await history.wholePlan(to: position)
     if found == nil, try await history.waitForCollection() { found = try await history.wholePlan(to: position) }
     guard let (plan, list) = found else {
@@ -142,7 +142,8 @@ final class PastPages: Sendable {
         return try history.decoding(source.name) { () throws(DecodeError) in try entry.changes(in: bytes) }
           .filter { $0.lsn <= upTo }
       }
-      // The pages of deleted files are not read at all. Their discards are the entries without any payload.
+      // Versions of a page before its discard are not read, which saves much I/O after a table was dropped. An index
+      // entry that contains only a discard is recognized by its size, because a discard has no payload.
       var discardedIn: [PageID: Int] = [:]
       for number in sources.indices {
         for entry in entries(sources[number].index) where entry.range.count == PageChange.headerSize {
@@ -213,7 +214,7 @@ final class PastPages: Sendable {
     return bytes[wanted]
   }
 
-  /// Retries `body` while the sink is unavailable, and plans again if a log file has been joined into another.
+  /// Retries `body` while the sink is unavailable, and lists the objects again if a log file was merged into another.
   private func withRetries<T>(_ body: (Layers) throws(BackupError) -> T) throws(BackupError) -> T {
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.retryTimeout)
     var (plans, needsPlan, pause): (Int, Bool, UInt64) = (0, false, 10)

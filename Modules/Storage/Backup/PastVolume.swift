@@ -10,12 +10,12 @@ import BorealisVolumeHost
 package final class PastVolume: InheritedPages {
   private let own: PastPages
   private let ancestor: (inheritance: Inheritance, origin: VolumeOrigin, volume: PastVolume)?
-  /// A cache of the bitmap pages that record which pages the volume owns.
+  /// A cache of the bitmap pages that record which pages the volume has changed and no longer inherits.
   private let maps = Guarded(ClockCache<PageID, [UInt8]>(capacity: 256))
 
   var pageSize: Int { own.pageSize }
   var history: BackupHistory { own.history }
-  /// Whether the cluster had reached the format level for compression.
+  /// Whether some of the log is compressed, which shows that the cluster's format level allows compression.
   var isCompressed: Bool { own.isCompressed }
   /// Whether the volume inherited pages at that position.
   var inherits: Bool { ancestor != nil }
@@ -49,6 +49,7 @@ package final class PastVolume: InheritedPages {
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: pageSize, alignment: 16)
     defer { scratch.deallocate() }
     var failure: BackupError?
+    // The only possible error is that of the closure, which is kept in `failure` with its original type.
     let isOwn = try? ancestor.inheritance.isOwn(page, scratch: scratch) { map, buffer throws(VolumeError) in
       do throws(BackupError) { buffer.copyBytes(from: try self.map(map)) } catch {
         failure = error
@@ -65,7 +66,7 @@ package final class PastVolume: InheritedPages {
     maps.withLock { $0.insert(bytes, for: page, isReferenced: true) }
     return bytes
   }
-  /// Returns the first span of pages at or after `page` that may contain data, excluding the reserved objects.
+  /// Returns the first span of pages at or after `page` that may contain data, excluding objects with internal state.
   func span(from page: PageID) throws(BackupError) -> PageSpan? {
     let spans = [try own.span(from: page), try ancestor?.volume.span(from: page)]
     return spans.compactMap(\.self).filter { $0.first.object < Inheritance.firstReserved }.min { $0.first < $1.first }
@@ -101,7 +102,10 @@ extension PastPages {
 }
 
 extension KnownPlaces {
-  /// Opens the pages that a volume inherits, from the copy in its own destination if its source cannot be opened.
+  /// Opens the pages that a volume inherits.
+  ///
+  /// If the source backup cannot be opened, it looks in `own` for the copy of the source that a clone's backup may
+  /// contain. If that search fails too, it throws the source's error.
   fileprivate func open(_ origin: VolumeOrigin, own: BackupDestination?) async throws(BackupError) -> PastVolume {
     do throws(BackupError) {
       return try await PastVolume(history(of: origin, own: own), at: origin.position, self)

@@ -18,7 +18,7 @@ package struct DigestList: Hashable, Sendable {
     PageID(object: ObjectID(1), index: 0), PageID(object: Inheritance.firstReserved, index: 0)
   )
 
-  /// The exclusive end of the range, which begins at the end of the previous list.
+  /// The exclusive end of the range, which begins where that of the previously sent `DigestList` ended.
   var end: PageID
   /// The spans in ascending order; a page of the range that is in no span contains only zeros.
   package var spans: [Span] = []
@@ -28,7 +28,7 @@ package struct DigestList: Hashable, Sendable {
   /// Returns the keyed digest of a page, which is 0 exactly if the page contains only zeros.
   ///
   /// Two different pages collide with a probability of about 2^-64. The function is not cryptographic, but the key is
-  /// chosen at random for each comparison, after the pages were written.
+  /// chosen at random for each comparison, after the pages were written, so contents cannot be chosen to collide.
   package static func digest(_ page: UnsafeRawBufferPointer, key: UInt64) -> UInt64 {
     func mix(_ a: UInt64, _ b: UInt64) -> UInt64 {
       let (high, low) = a.multipliedFullWidth(by: b)

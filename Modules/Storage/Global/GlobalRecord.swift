@@ -31,12 +31,16 @@ package struct GlobalRecord: Hashable, Sendable, Codable {
     package var name: String
     /// The address at which the other Regions connect to this one.
     package var address: String
-    /// Whether the Region has had a complete copy in this term; commits wait only for such Regions to meet the RPO.
+    /// Whether the Region has had a complete copy of the database since the last failover.
+    ///
+    /// The primary delays commits to meet the RPO only if this is true for at least one secondary.
     package var isCounted = false
 
     package init(name: String, address: String) { (self.name, self.address) = (name, address) }
   }
-  /// The positions of the previous term whose pages equal those at the beginning of this term.
+  /// The positions of the previous term at which the database had the same pages as at the beginning of this term.
+  ///
+  /// A secondary at such a position can follow the new primary's log without comparing its pages.
   package struct Fork: Hashable, Sendable, Codable {
     package var term: Term
     package var lsns: ClosedRange<UInt64>

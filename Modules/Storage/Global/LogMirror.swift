@@ -21,7 +21,7 @@ struct LogMirror {
     var records: [MirroredTransaction.Record] = []
     var commits: [Commit] = []
   }
-  /// The number of mini-transactions up to which one gap also allocates the extents that later commits need.
+  /// The limit, in local mini-transactions per gap, on allocating extents in advance for later received commits.
   private static let mappingsAhead = 4
 
   private let limits: ReplicationLimits
@@ -41,7 +41,8 @@ struct LogMirror {
     throws(VolumeError) -> LogMirror?
   {
     guard position.lsn > volume.nextLSN.value + 2 * limits.gap else { return nil }
-    // The filler commits advance the LSN toward the position, and also allocate the extent of the mark's page.
+    // One commit can skip at most `stride` LSNs, so commits that only clear the `MirrorMark` page advance the LSN
+    // toward the position. They also allocate that page's extent.
     let filler = MirrorMark.clearing(pageSize: volume.pageSize)
     var isFar = true
     while isFar {
@@ -66,7 +67,7 @@ struct LogMirror {
     guard var position = state.position, let log = Self.read(changes, volume) else { return false }
     var transaction = MirroredTransaction(contents: changes)
     var isMirrored = true
-    // A session begins by announcing the commit that the volume already has, which is skipped.
+    // The primary begins each replication session by sending the commit that the volume already has, which is skipped.
     for commit in log.commits where commit.lsn.value != position.lsn || !commit.records.isEmpty {
       isMirrored = try cross(to: commit, of: log, from: LSN(position.lsn), state, volume)
       if isMirrored { isMirrored = try append(commit, of: log, in: &transaction, volume) }
@@ -111,7 +112,8 @@ struct LogMirror {
       transaction.records.append(record)
     }
     if transaction.records.last?.lsn != commit.lsn {
-      // The primary's consistency point was a record that is not replicated, so a substitute takes its LSN.
+      // The primary's consistency point was a record that is not replicated, so an update of the time in the
+      // `MirrorMark` takes its LSN.
       transaction.records.append(MirrorMark.record(at: commit.lsn, time: commit.time, into: &transaction.contents))
     } else if let first = transaction.records.first?.lsn, first > volume.lastRecord.advanced(by: 1), commit.time > 0 {
       let record = MirrorMark.record(at: LSN(first.value - 1), time: commit.time, into: &transaction.contents)
@@ -145,12 +147,13 @@ struct LogMirror {
       guard try fillGap(before: end, mapping: extents, state, volume),
         try volume.mirror(MirrorMark(ownRecords: 0, lsn: volume.nextLSN, commit: position).transaction)
       else { return false }
-      // Until the closing mark is durable, recovery voids records of the gap, which would break later back-links.
+      // Until the closing mark is durable, a recovery may void records of the gap. No record of the primary may be
+      // issued before then, because its back-links would differ when it is issued again.
       try volume.flush()
       isInGap = false
     }
     // No record may be more than the LAL beyond a durable one, but each recovery of the primary skips that many LSNs,
-    // so marks bridge the distance.
+    // so `MirrorMark` records are written at intervals across the skipped range.
     while end > volume.lastRecord.advanced(by: volume.stride) {
       let mark = MirrorMark(ownRecords: 0, lsn: volume.lastRecord.advanced(by: volume.stride), commit: position)
       guard try volume.mirror(mark.transaction) else { return false }

@@ -4,6 +4,8 @@ import BorealisWire
 
 /// A page that records that a secondary's volume mirrors the primary's log, and how many LSNs recovery must void.
 ///
+/// To mirror is to store the primary Region's records under their original LSNs.
+///
 /// Recovery of an ordinary volume voids all LSNs that may have been issued. A mirroring volume must keep them, because
 /// the primary resends its records with the same LSNs. This is safe because the resent records are identical to those
 /// that were in flight. The volume writes records of its own only in an LSN gap, and so few at a time that voiding them
@@ -41,9 +43,10 @@ package struct MirrorMark: Hashable, Sendable {
   }
   /// Returns the commit of the primary that the pages match; the mark must have been read at `vdl`.
   func position(at vdl: LSN) -> LSN { ownRecords > 0 || vdl == lsn ? commit : vdl }
-  /// Returns the number of LSNs that a recovery continuing at `next` must void, or nil for the full range.
+  /// Returns the number of LSNs that a recovery continuing at `next` must void, or nil for all up to the LAL.
   package func lsnsToVoid(vdl: LSN, next: LSN, allocationLimit: UInt64) -> UInt64? {
-    // An earlier recovery that voided the full range may have continued as an ordinary writer.
+    // Such a distance means that an earlier recovery voided all LSNs up to the allocation limit. Its writer may have
+    // stopped mirroring and issued records of its own, which this recovery must void as usual.
     next.value - vdl.value > allocationLimit ? nil : UInt64(ownRecords)
   }
 
@@ -61,7 +64,8 @@ package struct MirrorMark: Hashable, Sendable {
   }
   /// A mini-transaction that writes the mark.
   ///
-  /// A time of 0 leaves the stored time unchanged, because the exact value is not known after a recovery.
+  /// A time of 0 leaves the stored time unchanged, so that a mark which is issued again after a recovery, when the
+  /// exact time is unknown, has the same bytes.
   var transaction: MirroredTransaction {
     var (bytes, transaction) = (head, MirroredTransaction())
     if time > 0 { bytes.appendInteger(time) }

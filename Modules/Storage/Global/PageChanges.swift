@@ -2,13 +2,15 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// The encoding of a sequence of page changes, used in replication batches and in a secondary Region's spool.
+/// The encoding of the page changes that the primary Region sends, and that a secondary may stage on its volume.
 ///
 /// Each change sets bytes regardless of the page's previous contents. Replay is therefore idempotent: restarting it
 /// from any earlier entry produces the same pages.
 package enum PageChanges {
   package enum Entry {
-    /// A record of the primary's log without its back-links, or the image of a page that a comparison found to differ.
+    /// A record of the primary's log without its back-links, or a page image.
+    ///
+    /// Images are sent to a secondary that cannot catch up from the log, for each page that differs from the primary's.
     case change(PageID, RecordKind, payload: UnsafeRawBufferPointer)
     /// The primary has freed these pages, which now read as zeros.
     case release(PageID, count: UInt64)
@@ -97,6 +99,7 @@ package enum PageChanges {
     case .discard: transaction.discard(page)
     case .delta: forEachRange(payload) { transaction.write(page, at: $0, $1) }
     case .image:
+      // This cannot fail, because `forEach` has validated the payload for the same page size.
       try? RecordPayload.apply(kind: .image, payload: payload, to: scratch)
       transaction.write(page, at: 0, UnsafeRawBufferPointer(scratch))
     }

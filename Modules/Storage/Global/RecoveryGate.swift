@@ -2,7 +2,8 @@ import BorealisCore
 
 /// Enforces the recovery point objective (RPO) by deciding which durable commits may be acknowledged.
 ///
-/// Invariant: all acknowledged commits that no secondary Region has were acknowledged within one interval of the RPO.
+/// Invariant: all acknowledged commits that no secondary Region has were acknowledged within a period no longer than
+/// the RPO.
 package struct RecoveryGate: Sendable {
   /// Entries of `marks` that are less than this many nanoseconds apart are merged.
   private static let mergeInterval: UInt64 = 1_000_000
@@ -33,8 +34,8 @@ package struct RecoveryGate: Sendable {
       guard age < bound else { return false }
     }
     admitted = lsn
-    // Merging is safe, because a group keeps its earliest time. The time of a later group matters only after the
-    // earlier groups have been replicated.
+    // A merged entry keeps its earliest time, so merging can only overstate the age of a commit and never admits one
+    // that would violate the RPO.
     if let at = marks.last?.at, now.nanoseconds(since: at) < Self.mergeInterval || marks.count >= 4096 {
       marks[marks.count - 1].lsn = lsn
     } else {

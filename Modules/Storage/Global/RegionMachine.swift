@@ -7,6 +7,10 @@ import BorealisVolume
 /// It lasts for as long as its volume is open, and has no access to a clock or the network. Its driver calls it on one
 /// thread, passes it the `GlobalRecord` of other Regions, and ensures that no engine writes unless this Region is the
 /// primary. After any call throws, the volume must be reopened.
+///
+/// A `Term` is the period in which one Region is the primary. Each secondary replicates in a session with the primary.
+/// It normally mirrors the log, which means that it stores the records under the primary's LSNs. If the log cannot
+/// bring it up to date, the two compare page digests, and the primary sends the pages that differ.
 package struct RegionMachine<Volume: RegionVolume> {
   /// The status of a secondary, as known to the primary.
   package struct Secondary: Hashable, Sendable {
@@ -147,7 +151,7 @@ package struct RegionMachine<Volume: RegionVolume> {
   }
   /// Makes a secondary's volume assign its own LSNs until the primary's LSNs exceed them.
   ///
-  /// This reopens the volume, and recovery may advance its position.
+  /// This reopens the volume. Its recovery may find further mirrored commits durable, which advances `state.position`.
   package mutating func stopMirroring() throws(VolumeError) {
     guard mirror != nil, let record = state?.record else { return }
     volume.stopReaders()
@@ -168,7 +172,8 @@ package struct RegionMachine<Volume: RegionVolume> {
         try save(state, afterGap: gap)
         isBusy = true
       } else if source.awaitsEndOfComparison, let state {
-        // The comparison skipped the pages of freed extents. A commit ensures that their release is durable.
+        // The comparison treated the pages of freed extents as zeros, even if the freeing was not durable yet. This
+        // commit makes it durable, so that the LSN at which the comparison ends includes it.
         if limits.plantedBug != .commitBeforeReleaseIsDurable { try save(state) }
         source.endComparison(at: volume.vdl)
       }
@@ -304,10 +309,10 @@ package struct RegionMachine<Volume: RegionVolume> {
     guard var new = state else { return }
     if limits.plantedBug == .promoteWithSpool { new.unapplied = 0 }
     try VolumeFollower.applySpool(&new, volume, limits)
-    // An unfinished comparison may have left data in the spool.
+    // An unfinished comparison may have left data in the object that stages large changes.
     try volume.release(RegionState.spool, within: 0..<UInt64.max)
-    // The other Regions void the LSNs that they had in flight. Skipping twice the LAL starts the term above those, so
-    // that they can mirror it from its beginning.
+    // When the other Regions stop mirroring, their recoveries void up to one LAL of LSNs. Skipping twice the LAL starts
+    // the term above those, so that they can mirror it from its beginning.
     for _ in 0..<4 {
       try volume.commit(MirrorMark.clearing(pageSize: volume.pageSize), afterGap: volume.stride, isWhole: true)
     }

@@ -4,9 +4,12 @@ import BorealisCore
 ///
 /// Data is never retransmitted within a session. If a message is lost, the secondary starts a new session from its
 /// durable position. `Documentation/Internals/Formats-Archive.md` specifies the format.
+///
+/// A secondary that cannot catch up from the log sends lists of page digests (`DigestList`), and the primary responds
+/// with the pages that differ. A secondary mirrors the log when it stores records under the primary's LSNs.
 package struct RegionMessage: Hashable, Sendable {
   package enum Body: Hashable, Sendable {
-    /// Starts a session with the secondary's term and position; a nil position requests a comparison of all pages.
+    /// Starts a session with the secondary's `Term` and position; a nil position requests a comparison of all pages.
     case hello(Term, GlobalPosition?)
     /// The digests of the secondary's pages in a range that begins where the previous list ended.
     case digests(number: UInt32, DigestList)
@@ -14,15 +17,16 @@ package struct RegionMessage: Hashable, Sendable {
     case progress(parcels: UInt64, lists: UInt32, GlobalPosition?)
     /// A replication batch (`PageChanges`) from the primary.
     ///
-    /// `compared` is the number of digest lists processed, or nil if the primary needs none. `source` is random for
-    /// each response to `hello`, because a duplicated `hello` may be answered twice.
+    /// `compared` is the number of digest lists processed, or nil if the primary needs none. A duplicated `hello` can
+    /// start two sequences of batches, so each sequence has a random `source` number that keeps the secondary from
+    /// mixing them.
     case parcel(source: UInt64, number: UInt64, compared: UInt32?, changes: [UInt8])
     /// The primary does not know the session or cannot continue it; pages must be compared if its log is insufficient.
     case reset(needsComparison: Bool)
     /// The secondary asks the primary to skip LSNs.
     ///
-    /// Nil requests an LSN gap for a secondary that mirrors the log. Otherwise the log must continue well above the
-    /// given LSN, which is the secondary's own next LSN.
+    /// Nil requests an LSN gap for a secondary that mirrors the log. Any other secondary sends its own next LSN. The
+    /// primary then skips well beyond that LSN, because mirroring can begin only above it.
     case wish(above: LSN?)
   }
   private static let version: UInt8 = 1

@@ -16,9 +16,9 @@ package struct RegionState: Hashable, Sendable {
   /// The Region's name.
   package var name: String
   package var record: GlobalRecord
-  /// The commit that a secondary's pages match (nil during the initial copy), or the start of a primary's term.
+  /// The commit that a secondary's pages match (nil during the initial copy), or where a primary took over.
   package var position: GlobalPosition?
-  /// The number of bytes in the spool that must be applied before the pages match `position`.
+  /// The number of bytes in the staging object `spool` that must be applied before the pages match `position`.
   package var unapplied: UInt64 = 0
 
   package var isPrimary: Bool { record.primary == name && position?.term == record.term }

@@ -6,9 +6,12 @@ import BorealisWire
 /// The blocking operations that replication needs from a Region's volume, which is open for writing.
 ///
 /// The driver of a Region provides the real volume, and the simulator provides one in memory.
+///
+/// A secondary's volume is mirroring while it stores the primary's records under their original LSNs. Local records and
+/// pages are those that are not replicated, such as the catalog.
 package protocol RegionVolume: AnyObject {
   var pageSize: Int { get }
-  /// Everything at or below is durable.
+  /// The LSN up to which all commits are durable.
   var vdl: LSN { get }
   /// Returns the first span of up to 256 replicated pages at or after `page` that may contain data.
   ///
@@ -20,7 +23,7 @@ package protocol RegionVolume: AnyObject {
   func extent(of page: PageID) -> Range<UInt64>
   /// Returns a cursor over the durable records above `lsn`, or nil if `lsn` is not a position in this volume's log.
   func log(after lsn: LSN) -> (any RegionLog)?
-  /// Asks the nodes to retain the log above the lowest of `lsns`, if it still exists and commits are not affected.
+  /// Asks the nodes to retain the log above the lowest of `lsns`, as far as they can without delaying commits.
   func holdLog(after lsns: [LSN])
 
   /// Commits a mini-transaction, which is durable on return, as are all earlier ones.
@@ -98,7 +101,7 @@ package struct ReplicationLimits: Sendable {
   ///
   /// Each restart of the secondary within a gap consumes `gapRecords` of its LSNs.
   package var (gap, gapRecords): (UInt64, Int) = (512, 32)
-  /// The maximum bytes of log per mini-transaction of a secondary that is not mirroring; larger changes are spooled.
+  /// The maximum bytes of log per mini-transaction of a secondary that is not mirroring; larger changes are staged.
   package var transactionBytes = 32 << 20
   /// The number of pages per digest list, and the maximum number of lists that await comparison.
   package var (listPages, lists) = (2048, UInt32(16))
@@ -115,15 +118,15 @@ package enum GlobalBug: String, CaseIterable, Sendable {
   case applyWithoutCommit
   /// A secondary continues its session after a replication batch was lost.
   case skipLostParcel
-  /// A comparison counts as done before the log has reached the last page that was read.
+  /// A page comparison counts as done before the log was sent up to the LSN at which the last page was read.
   case commitBeforeLogCatchesUp
   /// A Region that has diverged applies the new primary's log without a comparison.
   case rejoinWithoutComparison
   /// A Region becomes the primary without starting a new term.
   case promoteWithoutTerm
-  /// A Region becomes the primary while changes wait in its spool.
+  /// A Region becomes the primary before it has applied the changes that it has staged on its volume.
   case promoteWithSpool
-  /// A secondary mixes the batches of two responses to the same `hello`.
+  /// A secondary mixes the batches of two responses to the same request for a session.
   case mixSources
   /// A comparison counts as done before the release of the extents that it skipped is durable.
   case commitBeforeReleaseIsDurable

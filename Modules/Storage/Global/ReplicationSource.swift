@@ -7,8 +7,8 @@ import BorealisWire
 ///
 /// If the secondary's position is not in the log, the session first compares page digests and sends the pages that
 /// differ. Those pages are read while commits continue, each no older than the log that was sent before it. The log is
-/// sent from the start of the comparison on. A commit is announced to the secondary only after the log has passed the
-/// last page read, because the pages are not consistent before that.
+/// sent from the start of the comparison on. A commit is announced to the secondary only after the log has been sent up
+/// to the LSN at which the last page was read, because the pages are not consistent before that.
 struct ReplicationSource {
   /// The progress of the page comparison.
   private struct Comparison {
@@ -17,7 +17,7 @@ struct ReplicationSource {
     var (received, done): (UInt32, UInt32) = (0, 0)
   }
   let session: UInt64
-  /// Distinguishes this source's batches from those of another source for the same session.
+  /// A random number in each batch, because a duplicated request can start two instances for the same session.
   private let identity: UInt64
   private let limits: ReplicationLimits
   private let log: any RegionLog
@@ -31,8 +31,9 @@ struct ReplicationSource {
   private var lastDiscard: PageID?
   /// The LSN that the secondary will assume for the next change.
   private var expected: LSN?
-  /// Whether the secondary has requested an LSN gap; one that is not mirroring reports its next LSN instead.
+  /// Whether the secondary has requested an LSN gap.
   private var wantsGap = false
+  /// The next LSN of a secondary that assigns its own; it can mirror (keep the primary's LSNs) only above that.
   private var ownLSN: LSN?
   /// The sizes of the unacknowledged batches, oldest first.
   private var inFlight: [Int] = []

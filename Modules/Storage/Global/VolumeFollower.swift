@@ -5,14 +5,16 @@ import BorealisWire
 
 /// A secondary Region's side of one replication session, which applies the primary's changes commit by commit.
 ///
-/// Normally the log is passed to a `LogMirror`, which keeps the primary's LSNs. The page images from a comparison are
-/// in no log, so the volume writes them with its own LSNs, and resumes mirroring at the first commit above those. Until
-/// then, each mini-transaction moves the volume from one state of the primary to a later one and stores the new
-/// position.
+/// Normally the log is passed to a `LogMirror`, which stores the records under the primary's LSNs. A secondary that
+/// cannot catch up from the log starts a comparison: it sends lists of page digests, and the primary sends images of
+/// the pages that differ. Those images are in no log, so the volume writes them with its own LSNs, and resumes
+/// mirroring at the first commit above those. Until then, each mini-transaction moves the volume from one state of the
+/// primary to a later one and stores the new position.
 ///
-/// Changes that are too large for one mini-transaction are collected in a spool object on the volume. They are applied
-/// once they are complete, and again after a crash. A Region that has finished its initial copy can therefore be
-/// promoted at any time. Only the initial copy is written directly to the pages.
+/// Changes that are too large for one mini-transaction are collected in a staging object on the volume,
+/// `RegionState.spool`, which is unrelated to a backup's spool. They are applied once they are complete, and again
+/// after a crash. A Region that has finished its initial copy can therefore be promoted at any time. Only the initial
+/// copy is written directly to the pages.
 struct VolumeFollower {
   /// A commit in `pending`, with its end offset and the estimated bytes of log (`weight`) up to that offset.
   private typealias Commit = (lsn: LSN, time: UInt64, end: Int, weight: Int)
@@ -23,7 +25,9 @@ struct VolumeFollower {
   private let wantsComparison: Bool
   private var helloAt: Instant?
   private var lastReceivedAt: Instant
-  /// The source identity of the first batch, which all later batches must match.
+  /// The random number of the `ReplicationSource` that sent the first batch.
+  ///
+  /// All later batches must have the same number, because a duplicated `hello` can start a second sender.
   private var source: UInt64?
   /// The numbers of batches that have been received and that have been acknowledged.
   private var (parcels, ackedBatches): (UInt64, UInt64) = (0, 0)
@@ -105,7 +109,8 @@ struct VolumeFollower {
       gapRequestedAt = now
       out.append(RegionMessage(session, .wish(above: nil)))
     }
-    // The primary must learn this volume's next LSN before it receives the last digest list.
+    // This is sent before the digest lists, so that the primary skips beyond this volume's LSNs before it ends the
+    // comparison. Mirroring can then begin at the first commit that it sends.
     if !isMirroring, ackedBatches < parcels { out.append(RegionMessage(session, .wish(above: volume.nextLSN))) }
     let isBusy = try sendDigests(volume, into: &out)
     if ackedBatches < parcels {
@@ -130,7 +135,8 @@ struct VolumeFollower {
   {
     while let last = commits.last {
       let ahead = commits.first { $0.lsn > volume.nextLSN.advanced(by: volume.stride / 4) }
-      // The commit at which mirroring begins must appear in the backup only with the primary's LSN.
+      // `LogMirror.begin` commits the same state again under the primary's LSN. Only that commit becomes a restore
+      // point, so that the state has the same LSN in the backups of both Regions.
       try apply(through: ahead ?? last, isRestorable: ahead == nil, &state, volume)
       guard let ahead, let position = state.position else { continue }
       if let mirror = try LogMirror.begin(at: position, timestamp: ahead.time, volume, limits) { return mirror }
@@ -153,7 +159,7 @@ struct VolumeFollower {
   )
     throws(VolumeError)
   {
-    // The readers' caches may hold data from a history that diverges from the new pages.
+    // The readers' caches may hold changes of a former primary that the new pages do not contain.
     if !hasCommit, comparison != nil || state.position?.term != term { volume.stopReaders() }
     var next = state
     next.position = GlobalPosition(

@@ -7,11 +7,11 @@ import BorealisSystem
 /// its owner can read it, because backups contain all of the data.
 ///
 /// If the file system that held the directory is no longer mounted, every call fails with `.unavailable`, so that the
-/// directory is not created again on the disk below.
+/// directory is not created again on the file system that contains the mount point.
 public final class DirectoryBackupSink: BackupSink {
   /// The largest object, in bytes, that is exempt from `capacity` and `keepingFree`.
   ///
-  /// A caller that wants to free space must write a small object before it may delete others.
+  /// Garbage collection must store a small list of the objects that it will delete, even when the sink is full.
   private static let exemptSizeMax = 64 << 10
 
   private struct Usage {
@@ -65,7 +65,7 @@ public final class DirectoryBackupSink: BackupSink {
     return try await blocking(name) { () throws(BackupSinkError) in try self.tree.read(name, range) }
   }
 
-  /// Returns one page of objects, skipping files whose names are not valid object names.
+  /// Returns up to `limit` objects, skipping files whose names are not valid object names.
   public func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
     try await blocking(prefix) { () throws(BackupSinkError) in try self.tree.list(prefix, after: after, limit: limit) }
   }

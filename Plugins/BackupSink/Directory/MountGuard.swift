@@ -16,11 +16,12 @@ package final class MountGuard: Sendable {
 
   /// Creates a guard without accessing the disk.
   ///
-  /// The file `record` keeps the mount point for later processes. It exists only while it is on another file system
-  /// than the directory, and removing it accepts the directory wherever it is then.
+  /// The file `record` keeps the mount point for later processes. It is written only if it is on another file system
+  /// than the directory, because it would otherwise disappear with the directory. An operator removes the file to make
+  /// the guard accept the directory's current file system.
   package init(_ directory: String, record: String?) { (self.directory, self.record) = (directory, record) }
 
-  /// Why the mount point could not be recorded, which each call of `problem()` tries again.
+  /// Why the mount point could not be recorded, or nil; each call of `problem()` tries again to record it.
   package var warning: String? {
     state.withLock { $0.saveError }.map {
       "the mount point of \(directory) could not be recorded, so a missing disk is not detected after a restart: "

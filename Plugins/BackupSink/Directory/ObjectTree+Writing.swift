@@ -55,7 +55,8 @@ extension ObjectTree {
     if parent != directory, !Files.exists(parent) { try make(directory: parent, for: name) }
     // Ancestors of the root may later hold a server's files, so other users may traverse them but not list them.
     guard mkdir(directory, directory == root ? 0o700 : 0o711) == 0 else {
-      // A concurrent write has created the directory and reports a failed flush, but may not have flushed it yet.
+      // A concurrent write has created the directory, but may not have flushed its entry yet, so it is flushed here
+      // too. A failure is left to the creating write to report.
       if errno == EEXIST {
         try? Files.syncDirectory(of: directory)
         return

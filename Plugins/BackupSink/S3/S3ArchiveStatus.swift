@@ -3,7 +3,7 @@
   import BorealisSystem
   import Foundation
 
-  /// Finds out which listed objects are archived, so that they cannot be read until they are restored.
+  /// Determines which listed objects are in an S3 archive storage class, where they cannot be read until restored.
   final class S3ArchiveStatus: Sendable {
     /// Intelligent-Tiering archives an object only after 90 days without access.
     private static let youngestArchived: TimeInterval = 89 * 86_400
@@ -19,7 +19,7 @@
 
     var hasSeenArchived: Bool { state.withLock { $0.hasSeenArchived } }
 
-    /// The headers of a listing.
+    /// The additional headers of a listing request.
     ///
     /// The restore status is requested only from a store that has listed a Glacier class, because others may refuse it.
     var listingHeaders: [String: String] {
@@ -45,7 +45,9 @@
       if isArchived { state.withLock { $0.hasSeenArchived = true } }
       return isArchived
     }
-    /// A listing does not show the access tier, but HEAD does, and it does not count as an access.
+    /// Checks an object's Intelligent-Tiering tier, which listings omit, with a HEAD request.
+    ///
+    /// S3 does not count that request as an access, so it does not change the tier.
     private func isInArchiveTier(_ name: String, _ client: S3Client) async throws(BackupSinkError) -> Bool {
       if let known = state.withLock({ $0.tiers[name] }), known.checked.duration(to: .now) < Self.validity {
         return known.isArchived

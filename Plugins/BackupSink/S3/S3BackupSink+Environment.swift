@@ -9,9 +9,9 @@
     /// `s3+aws://BUCKET/PREFIX?region=REGION`, which then takes precedence over the environment.
     ///
     /// Credentials come from the same sources as those of the AWS CLI, in the same order: variables, an assumed role,
-    /// web identity, SSO, the shared files, `credential_process`, the container, and the EC2 instance. The call blocks
-    /// while it runs a program or asks a service for them. A sink renews them before they expire, unless you change
-    /// `credentials` or `renewCredentials`.
+    /// web identity, SSO, the files in `~/.aws`, `credential_process`, the container, and the EC2 instance. The call
+    /// blocks while it runs a program or asks a service for them. A sink renews them before they expire, unless you
+    /// change `credentials` or `renewCredentials`.
     ///
     /// - Throws: `.invalid` for a malformed address or setting, `.denied` if no credentials are found, or
     ///   `.unavailable` if the service that issues them cannot be reached.

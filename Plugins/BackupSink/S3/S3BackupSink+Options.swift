@@ -64,9 +64,9 @@
       ///
       /// It is called on a thread that may block.
       public var renewCredentials: (@Sendable () -> Credentials?)? { didSet { renewal = nil } }
-      /// The lease and the source of credentials that were found in the environment and are renewed automatically.
+      /// The credentials that were found in the environment, with their expiry, and the function that renews them.
       var renewal: (lease: AWSLease, source: AWSCredentialCache.Source)?
-      /// Whether the Region comes from a saved location, so that `AWS_REGION` alone does not change it.
+      /// Whether the AWS Region is part of the address (`?region=`), which takes precedence over `AWS_REGION`.
       var isRegionSaved = false
       /// The number of times that a request is sent before its error is thrown.
       public var attempts = 5
@@ -153,7 +153,7 @@
         throw invalid(
           "invalid endpoint; use https://HOST[:PORT][/PATH] or http://HOST[:PORT][/PATH], without credentials")
       }
-      // The certificates of AWS do not cover a bucket with dots.
+      // The certificates of AWS do not cover the host name of a bucket whose name contains dots.
       let fitsHost = isWord(options.bucket, "-") && options.bucket == options.bucket.lowercased()
       let isVirtual =
         options.addressing == .virtualHost || options.addressing == .automatic && options.endpoint == nil && fitsHost

@@ -63,7 +63,8 @@
         throw BackupSinkError(.invalid, name, "the byte range \(range) is not valid for any object")
       }
       var request = S3Client.Request("GET", key: client.address.folder + name)
-      // HTTP has no empty range. The byte before it, or the first one, shows whether it lies within the object.
+      // HTTP cannot request an empty range. The byte before the range (or byte 0 for a range at offset 0) is requested
+      // instead, which shows whether the range lies within the object.
       request.range = range.map { $0.isEmpty ? max(0, $0.lowerBound - 1)..<max(1, $0.upperBound) : $0 }
       return try await client.send(request, for: name) { response throws(BackupSinkError) in
         try Self.bytes(range, askedAs: request.range, in: response, name)
@@ -100,9 +101,9 @@
       }
     }
 
-    /// Returns one page of objects, using as many requests as necessary and skipping keys that are not valid names.
+    /// Returns up to `limit` objects, using as many requests as necessary and skipping keys that are not valid names.
     public func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
-      // Stores refuse some prefixes that no name has, such as "../".
+      // A prefix that no valid name can have, such as "../", is not sent, because some stores reject it.
       guard (try? BackupObject.check(prefix + "0")) != nil || (try? BackupObject.check(prefix)) != nil else {
         return []
       }

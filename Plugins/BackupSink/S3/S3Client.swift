@@ -24,7 +24,7 @@
     let address: BucketAddress
     private let options: S3BackupSink.Options
     private let credentials: AWSCredentialCache
-    /// The seconds by which the store's clock is ahead of ours, as of the last request that it refused for its time.
+    /// The seconds by which the store's clock is ahead of ours, as of the last request rejected for clock skew.
     private let clockOffset = Atomic(0)
     private let idle = Mutex<[HTTPConnection]>([])
     private let limiter: ConcurrencyLimiter
@@ -45,7 +45,8 @@
 
     /// Sends a request, retries it after transient failures, and returns what `interpret` makes of the response.
     ///
-    /// `interpret` receives successes and refusals of a range. If it throws `.unavailable`, the request is retried too.
+    /// `interpret` receives successful responses, 416 for a range outside the object, and 404 for HEAD. If it throws
+    /// `.unavailable`, the request is retried too.
     package func send<Value>(
       _ request: Request, for name: String, _ interpret: (HTTPResponse) throws(BackupSinkError) -> Value
     ) async throws(BackupSinkError) -> Value {
@@ -67,7 +68,7 @@
         } catch {
           guard error.code == .unavailable, attempt < options.attempts, !Task.isCancelled else { throw error }
         }
-        // Jitter keeps clients that were refused together from returning together.
+        // Jitter keeps clients that were refused together from retrying at the same time.
         let wait = min(max(pause * Double.random(in: 0.5...1), retryAfter), .seconds(20))
         do { try await Task.sleep(for: wait) } catch { throw .cancelled(name) }
         (attempt, pause) = (attempt + 1, min(pause * 2, .seconds(20)))
@@ -83,6 +84,7 @@
       }
       if refusal.isExpiredToken { return try await credentials.replace(keys, isExpired: true) }
       guard refusal.code == .denied else { return false }
+      // If the renewal fails, the caller reports the store's original denial.
       return (try? await credentials.replace(keys, isExpired: false)) ?? false
     }
 

@@ -5,7 +5,7 @@
 
   /// A bucket and a prefix, optionally with the store that holds them.
   ///
-  /// - `s3://BUCKET/PREFIX` leaves the store to the environment.
+  /// - `s3://BUCKET/PREFIX` takes the endpoint from the AWS settings.
   /// - `s3+aws://BUCKET/PREFIX` is on AWS.
   /// - `s3+https://HOST[:PORT]/BUCKET/PREFIX`, or the same with `http`, is on another store.
   ///
@@ -47,7 +47,8 @@
         path = scheme == "s3+aws" ? authority + url.path : String(url.path.dropFirst())
         if scheme != "s3+aws" { endpoint = "\(scheme.dropFirst(3))://\(authority)\(endpointPath)" }
       }
-      // A secret key may contain a slash, so that "KEY:SECRET@BUCKET" cannot be recognized by its '@'.
+      // This rejects credentials in the form "KEY:SECRET@BUCKET". It looks for the colon, because a slash in the secret
+      // would move the '@' into the prefix.
       guard !bucket.isEmpty, !bucket.contains(":") else { throw invalid }
     }
 
@@ -61,7 +62,7 @@
     /// The form without the store: `s3://BUCKET/PREFIX`.
     package var address: String { "s3://" + path }
 
-    /// The form that is saved, which names the store if that is known and valid.
+    /// The form that is saved in a cluster's settings, which names the store if that is known and valid.
     package var text: String {
       guard namesStore else { return address }
       var (start, fields) = ("s3+aws://", [String: String]())

@@ -36,7 +36,8 @@
       let status = response.status
       // Only the store's own code counts: the 404 of a proxy or of a wrong endpoint says nothing about the object.
       if errorCode == "NoSuchKey" { return .notFound }
-      // With `.notFound`, an archived snapshot or hold would be mistaken for a deleted one.
+      // The object is in an archive storage class. With `.notFound`, a snapshot or hold in such a class would be
+      // mistaken for a deleted one.
       if errorCode == "InvalidObjectState" { return .damaged }
       if status == 507 || errorCode.hasSuffix("QuotaExceeded") || errorCode.hasSuffix("StorageFull") { return .full }
       if isClockSkew || isExpiredToken || Self.transient.contains(errorCode) { return .unavailable }
@@ -52,7 +53,7 @@
         return BackupSinkError(
           code, "", "the bucket \(address.url) does not exist; create the bucket '\(options.bucket)' first")
       }
-      // The rest of the response repeats the request, with its session token.
+      // Only the code and the message are shown, because other fields can repeat the request's session token.
       let message = keys.hidden(
         in: [errorCode, document?["Message"] ?? ""].filter { !$0.isEmpty }.joined(separator: ": "))
       var detail =

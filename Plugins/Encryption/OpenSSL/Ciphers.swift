@@ -3,6 +3,8 @@ import BorealisSystem
 import CBorealisCrypto
 
 /// AES-256-XTS in data units of 4 KiB, with the stream and the number of the unit as the tweak.
+///
+/// The stream is a number that distinguishes files which are encrypted with the same key.
 final class XTSCipher: SectorCipher {
   private struct Context: @unchecked Sendable {
     // @unchecked: a context is either idle or used by one thread.
@@ -45,7 +47,8 @@ final class XTSCipher: SectorCipher {
 
 /// AES-256-SIV (RFC 5297); a sealed message is the tag followed by the ciphertext of a flag byte and the message.
 ///
-/// The flag byte also ensures that OpenSSL never receives an empty message, which it would not authenticate.
+/// `EncryptedBackupSink` uses the flag to mark the last piece of an object. The flag byte also ensures that OpenSSL
+/// never receives an empty message, which it would not authenticate.
 struct SIVCipher: MessageCipher {
   static let overhead = 17
   nonisolated(unsafe) private static let algorithm = Crypto.isReady ? EVP_CIPHER_fetch(nil, "AES-256-SIV", nil) : nil

@@ -5,10 +5,10 @@ import BorealisSystem
 
 /// A backup sink that encrypts and authenticates the objects of any other sink with AES-256-SIV.
 ///
-/// `Encryption(key:)` wraps the backup destination of a cluster by itself. An object is sealed in segments of 16 KiB,
-/// so that a range can be read. An altered, renamed or truncated object causes `.damaged`, and a wrong or unavailable
-/// key causes `.denied` or `.unavailable`. Names and sizes are not hidden. The folder `zz.keys/` is reserved for the
-/// wrapped data keys.
+/// `Encryption(key:)` wraps the backup destination of a cluster automatically. An object is encrypted in independent
+/// pieces of 16 KiB (called segments here, and unrelated to those of a volume), so that a range can be read. An
+/// altered, renamed or truncated object causes `.damaged`, and a wrong or unavailable key causes `.denied` or
+/// `.unavailable`. Names and sizes are not hidden. The folder `zz.keys/` is reserved for the wrapped data keys.
 public final class EncryptedBackupSink: KeyedBackupSink {
   private static let segmentSize = 16 << 10
   private static let sealedSize = segmentSize + SIVCipher.overhead
@@ -83,7 +83,7 @@ public final class EncryptedBackupSink: KeyedBackupSink {
       return try await open(sealed, of: name, from: 0, isAtEnd: true)
     }
     if !range.isEmpty, let size = sizes.withLock({ $0[name] }) {
-      // The name may have been used again since the size was seen.
+      // The cached size is stale if the object was deleted and written again, so a failure is retried with a new size.
       do throws(BackupSinkError) { return try await read(name, range, storedSize: size) } catch {
         guard error.code == .invalid || error.code == .damaged else { throw error }
       }

@@ -5,9 +5,10 @@ import BorealisSystem
 
 /// A storage backend that encrypts the files of any other backend with AES-256-XTS.
 ///
-/// `Encryption(key:)` wraps the backends of a cluster by itself. Offsets are preserved, so a commit is still one write
-/// and one sync. Sizes are rounded up to multiples of 16 bytes, which a storage node's writes always are. The cipher
-/// does not authenticate: an altered block fails the node's checksums, and is repaired from another copy.
+/// `Encryption(key:)` wraps the backends of a cluster automatically. Encryption adds no bytes to a write, so a commit
+/// is still one write and one sync. Sizes are rounded up to whole cipher blocks of 16 bytes; a storage node writes only
+/// whole blocks. The cipher does not authenticate: an altered block fails the node's checksums, and is repaired from
+/// another copy.
 public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
   private let base: any StorageBackend
   private let keyring: Keyring
@@ -56,7 +57,7 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
     try partialBlocks.withLock { _ throws(StorageBackendError) in try body() }
   }
 
-  /// Returns the size without the header.
+  /// Returns the size without the `NodeKeyHeader` at the start of a journal file.
   public func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount {
     ByteCount(max(try base.size(of: file).value, start(of: file)) - start(of: file))
   }
@@ -142,7 +143,9 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
   }
 }
 
-/// Reports the original job in place of its encrypted copy, because a returned job is encrypted again by `write`.
+/// Reports the original job to the storage node in place of its encrypted copy.
+///
+/// The node repeats a job that the queue returns by calling `write`, which would encrypt the copy a second time.
 private final class PlaintextLane: LogLane {
   private let job: Guarded<StorageJob?>
   private let lane: any LogLane

@@ -13,7 +13,7 @@ public import BorealisKeyProvider
 public struct Encryption: ClusterPart {
   let keyring: Keyring
 
-  /// Creates the part.
+  /// Creates the encryption settings of a cluster.
   ///
   /// - Parameters:
   ///   - key: The key for everything that is written.
@@ -22,7 +22,7 @@ public struct Encryption: ClusterPart {
   public init(key: any KeyProvider, otherKeys: [any KeyProvider] = []) {
     keyring = Keyring(key: key, otherKeys: otherKeys)
   }
-  /// Applies the part to a configuration.
+  /// Enables encryption in a configuration.
   public func add(to configuration: inout ClusterConfiguration) { configuration.encryption = keyring }
 }
 

@@ -71,7 +71,8 @@ public struct FileKey: KeyProvider {
         isDenied ? .denied : .notFound,
         "\(Files.reason()); \(isDenied ? "let this user read" : "restore") \(path), or specify the right key")
     }
-    // For a credential, the group's bits show the access control list that systemd sets.
+    // The group permissions of a credential are ignored, because they only reflect the access control list with which
+    // systemd grants the service access.
     guard status.st_mode & (name.hasPrefix("file:") ? 0o077 : 0o007) == 0 || status.st_mode & S_IFMT != S_IFREG else {
       throw failure(.invalid, "other users have access to the file; run `chmod 600 \(path)`")
     }

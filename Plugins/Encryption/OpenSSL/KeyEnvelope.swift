@@ -1,6 +1,6 @@
 import BorealisCrypto
 
-/// A wrapped data key, and the salt that derives from it the key of one node, backup or folder.
+/// A wrapped (encrypted) data key and a salt, from which the key of one node, backup or folder of secrets is derived.
 ///
 /// The encoding is the version (1 byte), the salt (32), the check value (16), the length of the key's name (2, little
 /// endian), the name, the wrapped key, and the first 8 bytes of the SHA-256 of all that.
@@ -8,7 +8,7 @@ struct KeyEnvelope: Hashable, Sendable {
   private static let version: UInt8 = 1
 
   let salt: [UInt8]
-  /// A value that identifies the derived key, and stays the same in a rotation.
+  /// A value that identifies the derived key, and stays the same when a key rotation wraps the data key again.
   let check: [UInt8]
   var keyName: String
   var wrappedKey: [UInt8]

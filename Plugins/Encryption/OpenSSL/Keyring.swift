@@ -14,8 +14,8 @@ protocol EnvelopeHolder: AnyObject, Sendable {
 
 /// The key providers of a cluster, and the data keys that they have unwrapped for this process.
 ///
-/// A process creates one data key, from which each new node, backup and folder derives a key of its own. A start
-/// therefore needs few calls of the provider, and a running cluster needs none. All calls may block.
+/// A process creates one data key, from which each new storage node, backup and folder of secrets derives a key of its
+/// own. A start therefore needs few calls of the provider, and reads and writes need none. All calls may block.
 package final class Keyring: DataEncryption {
   private struct Holder: Sendable { weak var value: (any EnvelopeHolder)? }
   private struct State: Sendable {
@@ -88,7 +88,9 @@ package final class Keyring: DataEncryption {
     state.withLock { $0.dataKeys[envelope.wrappedKey] = dataKey }
     return dataKey
   }
-  /// Tries each provider, beginning with the one that the envelope names, because a key may have been moved.
+  /// Unwraps a data key with the provider that the envelope names, or else with any other.
+  ///
+  /// The others are tried because the same key may have a new name, for example after its file was moved.
   private func unwrap(_ envelope: KeyEnvelope) throws(KeyProviderError) -> [UInt8] {
     let all = providers
     guard !all.isEmpty else {
@@ -102,7 +104,7 @@ package final class Keyring: DataEncryption {
         let dataKey = try key.unwrap(envelope.wrappedKey)
         if envelope.belongs(to: dataKey) { return dataKey }
       } catch {
-        // The other keys would only add their timeouts.
+        // The right provider is unreachable, so trying the others would only delay the error.
         if key.name == envelope.keyName, error.code == .unavailable { throw error }
         failures.append(error)
       }

@@ -2,9 +2,10 @@ import BorealisCore
 import BorealisKeyProvider
 import BorealisStorageBackend
 
-/// The first 4 KiB of both journal files of an encrypted node, which hold the magic, a length and the envelope.
+/// The first 4 KiB of both journal files of an encrypted node, which hold a magic number and a `KeyEnvelope`.
 ///
-/// The copies are written one after the other, so a crash always leaves one of them whole.
+/// The envelope is preceded by its 2-byte length. The two copies are written one after the other, so a crash always
+/// leaves one of them whole.
 struct NodeKeyHeader {
   static let size = 4096
   private static let files = [StorageFile.journalA, .journalB]
@@ -35,7 +36,7 @@ struct NodeKeyHeader {
 
   /// Returns the envelope and its data key, which are created if the storage is empty.
   ///
-  /// The data key is wrapped again, which completes a rotation that this node has missed.
+  /// The data key is wrapped again with the current key, in case that key was rotated while this node was stopped.
   func open(with keyring: Keyring) throws(StorageBackendError) -> (envelope: KeyEnvelope, dataKey: [UInt8]) {
     var failure: KeyProviderError?
     var found: (envelope: KeyEnvelope, dataKey: [UInt8])?

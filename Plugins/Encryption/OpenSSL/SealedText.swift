@@ -24,7 +24,7 @@ package enum SealedText {
       key: Crypto.derive(from: Crypto.pbkdf2(password, salt: salt, iterations: 600_000), purpose: "sealed text"))
   }
 
-  /// Reads the output of `openssl enc -aes-256-cbc -pbkdf2 -iter 100000 -a` for a text in Base64.
+  /// Decrypts the earlier format: Base64 text that `openssl enc -aes-256-cbc -pbkdf2 -iter 100000 -a` has encrypted.
   private static func openVersion1(_ sealed: String, password: String) -> [UInt8]? {
     guard let bytes = Crypto.bytes(base64: sealed.filter { !$0.isNewline }[...]), bytes.count > 16 else { return nil }
     let key = Crypto.pbkdf2(password, salt: Array(bytes[8..<16]), iterations: 100_000, count: 48)

@@ -23,7 +23,7 @@ final class SinkKeys: EnvelopeHolder {
     keyring.add(self)
   }
   var storedEnvelope: KeyEnvelope? { writing.withLock { $0?.envelope } }
-  /// Does nothing, because `maintain(isForced:)` has to be awaited.
+  /// Does nothing, because a sink can only be written asynchronously; a key rotation calls `maintain(isForced:)`.
   func rewrapEnvelope() {}
   var cached: [SIVCipher] { known.withLock { $0.map(\.cipher) } }
 
@@ -121,7 +121,8 @@ final class SinkKeys: EnvelopeHolder {
         for old in copies where old != new && (isForced || old.keyName != new.keyName) {
           try await base.delete(Self.name(of: old))
         }
-        // The archiver has a sink of its own for the same objects, and must no longer depend on the former key.
+        // Other sinks of this process, such as the archiver's, may use the same data key. They get the new envelope, so
+        // that `Keyring.check` no longer needs the former key.
         for case let sink as SinkKeys in keyring.users.holders {
           sink.writing.withLock { if $0?.envelope.check == new.check { $0?.envelope = new } }
         }

@@ -25,7 +25,7 @@
 
     /// Encrypts with the newest version of the key.
     public func wrap(_ dataKey: [UInt8]) throws(KeyProviderError) -> [UInt8] {
-      // Vault would create a misspelled key when it is asked to encrypt.
+      // The key is looked up first, because a request to encrypt with a misspelled name would create a new key.
       _ = try call("keys", nil)
       let data = try call("encrypt", ["plaintext": Data(dataKey).base64EncodedString()])
       guard let text = data["ciphertext"] as? String else { throw unexpectedAnswer }

@@ -3,7 +3,7 @@ import BorealisStorageBackend
 import BorealisSystem
 import Synchronization
 
-/// One open file of the backend.
+/// One open file of a `FileStorageBackend`.
 ///
 /// After a failed flush, the file rejects writes but still serves reads. Linux reports the failure once and marks the
 /// unwritten pages clean, so a second fdatasync would succeed and acknowledge lost writes. PostgreSQL panics on a
@@ -26,18 +26,19 @@ final class DataFile: Sendable {
   private let flushFailure = Mutex<String?>(nil)
   /// Whether `flushFailure` is set, readable without the lock.
   ///
-  /// Relaxed: a write that races with the failing flush may go either way, and the flush after it is refused.
+  /// Relaxed ordering is sufficient: a write that races with the failing flush may be accepted, but the next flush is
+  /// refused.
   private let hasFailed = Atomic(false)
   /// Serializes changes of the file size, so that `reserve` cannot zero a concurrent write beyond the old end.
   private let growth = Mutex(())
   /// A lower bound on the file size, up to which writes need not take `growth`.
   ///
-  /// Relaxed: it guards no other memory.
+  /// Relaxed ordering is sufficient, because the value guards no other memory.
   private let settledEnd: Atomic<UInt64>
 
   /// Whether the file was ever found to be truncated externally.
   ///
-  /// Relaxed: it guards no other memory.
+  /// Relaxed ordering is sufficient, because the value guards no other memory.
   private let wasTruncated = Atomic(false)
 
   /// A subset of the blocks that were written before, and can be overwritten without a metadata change.
@@ -51,7 +52,7 @@ final class DataFile: Sendable {
   ///
   /// It starts above `flushed`, because an earlier process may have left dirty pages in the page cache.
   private let changes: Atomic<UInt64> = Atomic(1)
-  /// Changes up to here are durable.
+  /// The value of `changes` up to which all changes are durable.
   private let flushed: Atomic<UInt64> = Atomic(0)
 
   init(
@@ -117,7 +118,8 @@ final class DataFile: Sendable {
       guard try direct.writeLarge(at: offset, bytes) == .written else { return false }
     } catch { throw directWriteFailed(error) }
     let range = offset..<(offset + UInt64(bytes.count))
-    // Commits overwrite prepared space, and are read again when they are coalesced. Loads and packs take new space.
+    // A write into zero-filled or reused space holds commits, which coalescing soon reads, so it is read back into the
+    // page cache. A write into new space holds bulk data, which is not worth caching.
     if isWritten(range) { direct.note(offset, bytes.count) } else { written.withLock { $0.insert(range) } }
     return true
   }
@@ -139,6 +141,9 @@ final class DataFile: Sendable {
   }
 
   /// Keeps device flushes effective; see `Descriptor.renewAsDeviceFile`.
+  ///
+  /// A failure is ignored, because the call is repeated every hour and needs to succeed only once in 2^31 commits of
+  /// the file system's journal.
   func renewDeviceFile() { try? direct?.device?.renewAsDeviceFile() }
 
   // MARK: Writes through a queue
@@ -182,9 +187,9 @@ final class DataFile: Sendable {
       let old = try descriptor.size()
       if end <= old { return }
       let isAllocated = try descriptor.preallocate(from: old, to: end)
-      // The log is also zero-filled. Otherwise the first write to an allocated extent would convert it, which adds a
-      // metadata change to the flush of each commit. The zeros are flushed in steps, so that a concurrent commit has
-      // few of them to flush.
+      // The log is also zero-filled. Otherwise the first write to an allocated extent would make the file system mark
+      // it as written, which adds a metadata change to the flush of each commit. The zeros are flushed in steps, so
+      // that a concurrent commit has few of them to flush.
       if file == .log || !isAllocated {
         if try !writeZerosDirectly(from: old, to: end) {
           try reserving.writeZeros(from: old, to: end, step: DataFile.zeroStep) { () throws(SystemFailure) in

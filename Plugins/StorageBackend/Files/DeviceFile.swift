@@ -2,7 +2,10 @@ import BorealisCore
 import BorealisSystem
 import CBorealisSystem
 
-/// Schedules calls of `Descriptor.renewAsDeviceFile` before the journal's commit numbers can wrap around.
+/// Schedules calls of `Descriptor.renewAsDeviceFile` before the commit numbers of ext4's journal can wrap around.
+///
+/// A device file is an ordinary file or directory that is synced only to flush the disk's write cache. One such flush
+/// makes the direct writes of several storage nodes' logs durable.
 struct DeviceFileRenewal {
   /// One hour in nanoseconds, within which a wraparound would take 600,000 journal commits per second.
   static let interval: UInt64 = 3600 * 1_000_000_000
@@ -29,7 +32,7 @@ extension Descriptor {
   ///   dirty, and `lock` shares its block with logs, whose timestamps change every few milliseconds. Before Linux 6.5
   ///   no file is suitable, because ext4 flushes the device only for a file that has changed.
   ///
-  /// - Parameter directory: The backend's directory, which contains `lock`.
+  /// - Parameter directory: The backend's directory, which contains the lock file, `lock`.
   func deviceFile(in directory: Descriptor) -> Descriptor? {
     let found: Descriptor? =
       switch borealis_ext4_has_journal(number) {

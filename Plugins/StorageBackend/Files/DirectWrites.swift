@@ -5,8 +5,8 @@ import Synchronization
 /// Performs writes that bypass the page cache (O_DIRECT) and are durable on return (O_DSYNC).
 ///
 /// O_DSYNC gives one write the guarantee of fdatasync: the data and the metadata needed to find it are on the device,
-/// whose cache is flushed. O_DIRECT saves copying the data and tracking dirty pages. With six files, four writes
-/// completed in 350 instead of 590 us.
+/// whose cache is flushed. O_DIRECT saves copying the data and tracking dirty pages. In a measurement with six logs, a
+/// write quorum of four took 350 us, compared with 590 us through the page cache.
 ///
 /// A failure leaves no dirty pages that could be lost silently. The device flush may have failed, however, so the
 /// caller must treat it as a failed flush.
@@ -39,7 +39,7 @@ final class DirectWrites: @unchecked Sendable {
   let descriptor: Descriptor
   /// A descriptor without O_DSYNC, or nil unless a flush of `device` would make its writes durable.
   let unflushed: Descriptor?
-  /// The file through which a flush reaches the device; nil where none is known.
+  /// A file whose fdatasync flushes the write cache of the log's disk, or nil if none is known.
   let device: Descriptor?
   private let buffer: UnsafeMutableRawBufferPointer
   /// The latest contiguous range that was written and not yet read back.
@@ -48,7 +48,7 @@ final class DirectWrites: @unchecked Sendable {
   private let recentRange = Mutex<Range<UInt64>>(0..<0)
   /// The start of the range that was last evicted from the page cache.
   ///
-  /// Relaxed: it guards nothing.
+  /// Relaxed ordering is sufficient, because the value guards no other memory.
   private let evictedStart: Atomic<UInt64> = Atomic(.max)
   private let largeBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: largeLength, alignment: 4096)
   private let largeLock = Mutex(())
@@ -59,7 +59,7 @@ final class DirectWrites: @unchecked Sendable {
 
   /// Opens a file for direct writes, or returns nil if the platform or file system does not support them.
   ///
-  /// - Parameter device: the file's `deviceFile`, closed with this.
+  /// - Parameter device: The result of `Descriptor.deviceFile`, which this object takes over and closes.
   init?(_ path: String, device: Descriptor?) {
     guard let flags = DirectWrites.flags,
       let descriptor = try? Descriptor.open(path, flags: O_RDWR | flags)
@@ -70,7 +70,8 @@ final class DirectWrites: @unchecked Sendable {
     self.descriptor = descriptor
     self.device = device
     // ext4 accepts O_DIRECT for all files, but silently uses the page cache for journaled or encrypted data, which a
-    // device flush would not make durable. It then reports either no alignment or its block size.
+    // device flush would not make durable. For such a file it reports a direct I/O alignment of 0 or of its block size,
+    // so only an alignment of up to one sector proves that the cache is bypassed.
     let bypassesCache = (1...DirectWrites.sector).contains(descriptor.directAlignment)
     unflushed = device != nil && bypassesCache ? try? Descriptor.open(path, flags: O_RDWR | flags & ~O_DSYNC) : nil
     buffer = .allocate(byteCount: DirectWrites.lengthMax, alignment: 4096)
@@ -149,7 +150,7 @@ final class DirectWrites: @unchecked Sendable {
     isRefused.store(true, ordering: .relaxed)
     return true
   }
-  /// Evicts the range that is overwritten next, which holds the zeros of a new chunk or the records of an old one.
+  /// Evicts the range that is overwritten next, whose cached pages hold only zeros or obsolete log records.
   ///
   /// Cached pages would make the kernel defer the write to a worker thread.
   func evictCache(_ offset: UInt64) {

@@ -54,8 +54,8 @@ public final class FileStorageBackend: StorageBackend {
         opened.append(descriptor)
         files.append(
           try step(path) { () throws(SystemFailure) in
-            // This comes first, because Linux reports an old writeback error to each new descriptor until one has seen
-            // it.
+            // This flush precedes the opening of further descriptors, because Linux reports an old writeback error to
+            // each new descriptor until one has seen it.
             if options.flush == .device { try descriptor.forgetLostWrites() }
             let isDirect = file == .log && options.flush == .device
             let direct = isDirect ? DirectWrites(path, device: descriptor.deviceFile(in: place)) : nil
@@ -65,7 +65,8 @@ public final class FileStorageBackend: StorageBackend {
             return try DataFile(file, descriptor, reserving: reserving, flush: options.flush, direct: direct)
           })
       }
-      // The log may be a link to another disk, and one flush serves all that are in a queue.
+      // All logs in a `FlushQueue` share one device flush. The queue is therefore chosen by the device of the log
+      // itself, which may be a link to another disk.
       let log = files[Int(StorageFile.log.rawValue)].descriptor
       let device = try step(directory) { () throws(SystemFailure) in try log.identity().device }
       // Always flush, because the process that created the files may have been killed before it did.
@@ -78,7 +79,7 @@ public final class FileStorageBackend: StorageBackend {
       queue = options.logWrites == .queued && options.flush == .device ? FlushQueue.of(device: device) : nil
       logWrite = queue == nil ? nil : QueuedLogWrite(use)
     } catch {
-      // The lock is the second one.
+      // The second descriptor in `opened` is that of the lock file.
       if opened.count > 1 { opened[1].unlock() }
       for descriptor in opened { descriptor.close() }
       switch error {
@@ -118,7 +119,7 @@ public final class FileStorageBackend: StorageBackend {
     defer { use.leave() }
     return files[Int(file.rawValue)].readIfReady(at: offset, into: buffer)
   }
-  /// Writes to the page cache.
+  /// Writes to the page cache, or directly to the device for an aligned write to the log.
   public func write(
     _ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer
   ) throws(StorageBackendError) {
@@ -156,7 +157,7 @@ public final class FileStorageBackend: StorageBackend {
   }
   /// Whether the process has a queue for writes to logs.
   public var queuesLogJobs: Bool { queue != nil }
-  /// The flush leadership of the device's queue, if there is one.
+  /// The object through which a committing thread can perform the queued writes itself, or nil without a queue.
   public var leadership: (any FlushLeadership)? { queue }
   /// Queues a small sector-aligned write to the log's reserved space, followed by its flush.
   public func begin(_ job: StorageJob, for lane: any LogLane) -> Bool {
@@ -183,8 +184,8 @@ public final class FileStorageBackend: StorageBackend {
   }
   /// Checks whether any file was deleted, moved, replaced or truncated.
   ///
-  /// The call also recreates a deleted `lock` file, and periodically renews the file through which the log's device is
-  /// flushed.
+  /// The call also recreates a deleted `lock` file, and periodically changes that file's length, which ext4 needs so
+  /// that syncing it keeps flushing the disk's write cache.
   public func findLoss() -> StorageBackendError? {
     guard use.enter() else { return nil }
     defer { use.leave() }
@@ -200,7 +201,7 @@ public final class FileStorageBackend: StorageBackend {
     }
   }
 
-  /// Renews the file through which the log's device is flushed if that is due, and returns whether it was.
+  /// Calls `Descriptor.renewAsDeviceFile` for the log's device if that is due, and returns whether it was.
   @discardableResult func renewDeviceFile(now: Instant) -> Bool {
     guard renewal.withLock({ $0.isDue(now) }) else { return false }
     files[Int(StorageFile.log.rawValue)].renewDeviceFile()

@@ -10,10 +10,11 @@ import Synchronization
 /// all writes together, and needs no wake-up under load. If io_uring is unavailable, as in many containers, there is no
 /// queue and each node writes on its own thread.
 ///
-/// If the whole device can be flushed (`deviceFile`), one flush covers all nodes, which takes 205 instead of 480 us for
-/// six logs. Each device has its own thread, so a stalled device does not delay others.
+/// If the whole device can be flushed (`Descriptor.deviceFile`), one flush covers all nodes, which takes 205 instead of
+/// 480 us for six logs. Each device has its own thread, so a stalled device does not delay others.
 ///
-/// When the queue is idle, a committing client flushes on its own thread (`FlushLeadership`).
+/// When the queue is idle, a committing client flushes on its own thread, and is then called the leader
+/// (`FlushLeadership`). A write's lane (`LogLane`) is the storage node's receiver of its outcome.
 final class FlushQueue: FlushLeadership {
   /// The queues by device number, with nil if io_uring is unavailable.
   private static let queues = Mutex<[UInt64: FlushQueue?]>([:])
@@ -122,7 +123,8 @@ final class FlushQueue: FlushLeadership {
     while leaderRing.count > 0 { leaderRing.take(least: leaderRing.count) }
     // Release leadership before the lanes are notified, so that their next writes go to the queue's thread.
     leaderRing.flush(then: releaseLeadership)
-    // Without a device flush, leadership is still held. The leader must not wait for writes queued since.
+    // If no device flush was needed, `flush` has not called `releaseLeadership`. Writes that were queued in the
+    // meantime go to the queue's thread, so that the leader does not wait for them.
     if isLeading { releaseLeadership() }
   }
 }

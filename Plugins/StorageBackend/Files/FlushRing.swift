@@ -13,7 +13,7 @@ final class FlushRing: @unchecked Sendable {
   private static let entries: UInt32 = 128
   /// The tag of the wake-up request.
   ///
-  /// A log write is tagged with its address.
+  /// A log write is tagged with the memory address of its `QueuedLogWrite`, which is never 0.
   private static let wakeupTag: UInt64 = 0
 
   private let ring: OpaquePointer
@@ -23,7 +23,7 @@ final class FlushRing: @unchecked Sendable {
   private(set) var count = 0
   /// The number of incomplete writes that will need a device flush.
   private(set) var writing = 0
-  /// Flights that wait for the device's flush.
+  /// The completed writes that become durable with the next flush of the device's write cache.
   private var written: [QueuedLogWrite] = []
 
   /// Creates a ring, or returns nil if io_uring is unavailable.
@@ -75,7 +75,7 @@ final class FlushRing: @unchecked Sendable {
     }
   }
 
-  /// Flushes the device once all writes have completed, and calls `then` before notifying their lanes.
+  /// Flushes the device once all writes have completed, and calls `then` before notifying their storage nodes.
   ///
   /// The flush cannot be postponed indefinitely, because each node has at most one write in progress.
   func flush(then: () -> Void = {}) {

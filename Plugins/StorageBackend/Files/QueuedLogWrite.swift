@@ -5,10 +5,11 @@ import Synchronization
 
 /// The state of one commit's log write while it passes through a `FlushQueue`.
 ///
-/// Each log reuses one instance, because a node has at most one such write in progress.
+/// Each log reuses one instance, because a node has at most one such write in progress. The lane (`LogLane`) is the
+/// node's receiver of the outcome.
 final class QueuedLogWrite: @unchecked Sendable {
-  // @unchecked: the mutable state belongs to the thread that sets `isTaken`. From `put` on, it belongs to the flushing
-  // thread, until that clears `isTaken`.
+  // @unchecked: the mutable state belongs to the thread that sets `isTaken`. From `FlushQueue.put` on, it belongs to
+  // the flushing thread, until that clears `isTaken`.
 
   /// What the kernel is to do next.
   enum Request {
@@ -43,7 +44,7 @@ final class QueuedLogWrite: @unchecked Sendable {
 
   /// Prepares a job's write, or returns false if another is in progress.
   ///
-  /// The caller must have entered the use lock, which is left when the write completes.
+  /// The caller must have entered the `UseLock` that keeps the file open, which is left when the write completes.
   func take(
     _ bytes: [UInt8], at offset: UInt64, of job: StorageJob, in file: DataFile, _ direct: DirectWrites,
     for lane: any LogLane
@@ -68,7 +69,7 @@ final class QueuedLogWrite: @unchecked Sendable {
   enum NextStep {
     /// `request` must be submitted next.
     case again
-    /// The write is done, and durable when its device is flushed: `flushed` follows.
+    /// The write has completed; the caller must flush the device and then call `flushed`.
     case written
     /// The lane has been notified and can continue.
     case finished(any LogLane)
@@ -90,7 +91,8 @@ final class QueuedLogWrite: @unchecked Sendable {
       return end(pending, pending.file.directWriteFailed(failure))
     }
     pending.direct.note(pending.offset, pending.length)
-    // Buffered writes to the file, such as the index of a full chunk, need a flush of the file itself.
+    // The job's sync also covers earlier writes that went through the page cache, and those need a flush of the file
+    // itself.
     guard let change = pending.file.unflushed else { return pending.wantsFlush ? .written : end(pending, nil) }
     pending.change = change
     pending.wantsFlush = false

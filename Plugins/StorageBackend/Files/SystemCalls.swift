@@ -32,7 +32,7 @@ func retrying<Count: FixedWidthInteger>(_ call: () -> Count) throws(SystemFailur
   }
 }
 
-/// The calls on one descriptor, by names that do not clash with the backend's own methods.
+/// A file descriptor, with throwing wrappers for its system calls.
 struct Descriptor: Sendable {
   let number: Int32
 
@@ -45,7 +45,7 @@ struct Descriptor: Sendable {
       Descriptor(number: try retrying { Glibc.open(path, flags | O_CLOEXEC, mode) })
     #endif
   }
-  /// Closes; not repeated when interrupted, as Linux has closed it by then.
+  /// Closes the descriptor without retrying after EINTR, because Linux has already released it by then.
   func close() {
     #if canImport(Darwin)
       _ = Darwin.close(number)

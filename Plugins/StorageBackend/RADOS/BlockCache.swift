@@ -8,7 +8,7 @@
   /// Each block tracks its valid bytes. Data from Ceph only fills the gaps, so a slow fetch cannot overwrite a newer
   /// write. The lock is never held during a Ceph request.
   final class BlockCache: Sendable {
-    /// Bytes of a block; an object holds a whole number of them.
+    /// The size of a block in bytes, which divides the size of a Ceph object.
     static let blockBytes: UInt64 = 64 << 10
     /// The maximum number of read-ahead blocks.
     private static let aheadMax: UInt64 = 15
@@ -29,7 +29,7 @@
       /// Whether the block has writes that were not sent to Ceph, which prevents its eviction.
       var isUnsent = false
       var wasUsed = false
-      /// Its position in the ring.
+      /// The block's index in `State.ring`.
       var place = 0
 
       init(_ key: Key) {
@@ -153,7 +153,7 @@
       }
     }
 
-    /// Drops the blocks that a range touches, after Ceph has changed it; the file has no unsent writes.
+    /// Drops the blocks that a range touches, after Ceph has changed it; the file must have no unsent writes.
     func forget(_ file: StorageFile, _ range: Range<UInt64>) {
       guard !range.isEmpty else { return }
       let indices = Self.indices(range)
@@ -171,7 +171,7 @@
     /// Returns the block for `key`, and allocates it if necessary.
     private func block(_ key: Key, _ state: inout State) -> Block {
       if let found = state.blocks[key] { return found }
-      // After two turns of the hand only unsent blocks are left.
+      // Two passes of the clock sweep reach every block that can be evicted, so the search ends after them.
       var steps = 2 * state.ring.count
       var evicted: Block?
       while state.ring.count >= capacity, steps > 0 {

@@ -5,8 +5,9 @@
 
   /// The Ceph object that records the index of the last object of each of a node's files.
   ///
-  /// A file's size is that of all objects before the last one, as if they were full, and that of the last one. So only
-  /// a write that begins another object costs a change of the header.
+  /// Each file is stored as a sequence of numbered Ceph objects (`StripedFile`). Its size is the last object's index
+  /// times the maximum object size, plus the last object's size. The header therefore changes only when the number of
+  /// objects does.
   final class NodeHeader: Sendable {
     private let objects: RADOSObjects
     private let name: String
@@ -15,7 +16,7 @@
     /// The lock is held while the header is written.
     private let lasts: Guarded<[UInt64]>
 
-    /// The header's name, which is also where the node's lock is.
+    /// The name of the header object, on which the node's `RADOSLock` is also taken.
     static func name(of node: String) -> String { node + ".header" }
 
     /// Reads the header of a node whose lock is held, or writes the first one.

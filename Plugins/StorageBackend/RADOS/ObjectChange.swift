@@ -1,7 +1,7 @@
 #if RADOS
   import CBorealisRADOS
 
-  /// Steps that Ceph applies to one object in their order, all of them or none.
+  /// A sequence of operations that Ceph applies to one object atomically and in order.
   ///
   /// Each step copies the bytes that it is given. A change is performed once.
   final class ObjectChange: @unchecked Sendable {
@@ -9,7 +9,7 @@
     let operation: rados_write_op_t = rados_create_write_op()
     private(set) var isRemoval = false
 
-    /// A failed comparison gives this error number, or a higher one that tells where the bytes differ.
+    /// The lowest error number of a failed `ifBeginning(with:)`; Ceph adds the offset of the first differing byte.
     static let mismatch: Int32 = 4095
 
     deinit { rados_release_write_op(operation) }

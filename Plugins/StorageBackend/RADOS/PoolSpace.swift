@@ -7,7 +7,7 @@
   ///
   /// The values are unavailable if the cluster has no Ceph manager.
   final class PoolSpace: Sendable {
-    /// Bytes before the pool's own copies or parity are counted.
+    /// The usable space, which excludes the overhead of Ceph's replication or erasure coding.
     typealias Space = (total: ByteCount, free: ByteCount)
     private struct State: Sendable {
       var pools: [String: Space] = [:]

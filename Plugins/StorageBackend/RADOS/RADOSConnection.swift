@@ -21,7 +21,9 @@
     private let blocklisted = Atomic(false)
     private let listeners = Guarded<[@Sendable () -> Void]>([])
 
-    /// Ten years, where Ceph's default is an hour: a process that is stopped for longer than this could write again.
+    /// The lifetime of a blocklist entry, ten years.
+    ///
+    /// With Ceph's default of one hour, a fenced process that was suspended for longer could write again.
     private static let blocklistSeconds = 10 * 365 * 86_400
     /// The timeout for connecting to the monitors, instead of Ceph's default of five minutes.
     private static let monitorSeconds = 10
@@ -46,7 +48,7 @@
     private static func connect(_ cluster: rados_t, _ options: RADOSOptions) throws(StorageBackendError) {
       let named = options.configurationFile ?? ProcessInfo.processInfo.environment["CEPH_CONF"]
       let read = rados_conf_read_file(cluster, options.configurationFile)
-      // Without a file `CEPH_ARGS` may say all that is needed.
+      // The default file may be missing, because `CEPH_ARGS` can supply all settings.
       guard read == 0 || named == nil && read == -ENOENT else {
         throw .refusal(
           "could not read the Ceph configuration \(named ?? "/etc/ceph/ceph.conf"): "
@@ -60,7 +62,8 @@
       rados_conf_get(cluster, "mon_host", &monitors, monitors.count)
       rados_conf_set(cluster, "client_mount_timeout", "\(monitorSeconds)")
       rados_conf_set(cluster, "rados_mon_op_timeout", "\(options.answerLimit.components.seconds)")
-      // Override the configuration, because a write that timed out could still be applied after a newer one.
+      // Timeouts of OSD operations are always disabled, because a write that timed out could still be applied after a
+      // newer one.
       rados_conf_set(cluster, "rados_osd_op_timeout", "0")
       let result = rados_connect(cluster)
       guard result < 0 else { return }
@@ -112,10 +115,11 @@
 
     /// Blocklists the client at `address`.
     ///
-    /// After the return, that client cannot write to any object that this connection has accessed: each request names
-    /// its sender's OSD map, and an OSD fetches that map before it responds.
+    /// After the return, that client cannot write to an object once this connection has accessed it. The blocklist is
+    /// part of Ceph's OSD map. Each request carries the version of its sender's map, and an OSD (a Ceph storage daemon)
+    /// catches up to that version before it responds.
     func addToBlocklist(_ address: String) throws(RADOSFailure) {
-      // The monitors ignore a time that is not written as a fraction.
+      // The monitors ignore an expiry without a decimal point, so the JSON is built by hand.
       let order = #"{"prefix": "osd blocklist", "blocklistop": "add", "addr": "\#(address)", "#
       do {
         _ = try ask("osd blocklist add \(address)", json: order + #""expire": \#(Self.blocklistSeconds).0}"#)
@@ -149,7 +153,7 @@
     }
   }
 
-  /// The text that a buffer of C holds before its first zero.
+  /// Decodes a null-terminated C string.
   func text(of buffer: some Sequence<CChar>) -> String {
     String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
   }

@@ -4,9 +4,9 @@
 
   /// Prevents the threads of librados from crashing the process during `exit`.
   ///
-  /// `exit` destroys the static objects of librados, and a thread of it that runs then crashes the process. A
-  /// connection that is being shut down nearly always does; one that is idle does when one of its timers is due just
-  /// then.
+  /// `exit` destroys the static objects of librados, and any librados thread that runs afterward crashes the process.
+  /// That nearly always happens while a connection is being shut down. With an idle connection, it happens only if one
+  /// of its timers fires at that moment.
   package enum RADOSExit {
     private struct State: Sendable {
       var isWatched = false
@@ -20,10 +20,14 @@
 
     /// Makes `exit` flush output and skip the exit handlers that were registered before the first connection.
     ///
-    /// That is safe also with connections that are open, and is for programs that know that they need no such handler.
+    /// This prevents the crash even while connections are open. Use it only in a program that needs none of those
+    /// handlers.
     package static func skipDestructors() { state.withLock { $0.skipsDestructors = true } }
 
-    /// To be called after connecting: handlers run last to first, and this one has to run before those of librados.
+    /// Registers this type's exit handler.
+    ///
+    /// Call it after connecting. Exit handlers run in reverse order of registration, and this one must run before those
+    /// of librados.
     static func watch() {
       state.withLock { state in
         if !state.isWatched { on_exit({ status, _ in RADOSExit.prepare(status) }, nil) }
@@ -33,7 +37,8 @@
 
     /// Shuts a connection down on a thread of its own, unless the process is ending.
     ///
-    /// The shutdown waits for the threads of librados, and the caller may be one of them or belong to Swift's pool.
+    /// The shutdown waits for the threads of librados, and the caller may be one of them or a thread of Swift's
+    /// cooperative pool, which must not block.
     static func shutDown(_ cluster: rados_t) {
       let address = UInt(bitPattern: cluster)
       state.withLock { state in

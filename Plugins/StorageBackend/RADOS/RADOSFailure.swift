@@ -6,9 +6,9 @@
 
   /// An error from librados, with its conversions to storage backend and metadata store errors.
   struct RADOSFailure: Error, Sendable {
-    /// The system's number of the error.
+    /// The errno value.
     let number: Int32
-    /// The object, or whatever else was asked for.
+    /// The object, pool or command that the failed request concerned, as it is named in messages.
     let subject: String
 
     /// The error that Ceph returns to a blocklisted client.

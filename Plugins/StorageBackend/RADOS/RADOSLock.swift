@@ -13,12 +13,12 @@
   final class RADOSLock: Sendable {
     private let objects: RADOSObjects
     private let object: String
-    /// The number of the watch; nil while there is none.
+    /// The librados handle of the watch, or nil while there is none.
     private let watch = Guarded<UInt64?>(nil)
     private let ending = ThreadSignal()
     private let watchThread = Guarded<WorkerThread?>(nil)
 
-    /// The name of the lock, and its cookie.
+    /// The name of the lock, which also serves as the cookie by which Ceph distinguishes one client's acquisitions.
     private static let name = "borealis"
     /// The interval between probes of a holder, and between a holder's checks of its watch.
     private static let roundMilliseconds: UInt64 = 1000
@@ -81,7 +81,9 @@
         let result = rados_lock_exclusive(objects.context, object, Self.name, Self.name, Self.holderDescription, nil, 0)
         // EEXIST means that this connection failed to release the lock earlier.
         if result == 0 || result == -EEXIST {
-          // Another client may have blocklisted the previous holder. This connection's reads must enforce that too.
+          // Another client may have blocklisted the previous holder. Requests that carry the latest cluster map make
+          // each Ceph daemon learn of that before it serves this connection, so the previous holder cannot write
+          // afterward.
           try connection.fetchLatestMap()
           try beginWatch()
           return nil
@@ -109,8 +111,8 @@
 
     /// Returns the holder's response, or nil if it is unresponsive or has released the lock.
     ///
-    /// The timeout counts rounds, which do not complete during a Ceph outage, so an outage does not count against the
-    /// holder.
+    /// The timeout is counted in probes of one second each, which do not complete during a Ceph outage, so an outage
+    /// does not count against the holder.
     private func call(_ holder: Holder) throws(RADOSFailure) -> String? {
       for _ in 0..<objects.connection.options.patience.components.seconds {
         let end = SystemClock.now.advanced(byMilliseconds: Self.roundMilliseconds)
@@ -160,6 +162,7 @@
           continue
         }
         endWatch()
+        // A failure is retried in the next round. Another process may take over meanwhile, but fences this one first.
         try? beginWatch()
       }
     }

@@ -3,14 +3,14 @@
   import BorealisSystem
   import CBorealisRADOS
 
-  /// The objects of one volume in one pool; every call blocks until Ceph has answered.
+  /// The Ceph objects of one volume in one pool; every call blocks until Ceph has answered.
   final class RADOSObjects: @unchecked Sendable {
     // @unchecked: librados lets any thread use `context`, which is not changed after `init`.
     let context: rados_ioctx_t
     let connection: RADOSConnection
     let pool: String
 
-    /// What a change does where the pool is full.
+    /// The behavior of a change when the pool is full.
     enum WhenFull {
       /// It fails if it makes an object longer.
       case fail
@@ -58,7 +58,7 @@
       return try within(connection.options.answerLimit, or: timeoutError, body)
     }
 
-    /// Bytes of an object; nil where there is none.
+    /// Returns the size of an object in bytes, or nil if it does not exist.
     func size(of object: String) throws(RADOSFailure) -> UInt64? {
       var size: UInt64 = 0
       let result = rados_stat(context, object, &size, nil)
@@ -123,7 +123,7 @@
       try perform(objects.map { ($0, ObjectChange().remove()) })
     }
 
-    /// The names of all objects; Ceph goes through the whole pool for them.
+    /// Returns the names of the volume's objects, for which Ceph scans the whole pool.
     func names() throws(RADOSFailure) -> [String] {
       var list: rados_list_ctx_t?
       try connection.check(rados_nobjects_list_open(context, &list), place(of: ""))

@@ -12,7 +12,7 @@
     public var pool: String
     /// The volume's name, which is its namespace in the pools: 1 to 63 letters, digits, `.`, `-` and `_`.
     public var name: String
-    /// For a policy with several copies, one pool of size 1 for each zone, each on separate disks.
+    /// For a policy with several copies, one unreplicated pool (size 1) for each zone, each on separate disks.
     ///
     /// The volume records these pools, so they are needed only when it is created.
     public var zonePools: [String]
@@ -65,7 +65,9 @@
       }
     }
 
-    /// The user's name as Ceph writes it: librados reads all other settings from `CEPH_ARGS` by itself, but not this.
+    /// The full Ceph user name, such as `client.admin`.
+    ///
+    /// It is parsed from `CEPH_ARGS` here, because librados reads every setting from that variable except the user.
     var clientName: String {
       if let user { return "client.\(user)" }
       let words = (ProcessInfo.processInfo.environment["CEPH_ARGS"] ?? "").split { $0 == " " || $0 == "=" }

@@ -17,7 +17,7 @@
     private let header: NodeHeader
     private let cache: BlockCache
     private let space: PoolSpace
-    /// By the number of the file.
+    /// The node's files, indexed by the raw value of `StorageFile`.
     private let stripedFiles: [StripedFile]
     // The number of calls in progress. Sequential consistency ensures that either `close` sees a call or the call sees
     // `isClosed`.

@@ -18,7 +18,7 @@
     private let lock = Guarded<RADOSLock?>(nil)
 
     private static let lockObject = "volume.lock"
-    /// The name and maximum size of the object that holds the additional state that the next host needs.
+    /// The name and maximum size of the notes: state from the cluster directory that a machine needs to take over.
     private static let (notesObject, notesBytesMax) = ("directory", 1 << 20)
     /// A read timeout that outlasts the 30 s in which Ceph detects a failed OSD, and the recovery after that.
     private static let readTimeoutNanoseconds: UInt64 = 120_000_000_000
@@ -71,7 +71,7 @@
 
     /// Acquires the volume's lock unless it is already held, and fences a dead or unresponsive holder.
     ///
-    /// - Throws: `.locked` where the holder answers.
+    /// - Throws: `.locked` if the current holder responds.
     package func hold() throws(StorageBackendError) {
       try lock.withLock { lock throws(StorageBackendError) in
         guard lock == nil else { return }

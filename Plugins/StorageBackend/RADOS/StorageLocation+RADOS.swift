@@ -6,7 +6,7 @@
   import BorealisStorageNode
 
   extension StorageLocation {
-    /// A storage location in a Ceph pool, which the same call opens from any machine.
+    /// A storage location in a Ceph pool, which any machine with access to the pool can open.
     ///
     ///     Storage(.rados(pool: "borealis"), replication: .single)
     ///

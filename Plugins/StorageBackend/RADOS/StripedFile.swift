@@ -3,7 +3,9 @@
   import BorealisSystem
   import Synchronization
 
-  /// Stores one file of a storage node as a sequence of objects, in which missing data reads as zeros.
+  /// Stores one file of a storage node as a sequence of Ceph objects, in which missing data reads as zeros.
+  ///
+  /// The header (`NodeHeader`) records the index of the file's last object. Three rules apply:
   ///
   /// 1. No object exists beyond the last one in the header: the header is updated first when growing, and last when
   ///   shrinking. A crash leaves a size between the old and the new one, and truncated bytes never reappear.
@@ -11,16 +13,16 @@
   /// 3. Other writes stay in the cache until the next sync sends one change per object, because even a small change
   ///   takes milliseconds.
   final class StripedFile: Sendable {
-    /// Bytes of an object.
+    /// The maximum size of an object in bytes.
     static let objectBytes: UInt64 = 4 << 20
-    /// Bytes of a file at most, so that no sum of offsets overflows.
+    /// The maximum size of a file in bytes, chosen so that no sum of offsets overflows.
     static let bytesMax: UInt64 = 1 << 60
     /// The maximum number of buffered bytes, where each write counts as at least one cache block.
     private static let bufferedMax: UInt64 = 16 << 20
 
     private struct State: Sendable {
       var last: UInt64
-      /// The sizes of the objects that were asked for or changed; 0 also for one that is missing.
+      /// The cached sizes of objects by their index, with 0 for a missing object.
       var sizes: [UInt64: UInt64]
       var buffered: [UInt64: ObjectChange] = [:]
       var bufferedBytes: UInt64 = 0
@@ -76,7 +78,7 @@
 
     // MARK: Reading
 
-    /// Zeroes what lies beyond the end, and gives the part of `buffer` before it.
+    /// Zeroes the part of `buffer` beyond the end of the file, and returns the part before the end.
     private func beforeEnd(_ buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) -> UnsafeMutableRawBufferPointer
     {
       let size = size
@@ -187,7 +189,7 @@
 
     /// Runs a change under the lock.
     ///
-    /// Any failure other than that of rule 2 rejects all later changes.
+    /// Any failure other than a full pool during the extension of an object rejects all later changes.
     private func changing(_ body: (inout State) throws(RADOSFailure) -> Void) throws(RADOSFailure) {
       try state.withLock { state throws(RADOSFailure) in
         if let failure = state.failure { throw failure }
@@ -220,7 +222,7 @@
       if object == state.last { end.store(object * Self.objectBytes + length, ordering: .releasing) }
     }
 
-    /// Makes the gathered writes durable.
+    /// Makes the buffered writes durable.
     private func send(_ state: inout State) throws(RADOSFailure) {
       guard !state.buffered.isEmpty else { return }
       let changes = state.buffered.map { (object: name($0.key), change: $0.value) }

@@ -8,7 +8,7 @@
   /// The ID of a volume and the pools of its nodes, which are written once to the object `volume.id`.
   struct VolumeLayout: Sendable {
     let volume: VolumeID
-    /// The pool of each zone, or an empty array if the nodes are in this object's pool.
+    /// The pool of each zone, or an empty array if the nodes are in the same pool as `volume.id`.
     let zonePools: [String]
 
     static let object = "volume.id"
@@ -37,7 +37,7 @@
       }
     }
 
-    /// Refuses a new volume whose copies would be wasted, or would all be lost with one disk.
+    /// Refuses a new volume if Ceph would replicate each of its copies again, or if one disk could damage all of them.
     static func check(
       _ policy: any ReplicationPolicy, zonePools: [String], on connection: RADOSConnection
     ) throws(StorageBackendError) {

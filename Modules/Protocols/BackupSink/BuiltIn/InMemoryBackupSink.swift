@@ -39,7 +39,7 @@ public final class InMemoryBackupSink: BackupSink {
     }
     return Array(bytes[range])
   }
-  /// A page of names.
+  /// Returns up to `limit` objects whose names start with `prefix` and sort after `after`.
   public func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
     let found = state.withLock { state in
       state.objects.compactMap { name, bytes in

@@ -1,4 +1,4 @@
-/// Writes to a local sink, and forwards from there to one that is remote, slow or sometimes unreachable.
+/// Writes to a local sink (`near`), and forwards to one (`far`) that is remote, slow or sometimes unreachable.
 ///
 /// A write is durable once `near` has it. A task forwards the objects in the order in which they were written,
 /// including those left by an earlier process, and deletes each from `near` once `far` has it. `far` therefore never
@@ -43,7 +43,7 @@ public final class SpoolingBackupSink: BackupSink {
     }
   }
 
-  /// A page of the names of both sinks.
+  /// Returns up to `limit` objects from the merged listings of both sinks.
   public func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
     var near: [BackupObject] = []
     var page: [BackupObject] = []

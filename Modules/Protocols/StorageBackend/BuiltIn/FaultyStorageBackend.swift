@@ -3,10 +3,10 @@ import Synchronization
 
 /// A wrapper that injects power losses, torn writes, errors, a full disk, bit flips and silently ignored calls.
 ///
-/// Tests and the simulator use it with `InMemoryStorageBackend`, but any backend works. Each change reaches the base
-/// immediately, so reads see it. The previous contents of its sectors are kept until a sync, and `crash` restores them
-/// sector by sector. The wrapper remains usable afterwards. A crash without unsynced changes costs only four
-/// uncontended locks.
+/// Tests and the simulator use it with `InMemoryStorageBackend`, but any backend works. Each change reaches the wrapped
+/// backend, `base`, immediately, so reads see it. The previous contents of its sectors are kept until a sync, and
+/// `crash` restores them sector by sector. The wrapper remains usable afterwards. A crash without unsynced changes
+/// costs only one uncontended lock for each of the four files.
 ///
 /// With one thread, the same seed and calls produce the same results. Concurrent calls are allowed, and are serialized
 /// for each file.
@@ -170,12 +170,12 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
 
   /// Adds a fault rule.
   ///
-  /// If several rules select a call, the one that was added first applies. Rules that are still skipping calls count it
-  /// regardless.
+  /// If several rules select a call, the one that was added first applies. The call still counts toward
+  /// `StorageFault.skipping` of every rule that matches it.
   public func inject(_ fault: StorageFault) {
     control.withLock { $0.rules.append(FaultControl.Rule(fault: fault, skipping: fault.skipping, left: fault.times)) }
   }
-  /// Removes the rules of that label, used up or not.
+  /// Removes all rules with the given label.
   public func removeFaults(labelled label: String) {
     control.withLock { $0.rules.removeAll { $0.fault.label == label } }
   }
@@ -187,7 +187,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
       control.slowDown = 0
     }
   }
-  /// How often rules of that label have picked a call.
+  /// Returns the number of calls to which rules with the given label have applied.
   public func firings(of label: String) -> Int {
     control.withLock { control in control.fired.first { $0.label == label }?.count ?? 0 }
   }
@@ -197,7 +197,7 @@ public final class FaultyStorageBackend<Base: StorageBackend>: StorageBackend {
   public func setLost(_ isLost: Bool) { control.withLock { $0.isLost = isLost } }
   /// Whether the disk is set full.
   public var isFull: Bool { control.withLock { $0.isFull } }
-  /// The nanoseconds that a driver should add to each write and sync; the backend itself never waits.
+  /// The nanoseconds that the simulator should add to each write and sync; the backend itself never waits.
   public var slowDown: UInt64 {
     get { control.withLock { $0.slowDown } }
     set { control.withLock { $0.slowDown = newValue } }
@@ -356,7 +356,7 @@ private struct FaultControl {
 
   init(generator: DeterministicGenerator) { self.generator = generator }
 
-  /// The fault of this call; counts it against every rule that matches.
+  /// Returns the fault that applies to a call, if any, and updates the counters of the matching rules.
   mutating func pick(_ operation: StorageOperationKind, _ file: StorageFile) -> StorageFault? {
     if rules.isEmpty || isClosed { return nil }
     var picked: Int?

@@ -20,7 +20,9 @@ public final class InMemoryStorageBackend: StorageBackend {
   public var used: ByteCount { memory.withLock { ByteCount(UInt64($0.chargedBlocks) * SparseFile.blockSize) } }
   /// Memory really held, in whole blocks of 64 KiB; reserved blocks hold none.
   public var resident: ByteCount { memory.withLock { ByteCount(UInt64($0.residentBlocks) * SparseFile.blockSize) } }
-  /// Changes the capacity; nil is no limit, and below `used` nothing is lost but nothing can grow.
+  /// Changes the capacity, or removes the limit for nil.
+  ///
+  /// A capacity below `used` keeps the existing data, but no further block can be allocated.
   public func setCapacity(_ capacity: ByteCount?) { memory.withLock { $0.capacity = capacity?.value } }
   /// Opens the backend again after `close`, or throws `.locked` if it is open.
   public func reopen() throws(StorageBackendError) {
@@ -30,7 +32,7 @@ public final class InMemoryStorageBackend: StorageBackend {
     }
   }
 
-  /// One past the last byte ever written or reserved, less truncation.
+  /// Returns the size of the file, including reserved space.
   public func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount {
     try memory.withLock { (memory: inout sending Memory) throws(StorageBackendError) in
       try memory.check("size", file)
@@ -228,16 +230,16 @@ private struct Memory: ~Copyable, @unchecked Sendable {
 /// One file as a two-level table of blocks.
 private struct SparseFile {
   enum Block {
-    /// No space: reads as zeros.
+    /// The block is not allocated, and reads as zeros.
     case nothing
-    /// Counted but without memory: reads as zeros.
+    /// The block counts against the capacity but has no memory yet, and reads as zeros.
     case reserved
     case memory(UnsafeMutableRawPointer)
   }
   static let blockSize: UInt64 = 64 << 10
-  /// Blocks of one table of the second level: 64 MiB of file.
+  /// The number of blocks in a second-level table, which covers 64 MiB of the file.
   static let tableBlocks: UInt64 = 1024
-  /// 16 TiB: the first level then has 262,144 entries.
+  /// The maximum file size, 16 TiB, at which the first level has 262,144 entries.
   static let sizeLimit: UInt64 = 16 << 40
   static func roundedUp(_ offset: UInt64) -> UInt64 { (offset + blockSize - 1) / blockSize * blockSize }
 

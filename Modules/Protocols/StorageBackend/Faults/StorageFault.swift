@@ -41,11 +41,11 @@ public struct StorageFault: Sendable, Hashable {
     case failAndForget
   }
 
-  /// The name by which the rule is removed and its firings are counted; also the thrown error's detail.
+  /// The name by which the rule is removed and its uses are counted; also the thrown error's detail.
   public var label: String
-  /// The file, nil for any.
+  /// The file whose calls the rule matches, or nil for all files.
   public var file: StorageFile?
-  /// The call.
+  /// The kind of call that the rule matches.
   public var operation: StorageOperationKind
   /// The number of matching calls that succeed before the fault applies.
   public var skipping: Int

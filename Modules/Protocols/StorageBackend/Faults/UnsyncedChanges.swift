@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisSystem
 
-/// An undo log of a file's unsynced changes, with the newest change last.
+/// An undo log of a file's unsynced changes, with which `FaultyStorageBackend` simulates a power loss.
 ///
 /// A crash processes the log backwards, and leaves each sector at a version between the last durable one and the
 /// newest. For each change of a sector, it either keeps the result, after which the sector is "settled", or restores
@@ -14,7 +14,7 @@ struct UnsyncedChanges {
   private static let keptCapacity = 1 << 20
 
   private enum Kind { case write, release, truncate, reserve }
-  /// The saved contents of a range; the parts of a change without a piece were zero.
+  /// The previous contents of a range; any bytes of a change that no `Piece` covers were zero before it.
   private struct Piece {
     var offset: UInt64
     var position: Int
@@ -25,7 +25,7 @@ struct UnsyncedChanges {
     /// The range, rounded out to sectors.
     var start: UInt64
     var end: UInt64
-    /// One past the last byte that the caller named.
+    /// The end of the range before rounding.
     var exactEnd: UInt64
     var sizeBefore: UInt64
     var sizeAfter: UInt64
@@ -41,7 +41,7 @@ struct UnsyncedChanges {
   private var used = 0
   /// The first `forgotten` changes were lost by a failed sync: a later sync does not make them durable.
   private var forgotten = 0
-  /// Ranges written and synced after they were lost: those are durable after all.
+  /// The ranges that were written again and synced after the failed sync, and are therefore durable.
   private var rewritten = ByteRanges()
   /// Whether a sync has succeeded since the failed one, which makes the file's size durable.
   private var hasSyncedSince = false
@@ -254,7 +254,7 @@ struct UnsyncedChanges {
     for range in blank.ranges { written.remove(range) }
     var offset = start
     for range in written.ranges {
-      // Rounded out to sectors; never the same sector twice.
+      // Each range is extended to sector boundaries, but starts after the sectors that are already saved.
       offset = max(offset, UnsyncedChanges.down(range.lowerBound))
       let end = min(end, UnsyncedChanges.up(range.upperBound))
       while offset < end {

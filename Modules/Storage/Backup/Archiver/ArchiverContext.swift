@@ -29,8 +29,11 @@ struct ArchiverContext: Sendable {
     let now = SystemClock.wallClock
     return now - min(now, settings.window.nanoseconds)
   }
+  /// The manifest of this volume's history.
   var card: HistoryCard { HistoryCard(cluster: settings.cluster, engine: settings.engine, pageSize: volume.pageSize) }
   /// The origin and the pages that the volume inherits now, or nil if all pages are its own.
+  ///
+  /// Decoding the origin cannot fail, because the same bytes were decoded to open the inherited pages.
   var inherited: (origin: VolumeOrigin, source: PastVolume)? {
     guard let heir = volume.heir, let source = heir.pages as? PastVolume,
       let origin = try? VolumeOrigin(decoding: heir.inheritance.origin)
@@ -52,6 +55,7 @@ struct ArchiverContext: Sendable {
     })
     return LivePages(volume: volume, objects: volume.objects, reader: reader)
   }
+  /// Reads the volume's record of its history and runs, or returns one for a new history if there is none.
   func readLineage() async throws(BackupError) -> VolumeLineage {
     let (volume, new) = (volume, VolumeLineage(history: .random(in: 1...UInt64.max)))
     guard volume.rawPagesInUse(of: VolumeLineage.page.object, from: 0) != nil else { return new }
@@ -72,7 +76,7 @@ struct ArchiverContext: Sendable {
       return new
     }
   }
-  /// Commits the lineage, followed by the time so that the page always changes.
+  /// Commits the lineage, followed by the current time so that the page changes and a log record is always written.
   func write(_ lineage: VolumeLineage) async throws(BackupError) {
     let bytes = lineage.encoded + withUnsafeBytes(of: SystemClock.wallClock.littleEndian) { Array($0) }
     try await onThread(throwing: { [volume] () throws(BackupError) in

@@ -5,7 +5,8 @@ import BorealisVolumeHost
 
 /// Lets the jobs of a `LogArchiverHost` sleep, wake each other and retry, and reports those that keep failing.
 ///
-/// A job has a problem from a failed attempt until its next successful one. The status shows the oldest problem.
+/// A job is one of the archiver's long-running tasks. It has a problem from a failed attempt until its next successful
+/// one. The status shows the oldest problem.
 final class ArchiverJobs {
   enum Job { case log, base, maintenance, verify, watch, copy, source }
   /// The time in nanoseconds for which a problem must persist before it is reported and waiting callers fail.
@@ -27,6 +28,7 @@ final class ArchiverJobs {
 
   /// Runs a job until it returns, and restarts it after each failure.
   func run(_ job: Job, _ body: () async throws(BackupError) -> Void) async {
+    // An error means that the archiver or its writer has stopped, and the next writer's archiver continues the work.
     try? await retrying(job, body)
   }
   /// Retries `body` with exponential backoff; throws only if the task is cancelled or the writer has ended.

@@ -25,7 +25,7 @@ package struct ArchiverSettings: Sendable {
   package var interval: Duration
   /// The time after which a call to the destination that has not returned is reported.
   package var callTimeout = Duration.seconds(30)
-  /// The time between two checkpoints of a running cluster.
+  /// The time between two backup checkpoints (`ArchiveCheckpoint`) of a running cluster.
   package var checkpointInterval = Duration.seconds(300)
   /// The time between verifications, each followed by garbage collection, and the minimum time between base backups.
   package var (collectionInterval, baseInterval) = (Duration.seconds(60), Duration.seconds(600))
@@ -33,9 +33,9 @@ package struct ArchiverSettings: Sendable {
   package var logBytesMin: UInt64 = 256 << 20
   /// The maximum size of the log from which a base backup is built without reading the volume.
   ///
-  /// The size is limited because the indexes of that log are held in memory.
+  /// The size is limited because the page indexes of its log files are held in memory.
   package var mergedLogBytesMax = SystemInfo.memoryBytes / 2
-  /// Whether a clone stores a copy of its source in its own destination, if the source is in another one.
+  /// Whether a clone's backup includes a copy of the cloned state, if that state is in another destination.
   package var copiesSource = false
   /// Receives the identifier of the history, if known, and the volume's last LSN if the writer has stopped; may block.
   package var onPosition: (@Sendable (_ history: String?, _ end: LSN?) -> Void)?

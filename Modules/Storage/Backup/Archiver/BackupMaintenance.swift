@@ -44,7 +44,7 @@ final class BackupMaintenance {
         await jobs.sleep(.maintenance, for: .seconds(60))
         continue
       }
-      // A failure is retried after the next verification, and does not keep the other step from running.
+      // Collection runs even if the checkpoint fails. Either failure is retried after the next verification.
       var failure: BackupError?
       checkpoints.reset(to: found.objects.checkpoints)
       do throws(BackupError) { try await checkpoints.write(isForced: false) } catch { failure = error }
@@ -69,7 +69,7 @@ final class BackupMaintenance {
     var map = try await collector(of: run).collect(
       upTo: head, keeping: .window(since: context.retentionStart, budget: budget), from: found)
     if isFull { return try await startOverIfStuck(run) }
-    // The next collection deletes the small files.
+    // A joined file makes its inputs obsolete, and the next collection deletes them.
     let span = settings.window.nanoseconds / 10
     while case let small = map.joinable(in: run.number, span: span, sizes: layerSizes), !small.isEmpty {
       guard try await join(small, in: run.history) else { return }
@@ -131,9 +131,10 @@ final class BackupMaintenance {
 
   /// Requests garbage collection after the sink has rejected an object for lack of space.
   private func handleFullSink() {
-    // The nodes may share the full disk and have priority, so they stop retaining log for the backup.
+    // The storage nodes may be on the same full disk. Commits matter more than the backup, so the nodes stop retaining
+    // log for the backup.
     context.volume.holdLog(after: nil)
-    // Deleting from the destination frees no space in a spool whose forwarding fails for another reason.
+    // If the spool is full because the destination is unreachable, deleting from the destination would not help.
     if let failure = settings.place.spool?.forwardingFailure, failure.code != .full { return }
     isSinkFull = true
     verification.requestMaintenance()

@@ -28,11 +28,13 @@ final class BackupSpace {
       guard let freeBytes, freeBytes > baseBytes, logBytes > max(baseBytes / 2, 1 << 20) else { return false }
       return freeBytes < 3 * (baseBytes + logBytes)
     }
-    // A large base backup is replaced early, while a second one still fits, unless that would happen almost constantly.
+    // Normally, a base backup is due when the log exceeds both a quarter of the capacity and the last base backup. It
+    // is due earlier when the log fills half of the space that two base backups leave, so that the second one still
+    // fits. That limit is ignored up to 1/16 of the capacity, where base backups would run almost constantly.
     let early = (capacity - min(capacity, 2 * baseBytes)) / 2
     return logBytes > min(max(capacity / 4, baseBytes), early > capacity / 16 ? early : .max)
   }
-  /// Throws the sink error `.full` if `bytes` more would make this history use the space reserved for deletions.
+  /// Throws the sink error `.full` if `bytes` more would make this history use the space beyond `usableBytes`.
   func checkCapacity(for bytes: Int, _ name: String) throws(BackupError) {
     guard let usableBytes, context.status.withLock({ $0.bytes }) + UInt64(bytes) > usableBytes else { return }
     let detail =

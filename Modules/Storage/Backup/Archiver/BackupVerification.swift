@@ -125,7 +125,7 @@ final class BackupVerification {
   private func verify(isPeriodic: Bool) async throws(BackupError) -> Bool {
     guard let current = progress.run else { return false }
     let (history, number, begin, time) = (current.history, verifications.wanted, SystemClock.now, SystemClock.wallClock)
-    // A listing that overlaps with deletions must not be used for the next collection.
+    // A listing that overlaps with deletions may show objects that are gone, so the next collection must not use it.
     let (baseBefore, wasMaintenanceIdle) = (progress.baseInProgress, inventory == nil)
     guard try await history.maintainKey() else {
       throw BackupError(
@@ -153,7 +153,8 @@ final class BackupVerification {
       context.notify(
         .damaged("the entry of backup \(history.identifier) in \(history.place.address) was lost and rewritten"))
     }
-    // Objects that are announced for deletion count as present, because a collection still keeps them for a pin.
+    // Objects that are announced for deletion count as present, because a collection keeps those that a snapshot or
+    // hold turns out to need.
     if let pins { reportDamage(of: pins, in: readable.without(unusable), upTo: current.head) }
     for warning in settings.place.sink.warnings where warnings.insert(warning).inserted { context.warn(warning) }
     adopt(report, of: current)
@@ -174,7 +175,7 @@ final class BackupVerification {
     return true
   }
 
-  /// Checks the backups from which a clone or an unfinished restore inherits pages, because its own backup needs them.
+  /// Checks the backups from which a clone or an unfinished restore inherits pages, which a restore of it needs too.
   private func verifySource() async {
     guard let source = context.volume.heir?.pages as? PastVolume else { return sourceProblem = nil }
     let cause = await withTimeLimit(milliseconds: 20_000) { await source.findProblem() ?? "" }

@@ -53,8 +53,8 @@ final class BaseBackupWriter {
     }
   }
   private func writeBase(in run: ArchiverRun) async throws(BackupError) {
-    // A base backup needs the log file that contains its first LSN. A new commit makes that a new file, which neither
-    // has been lost nor contains expired data.
+    // A base backup needs the log file that contains its first LSN. The latest log file may be lost or older than the
+    // retention period, so rewriting the `VolumeLineage` page makes a commit that goes into a new one.
     if verification.isDamaged || verification.isBaseExpired { try await context.write(run.lineage) }
     var base = ArchiveBase(begin: context.volume.vdl, end: .zero, run: run.number, time: SystemClock.wallClock)
     // A second base backup that began at the same LSN would reuse the part names of the first.
@@ -74,7 +74,8 @@ final class BaseBackupWriter {
     guard progress.run?.number == run.number else { return }
     ensure(progress.run?.archived.lsn ?? .zero >= base.end, "a base backup would be completed without its log")
     ensure(base.isIncremental == (list.generation > 0), "the parts that a base backup reuses could be deleted")
-    // A write that reports failure may still have stored the list, so the parts must not change from here on.
+    // A write that reports failure may still have stored the list, so only the list is retried, and the parts that it
+    // names are not written again.
     try await jobs.retrying(.base) { () async throws(BackupError) in
       try await run.history.write(base.name, list.encoded)
     }
@@ -184,7 +185,8 @@ extension BackupHistory {
   )? {
     try await repeatingAfterJoins { () async throws(BackupError) in
       guard let (plan, list) = try await wholePlan(to: position), !list.parts.isEmpty else { return nil }
-      // The last part is always written, so that every base backup has a part of its own.
+      // The last part is always written, because `ArchiveCollection` may treat a base backup without a part of its own
+      // as incomplete.
       var isChanged = list.parts.indices.map { $0 == list.parts.count - 1 }
       for layer in plan.steps.map(\.layer) where layer.through.lsn > plan.base.begin {
         guard !Task.isCancelled else { throw BackupError(.cluster, "the base backup was cancelled") }

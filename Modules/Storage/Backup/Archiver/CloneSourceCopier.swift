@@ -18,7 +18,7 @@ final class CloneSourceCopier {
   }
   private var settings: ArchiverSettings { context.settings }
 
-  /// Reports the volume's history, and then maintains the copy of its source for as long as any state inherits from it.
+  /// Reports the history's identifier once it is known, and then maintains the copy of the source while it is needed.
   func runJob() async {
     guard settings.isOn else { return }
     if let (origin, source) = context.inherited, !origin.address.isEmpty {
@@ -40,7 +40,8 @@ final class CloneSourceCopier {
         jobs.setProblem(nil, of: .source)
         pause = settings.collectionInterval
       } catch {
-        // The retry backs off, because a failed copy may have read the whole source.
+        // `checkSource` has reported a failed copy. Any other failure only delays the status or a deletion until the
+        // retry, which backs off because a failed copy may have read the whole source.
         pause = min(pause * 2, .seconds(1800))
       }
       await jobs.sleep(.source, for: pause)

@@ -22,10 +22,11 @@ struct Collector {
     from inventory: BackupVerification.Inventory? = nil
   ) async throws(BackupError) -> ArchiveMap {
     var collection = try await plan(upTo: head, keeping: kept, from: inventory)
-    // The first read of the snapshots and holds may be as old as the listing, but the second one must be current.
+    // The first read of the snapshots and holds may be as old as the listing, but the second one, which follows the
+    // announcement, must be current so that it finds every hold that was stored before the announcement.
     var (knownPins, isDeleting) = (inventory?.pins, false)
-    // Spooled objects may replace those that will be deleted, so they are forwarded first. The exception is a full
-    // destination, where they need the space that the deletion frees.
+    // An object may be obsolete only because of a newer one that is still in the spool, so the spool is forwarded
+    // first. The exception is a full destination, where the spooled objects need the space that the deletion frees.
     do throws(BackupError) { try await history.place.forward() } catch {
       guard error.sinkError?.code == .full else { throw error }
     }

@@ -26,8 +26,8 @@ final class InheritedPageCopier {
 
   /// Makes a clone copy its inherited pages, even after a restart, and returns whether it inherits any.
   ///
-  /// The request is recorded by storing the copy's cursor. It cannot be stored in the inheritance header, because
-  /// readers interpret any change of the header as the end of the inheritance.
+  /// The request is recorded by storing the copy's cursor. It cannot be stored in the page that records the origin
+  /// (`Inheritance.headerPage`), because readers interpret any change of that page as the end of the inheritance.
   func detach() async throws(BackupError) -> Bool {
     guard let reader = volume.heir else { return false }
     try await onVolume { [volume] () throws(VolumeError) in try volume.beginCopy(as: reader) }
@@ -81,14 +81,14 @@ final class InheritedPageCopier {
       committed = try await onVolume { [committed] () throws(VolumeError) in
         let next = portion.next ?? PageID(object: Inheritance.firstReserved, index: 0)
         let lsn = try volume.copy(portion.pages, goingOnAt: next, as: reader)
-        // Commits of clients never queue behind more than two portions.
+        // Waiting for the previous portion ensures that commits of clients never queue behind more than two portions.
         if let committed { try volume.waitUntilStored(committed) }
         return lsn
       }
       left -= min(left, UInt64(portion.pages.count))
       jobs.setProblem(nil, of: .copy)
       // A copy that outran the backup would exceed the log that the nodes retain for it, and leave a gap. It does not
-      // wait for a backup that is failing, because the source may expire meanwhile.
+      // wait for a backup that is failing, because the source may expire meanwhile. The log job reports that failure.
       if settings.isOn, let committed { unarchived.append(committed) }
       if unarchived.count > Self.unarchivedPortionsMax {
         try? await progress.waitForLog(upTo: unarchived.removeFirst(), returnsOnProblem: true)
@@ -171,7 +171,7 @@ private struct Portion: Sendable {
   var next: PageID?
 }
 
-/// Enumerates pages in ascending order, excluding the reserved objects, which are never inherited.
+/// Enumerates pages in ascending order, excluding the objects with internal state, which are never inherited.
 ///
 /// Its methods block.
 private struct Spans: Sendable {

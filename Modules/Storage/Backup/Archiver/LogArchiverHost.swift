@@ -111,7 +111,7 @@ package actor LogArchiverHost {
   /// Passes the history's identifier to `settings.onPosition`, with the volume's last LSN if the writer has stopped.
   package func reportPosition(end: LSN?) async { await context.reportPosition(end: end) }
 
-  /// Waits a few seconds at most for the commit with which archiving begins, which a closed volume would refuse.
+  /// Waits a few seconds at most until the run is recorded in the volume, which is impossible once that is closed.
   package func prepareToStop() async {
     let begin = SystemClock.now
     while progress.run == nil, !tasks.isEmpty, jobs.problem(of: .log) == nil, !volume.isMirroring {
@@ -123,12 +123,14 @@ package actor LogArchiverHost {
   package func stop(isOrderly: Bool) async {
     if isOrderly, settings.isOn {
       let end = volume.vdl
+      // `warnIfIncomplete` reports a failure to archive the log or to forward the spool.
       _ = await withTimeLimit(milliseconds: 30_000) { try? await self.waitForLastLog(upTo: end) }
       // The first base backup of a small volume takes only milliseconds, so it is worth a short wait.
       for _ in 0..<100 where !verification.isRestorable && progress.baseInProgress != nil {
         try? await Task.sleep(for: .milliseconds(5))
       }
       if jobs.problem(of: .log) == nil {
+        // Without this checkpoint, every commit is still restorable, but later times may be refused as targets.
         _ = await withTimeLimit(milliseconds: 5000) { try? await self.writeLastCheckpoint() }
       }
       // Objects that remain in the spool are forwarded after the next start.
@@ -187,7 +189,7 @@ package actor LogArchiverHost {
       } catch { throw namingGap(error) }
     }
   }
-  /// Adds the commits that cannot be restored to the error of a repair that has stalled.
+  /// Adds the commits that cannot be restored to the error of a stalled backup that has lost objects.
   private func namingGap(_ error: BackupError) -> BackupError {
     guard verification.isDamaged, error.code == .sink else { return error }
     let gap = context.status.withLock { $0.latest }.map { "the commits after \(utc($0))" } ?? "all commits"
@@ -228,15 +230,16 @@ package actor LogArchiverHost {
     }
     var wasManifestLost = false
     let map = try await jobs.retrying(.log, isWatched: true) { () async throws(BackupError) in
-      // A destination that looks empty but rejects writes is unavailable, and may return with the log to continue.
+      // A missing manifest is rewritten first. If the destination only looks empty because it is unavailable, that
+      // write fails and is retried, so the archiver does not conclude that the earlier log is gone.
       if !lineage.runs.isEmpty, try await history.repair(context.card) { wasManifestLost = true }
       return try await history.map()
     }
     var former = map.head
     checkpoints.reset(to: map.checkpoints)
     if let head = map.head {
-      // Another copy of the volume has written to this history if the head has an unknown run, or if it continues a
-      // known run beyond the LSN at which that run ended in this volume.
+      // A cluster that was started from a copy of this volume's files has written to this history if the head has an
+      // unknown run, or if it continues a known run beyond the LSN at which that run ended in this volume.
       if !lineage.runs.contains(head.run) || head.lsn > start.lsn || volume.truncation.isVoid(head.lsn) {
         lineage = VolumeLineage(history: .random(in: 1...UInt64.max))
         history = BackupHistory(lineage.history, in: settings.place)
@@ -288,7 +291,7 @@ package actor LogArchiverHost {
       if current.archived.lsn >= vdl { noteArchived(upTo: seenAt) }
       var out: [Outgoing] = []
       machine.pull(upTo: vdl, from: machine.reached < vdl ? volume.configurations : [], now: now, into: &out)
-      // A node in this process may read its disk on the sender's thread.
+      // A node in this process may read its disk on the sender's thread, which must not block the actor.
       if !out.isEmpty { await onThread { [transport = volume.access.transport, out] in transport.send(out) } }
       let isIdle = out.isEmpty && progress.wanted <= current.archived.lsn
       if isIdle, current.archived.lsn >= vdl {

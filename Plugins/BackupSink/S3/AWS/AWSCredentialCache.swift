@@ -12,7 +12,7 @@
     let obtained = Date()
     /// When the credentials expire, or nil if that is not known.
     var expiry: Date?
-    /// The shared files that led to the credentials, with the versions that were read.
+    /// The AWS configuration files (by default `~/.aws/credentials` and `~/.aws/config`), with the versions read.
     var files: [(path: String, version: Files.Version?)] = []
 
     /// The lifetime that was left when the credentials were obtained.
@@ -26,7 +26,7 @@
     var hasExpired: Bool { lifetime.map { $0 > 0 && age >= $0 } ?? false }
     /// Whether the credentials were obtained so recently that their source would return the same ones.
     var isRecent: Bool { (0..<10).contains(age) }
-    /// Whether a shared file has changed; blocks.
+    /// Whether one of `files` has changed; blocks.
     var hasChangedFiles: Bool { files.contains { Files.version(of: $0.path) != $0.version } }
   }
 
@@ -93,7 +93,7 @@
           return new.credentials
         } catch {
           state.withLock { $0.nextCheck = .now + .seconds(10) }
-          // A source that has worked before may work again, so callers keep trying.
+          // A source that has worked before may work again, so the error is one that callers retry.
           throw BackupSinkError(.unavailable, "", "could not renew the AWS credentials: \(error.detail)")
         }
       }

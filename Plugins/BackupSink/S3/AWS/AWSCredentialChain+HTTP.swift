@@ -33,7 +33,7 @@
         throw .credentials("a token for \(service) contains a line break or a special character")
       }
       let outcome = Guarded<Result<HTTPResponse, HTTPFailure>?>(nil)
-      // A connection changes the signal mask of its thread, which must not be that of the caller.
+      // `HTTPConnection.perform` leaves SIGPIPE blocked on its thread, so it runs on a temporary one.
       WorkerThread {
         let result = HTTPConnection(bodyBytesMax: 1 << 20)?.perform(request, options)
         outcome.withLock { $0 = result }

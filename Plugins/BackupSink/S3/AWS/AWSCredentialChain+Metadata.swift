@@ -30,7 +30,8 @@
     }
   }
 
-  // The roles of a container and of an EC2 instance. Their services are local, so a proxy is never used.
+  // Obtains the credentials of the IAM role of a container or an EC2 instance. The issuing services are local, so a
+  // proxy is never used.
   extension AWSCredentialChain {
     func fromContainer() throws(BackupSinkError) -> AWSLease? {
       guard let url = try settings.containerURL() else { return nil }

@@ -3,13 +3,14 @@
   import BorealisSystem
   import Foundation
 
-  // The program that a profile names in `credential_process`.
+  // Obtains credentials from the program that an AWS profile names in `credential_process`.
   extension AWSCredentialChain {
     private static let processSeconds: UInt64 = 60
     private static let errorMark = "--- standard error ---"
-    /// Runs its arguments, and prints their standard error after a mark if they fail.
+    /// A shell script that runs a command and, if that fails, prints `errorMark` and the command's standard error.
     ///
-    /// `ChildProcess` merges both outputs, but only standard error may be shown, and only standard output is JSON.
+    /// `ChildProcess` merges both outputs, but they must be separated: standard output is JSON with secrets, so only
+    /// standard error may appear in messages.
     private static let wrapper = """
       { said=$("$@" 2>&1 >&3); code=$?; } 3>&1
       [ $code = 0 ] || printf '\\n%s\\n%s\\n' '\(errorMark)' "$said"

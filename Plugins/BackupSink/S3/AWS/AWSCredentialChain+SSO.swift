@@ -4,7 +4,7 @@
   import BorealisSystem
   import Foundation
 
-  // IAM Identity Center, with the token that `aws sso login` has stored.
+  // Obtains credentials from IAM Identity Center, with the token that `aws sso login` has stored.
   extension AWSCredentialChain {
     func fromSSO(_ name: String, _ profile: [String: String]) throws(BackupSinkError) -> AWSLease {
       let session = profile["sso_session"]
@@ -76,7 +76,8 @@
       new["accessToken"] = token
       new["expiresAt"] = ISO8601DateFormatter().string(from: Date(timeIntervalSinceNow: seconds.doubleValue))
       if let next = answer["refreshToken"] as? String { new["refreshToken"] = next }
-      // The old refresh token may no longer be valid, so the AWS CLI needs the new one too.
+      // The old refresh token may no longer be valid, so the new one is saved in the cache that the AWS CLI shares. If
+      // that fails, the access token still works, and a later refresh at worst asks the user to log in again.
       try? Files.write(String(decoding: Self.json(new), as: UTF8.self), to: path, mode: 0o600)
       return token
     }

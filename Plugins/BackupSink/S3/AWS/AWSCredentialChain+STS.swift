@@ -42,7 +42,8 @@
         return try exchange(request, options(for: target.text), with: service)
       }
       var response = try send(at: time(nil))
-      // STS has no error code of its own for a wrong clock.
+      // STS has no error code of its own for a wrong clock, so a request that fails while the clocks differ is signed
+      // again with the server's time.
       if response.status != 200, keys != nil, let serverTime = response.serverTime, abs(serverTime - time(nil)) > 240 {
         response = try send(at: serverTime)
       }

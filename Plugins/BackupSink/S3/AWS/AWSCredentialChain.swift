@@ -25,7 +25,8 @@
 
     private func firstSource() throws(BackupSinkError) -> AWSLease {
       let name = settings.profileName
-      // The profile may name another store than AWS, so a misspelled one is an error even if keys are set.
+      // A profile can also set the endpoint. A misspelled profile name is an error even if the environment has keys,
+      // because requests would otherwise go to AWS instead of the intended store.
       if name != "default" { _ = try profile(name) }
       if let lease = try fromVariables() { return lease }
       if let lease = try fromProfile(name, sourceOf: []) { return lease }
@@ -68,7 +69,8 @@
     /// `roles` lists the profiles whose roles are to be assumed with these credentials.
     private func fromProfile(_ name: String, sourceOf roles: [String]) throws(BackupSinkError) -> AWSLease? {
       let profile = settings.profile(name) ?? [:]
-      // A source profile supplies its own keys if it has any, so that a profile can be its own source.
+      // A profile that is named in `source_profile` supplies its static keys, if it has any, instead of assuming its
+      // role. This allows a profile to name itself.
       let suppliesKeys = !roles.isEmpty && keys(in: profile) != nil
       if let role = profile["role_arn"], profile["web_identity_token_file"] == nil, !suppliesKeys {
         return try assume(role, profile, with: try source(ofRoleIn: name, profile, sourceOf: roles))
@@ -134,7 +136,7 @@
   }
 
   extension AWSLease {
-    /// Creates a lease from the fields of a response; `origin` names its sender in errors.
+    /// Creates credentials with an expiry from the fields of a response; `origin` names its sender in errors.
     init(accessKey: Any?, secretKey: Any?, token: Any?, expiry: Any?, from origin: String) throws(BackupSinkError) {
       let session = (token as? String).flatMap { $0.isEmpty ? nil : $0 }
       let keys = AWSCredentials(

@@ -2,7 +2,9 @@
   import BorealisSystem
   import Foundation
 
-  /// The AWS settings of an environment and of its two shared files, as they were when this value was created.
+  /// The AWS settings from environment variables and the shared files, as they were when this value was created.
+  ///
+  /// The shared files are those that all AWS tools read, by default `~/.aws/credentials` and `~/.aws/config`.
   package struct AWSSettings {
     let environment: [String: String]
     /// The name of the selected profile.
@@ -100,7 +102,7 @@
           (section, group) = (words.map { unquoted($0) }.joined(separator: " "), nil)
         } else if let sign = line.firstIndex(of: "=") {
           let key = unquoted(line[..<sign]).lowercased()
-          // Quotes and number signs are part of a command.
+          // The value of `credential_process` is a command, so its quotes are kept and `#` starts no comment.
           let command = raw.drop { $0 != "=" }.dropFirst().trimmingCharacters(in: .whitespaces)
           let value = key == "credential_process" ? command : unquoted(line[sign...].dropFirst())
           let indent = raw.prefix(while: \.isWhitespace).count

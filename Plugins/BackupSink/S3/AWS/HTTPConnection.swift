@@ -22,7 +22,7 @@
     var serverTime: Int? { headers["date"].map { Int(curl_getdate($0, nil)) }.flatMap { $0 > 0 ? $0 : nil } }
   }
 
-  /// The timeouts, the trusted certificates and the route of a request.
+  /// The timeouts, the trusted certificates and the proxy and address overrides of a request.
   struct HTTPOptions: Sendable {
     var silenceLimit: Duration
     var requestLimit: Duration

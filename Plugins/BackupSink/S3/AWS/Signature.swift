@@ -3,7 +3,9 @@
   import BorealisSystem
   import CBorealisS3
 
-  /// Signs requests with AWS Signature Version 4, because the libcurl of Debian 12 signs query strings incorrectly.
+  /// Signs requests with AWS Signature Version 4.
+  ///
+  /// libcurl's own signing is not used, because the libcurl of Debian 12 signs query strings incorrectly.
   struct Signature {
     let credentials: AWSCredentials
     /// The signing name of the service, such as `s3` or `sts`.

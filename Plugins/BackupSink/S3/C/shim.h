@@ -1,4 +1,4 @@
-// The system's libcurl and libcrypto. Only a build with the trait S3 imports this, and so needs their headers.
+// The system's libcurl and libcrypto. Only a build with the package trait S3 imports this, and so needs their headers.
 #ifndef BOREALIS_S3_H
 #define BOREALIS_S3_H
 
@@ -8,7 +8,8 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
-// Sets both libraries up. OpenSSL would free its state at exit, under the hands of threads that still send.
+// Initializes both libraries. OpenSSL's exit handler is disabled, because it would free state that other threads may
+// still be using for requests.
 static inline CURLcode borealis_s3_begin(void) {
   OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
   return curl_global_init(CURL_GLOBAL_DEFAULT);

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-// The system calls themselves, by the kernel's header: all of liburing that is needed here is the arithmetic of two rings, and
-// whoever builds the package would have to install it.
+// A minimal io_uring wrapper for log writes and flushes. It makes the system calls directly, so that building the
+// package does not require liburing.
 #if defined(__linux__)
 #include <linux/io_uring.h>
 #include <sys/eventfd.h>
@@ -25,11 +25,11 @@
 
 struct borealis_flush_ring {
   int descriptor;
-  // The submission queue: this side writes the tail, the kernel the head.
+  // The submission queue: this process advances the tail, and the kernel advances the head.
   unsigned *sq_head, *sq_tail, *sq_array;
   unsigned sq_mask, sq_entries;
   struct io_uring_sqe *entries;
-  // The completion queue: the other way about.
+  // The completion queue: the kernel advances the tail, and this process advances the head.
   unsigned *cq_head, *cq_tail;
   unsigned cq_mask;
   struct io_uring_cqe *completions;
@@ -39,8 +39,8 @@ struct borealis_flush_ring {
 };
 
 static int setup(unsigned entries, int is_shared, struct io_uring_params *params) {
-  // Completions are delivered when a thread enters, and interrupt nobody (6.1 for one thread, 5.19 for several); else as
-  // older kernels do it.
+  // These flags make the kernel process completions at a system call instead of interrupting a running thread. They
+  // need Linux 5.19 for a shared ring and 6.1 otherwise. An older kernel rejects them, so the second attempt has none.
   const unsigned flags[] = {
     is_shared ? IORING_SETUP_COOP_TASKRUN : IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN, 0};
   int descriptor = -1;
@@ -58,7 +58,8 @@ int borealis_flush_ring_make(unsigned entries, int is_shared, borealis_flush_rin
   int descriptor = setup(entries, is_shared, &params);
   if (descriptor < 0) return errno;
   int code = ENOSYS;
-  // One mapping for both queues, and no completion is ever dropped: 5.5. (Reads and writes by address came with 5.6.)
+  // The kernel must map both queues together and never drop a completion (Linux 5.5). IORING_FEAT_RW_CUR_POS identifies
+  // Linux 5.6, which added IORING_OP_READ and IORING_OP_WRITE.
   const unsigned wanted = IORING_FEAT_SINGLE_MMAP | IORING_FEAT_NODROP | IORING_FEAT_RW_CUR_POS;
   borealis_flush_ring *new = calloc(1, sizeof *new);
   if (new == NULL) code = ENOMEM;
@@ -81,7 +82,7 @@ int borealis_flush_ring_make(unsigned entries, int is_shared, borealis_flush_rin
     munmap(new->rings, new->rings_size);
     goto failed;
   }
-  // A child process must not see them: it would share the queues.
+  // A forked child must not inherit the mappings, because it would share the queues with this process.
   madvise(new->rings, new->rings_size, MADV_DONTFORK);
   madvise(new->entries, new->entries_size, MADV_DONTFORK);
   char *base = new->rings;

@@ -8,7 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
-// Ends the process at once. Only the standard output is flushed: a thread that waits for input has that stream locked.
+// Exits without running exit handlers. Only standard output is flushed, because flushing all streams would block on the
+// lock of standard input while another thread reads from it.
 static inline void borealis_rados_exit(int status) {
   fflush(stdout);
   _exit(status);
@@ -20,12 +21,12 @@ static inline int borealis_rados_command(rados_t cluster, const char *command, c
   return rados_mon_command(cluster, &command, 1, "", 0, answer, answer_length, remark, remark_length);
 }
 
-// Who has an exclusive lock: three strings, each ended by a zero.
+// The holder of an exclusive lock, as three null-terminated strings.
 struct borealis_rados_locker {
   char client[256], cookie[256], address[256];
 };
 
-// Returns 1 and fills `locker` where the lock is held, 0 where it is free, and a negative error number otherwise.
+// Returns 1 and fills `locker` if the lock is held, 0 if it is free, and a negative error number otherwise.
 static inline int borealis_rados_find_locker(rados_ioctx_t io, const char *object, const char *lock,
                                              struct borealis_rados_locker *locker) {
   char tag[256];
@@ -35,8 +36,8 @@ static inline int borealis_rados_find_locker(rados_ioctx_t io, const char *objec
                                  locker->cookie, &lengths[2], locker->address, &lengths[3]);
 }
 
-// Asks those who watch an object for a sign of life. Returns 1 and puts the beginning of the first answer into `response`,
-// ended by a zero; 0 where nobody has answered in time; and a negative error number otherwise.
+// Notifies the clients that watch an object, to find out whether one is alive. Returns 1 and stores the start of the
+// first reply in `response`, null-terminated. Returns 0 if no client replies in time, or a negative error number.
 static inline int borealis_rados_call_watchers(rados_ioctx_t io, const char *object, uint64_t milliseconds, char *response,
                                                size_t capacity) {
   char *reply = NULL;
@@ -44,7 +45,7 @@ static inline int borealis_rados_call_watchers(rados_ioctx_t io, const char *obj
   struct notify_ack_t *answers = NULL;
   struct notify_timeout_t *timeouts = NULL;
   int result = rados_notify2(io, object, "", 0, milliseconds, &reply, &length);
-  // One that has answered counts, also beside another one that is silent.
+  // A timeout of one watcher is not an error, because another one may have replied.
   if (result == -ETIMEDOUT) result = 0;
   if (result == 0 && length > 0) {
     result = rados_decode_notify_response(reply, length, &answers, &answer_count, &timeouts, &timeout_count);
