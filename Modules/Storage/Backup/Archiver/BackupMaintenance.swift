@@ -40,7 +40,7 @@ final class BackupMaintenance {
   /// Writes checkpoints, deletes expired objects and joins small log files after each periodic verification.
   func runJob() async throws(BackupError) {
     while !Task.isCancelled {
-      guard let found = verification.inventory else {
+      guard let found = verification.recentListing else {
         await jobs.sleep(.maintenance, for: .seconds(60))
         continue
       }
@@ -58,7 +58,7 @@ final class BackupMaintenance {
       verification.requestMaintenance()
     }
   }
-  private func collectAndJoin(_ found: BackupVerification.Inventory) async throws(BackupError) {
+  private func collectAndJoin(_ found: BackupVerification.Listing) async throws(BackupError) {
     let (run, isFull) = (found.run, isSinkFull)
     guard let head = run.head, run.number == progress.run?.number else { return }
     isSinkFull = false

@@ -12,7 +12,7 @@ import BorealisVolumeHost
 /// A periodic verification also checks the snapshots, the holds and the origin, and then starts `BackupMaintenance`.
 final class BackupVerification {
   /// What a periodic verification has read, which the collection that follows it reuses.
-  struct Inventory: Sendable {
+  struct Listing: Sendable {
     let run: ArchiverRun
     let objects: ArchiveMap
     let unusable: Set<String>
@@ -49,7 +49,7 @@ final class BackupVerification {
   /// Whether `verifiedBase` is older than the retention period and has log after it.
   private(set) var isBaseExpired: Bool = false
   /// The listing that `BackupMaintenance` is working on, or nil while it is idle.
-  private(set) var inventory: Inventory?
+  private(set) var recentListing: Listing?
 
   init(_ context: ArchiverContext, _ jobs: ArchiverJobs, _ progress: ArchiverProgress, _ space: BackupSpace) {
     (self.context, self.jobs, self.progress, self.space) = (context, jobs, progress, space)
@@ -80,7 +80,7 @@ final class BackupVerification {
   }
   /// Records that a base backup lost objects while it was written.
   func foundNewBaseIncomplete() { isDamaged = true }
-  func maintenanceDidEnd() { inventory = nil }
+  func maintenanceDidEnd() { recentListing = nil }
 
   // MARK: Verifying
 
@@ -126,7 +126,7 @@ final class BackupVerification {
     guard let current = progress.run else { return false }
     let (history, number, begin, time) = (current.history, verifications.wanted, SystemClock.now, SystemClock.wallClock)
     // A listing that overlaps with deletions may show objects that are gone, so the next collection must not use it.
-    let (baseBefore, wasMaintenanceIdle) = (progress.baseInProgress, inventory == nil)
+    let (baseBefore, wasMaintenanceIdle) = (progress.baseInProgress, recentListing == nil)
     guard try await history.maintainKey() else {
       throw BackupError(
         .damaged, "backup \(history.identifier) has lost its data key; restart the cluster to begin a new backup")
@@ -167,8 +167,9 @@ final class BackupVerification {
     if let pins, wasMaintenanceIdle, report.lost.isEmpty {
       let intact = pins.compactMap { name, pin in pin.map { (name: name, pin: $0) } }
       let all = intact.count == pins.count ? intact : nil
-      ensure(inventory == nil, "backup objects would be deleted on the basis of a listing that overlapped deletions")
-      inventory = Inventory(
+      ensure(
+        recentListing == nil, "backup objects would be deleted on the basis of a listing that overlapped deletions")
+      recentListing = Listing(
         run: current, objects: objects, unusable: unusable, basesInProgress: basesInProgress, pins: all)
       jobs.wake(.maintenance)
     }

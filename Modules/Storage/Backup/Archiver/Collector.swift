@@ -15,16 +15,16 @@ struct Collector {
 
   /// Collects once, and returns the usable objects that are left.
   ///
-  /// - Parameter inventory: A recent listing, or nil to list the history again.
+  /// - Parameter recentListing: A recent listing, or nil to list the history again.
   @discardableResult
   func collect(
     upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept,
-    from inventory: BackupVerification.Inventory? = nil
+    from recentListing: BackupVerification.Listing? = nil
   ) async throws(BackupError) -> ArchiveMap {
-    var collection = try await plan(upTo: head, keeping: kept, from: inventory)
+    var collection = try await plan(upTo: head, keeping: kept, from: recentListing)
     // The first read of the snapshots and holds may be as old as the listing, but the second one, which follows the
     // announcement, must be current so that it finds every hold that was stored before the announcement.
-    var (knownPins, isDeleting) = (inventory?.pins, false)
+    var (knownPins, isDeleting) = (recentListing?.pins, false)
     // An object may be obsolete only because of a newer one that is still in the spool, so the spool is forwarded
     // first. The exception is a full destination, where the spooled objects need the space that the deletion frees.
     do throws(BackupError) { try await history.place.forward() } catch {
@@ -63,14 +63,14 @@ struct Collector {
   }
 
   private func plan(
-    upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept, from inventory: BackupVerification.Inventory?
+    upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept, from recentListing: BackupVerification.Listing?
   ) async throws(BackupError) -> ArchiveCollection {
     let number = UInt64.random(in: 0...UInt64.max)
-    if let inventory {
+    if let recentListing {
       return ArchiveCollection(
-        of: inventory.objects, upTo: head, keeping: kept, runs: runs, underWay: inventory.basesInProgress,
+        of: recentListing.objects, upTo: head, keeping: kept, runs: runs, underWay: recentListing.basesInProgress,
         number: number,
-        unusable: inventory.unusable)
+        unusable: recentListing.unusable)
     }
     let before = progress.baseInProgress
     var all = ArchiveMap(try await history.sizes())
