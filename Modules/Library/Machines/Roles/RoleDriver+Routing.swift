@@ -152,6 +152,13 @@ extension RoleDriver {
 
   // MARK: Secrets
 
+  private enum SecretsOutcome {
+    case copied
+    /// The peer has not replied, or has no secrets.
+    case unavailable
+    /// The peer has secrets, but cannot read all of them.
+    case unreadable(ManagementError)
+  }
   /// Copies the passwords and the certificate authority of a writer regularly; returns whether this process has them.
   private func copySecrets(
     _ source: UInt64, from peer: PeerID, _ rpc: RPCEndpoint, _ topic: RPCMessage.Topic, writer: EngineAddress?
@@ -161,7 +168,7 @@ extension RoleDriver {
       routing.isCopying = true
       Task {
         defer { routing.isCopying = false }
-        guard await fetchSecrets(from: peer, rpc, topic, writer: writer) else { return }
+        guard case .copied = await fetchSecrets(from: peer, rpc, topic, writer: writer) else { return }
         routing.copied = (source, SystemClock.now.advanced(byMilliseconds: Self.secretsInterval))
         wake()
       }
@@ -172,13 +179,14 @@ extension RoleDriver {
     routing.copied?.until = .zero
     wake()
   }
-  /// Copies the secrets of another host or Region, and returns false if it does not reply or has none.
+  /// Copies the secrets of another host or Region, and sends it the local password if the database accepts only that.
   private func fetchSecrets(from peer: PeerID, _ rpc: RPCEndpoint, _ topic: RPCMessage.Topic, writer: EngineAddress?)
-    async -> Bool
+    async -> SecretsOutcome
   {
     // `RegionRequest` encodes this case in the same way.
     let reply: HostReply? = await rpc.call(peer, topic, HostRequest.secrets, patience: topic == .host ? 1000 : 5000)
-    guard case .secrets(let texts)? = reply, !texts.isEmpty else { return false }
+    if case .failed(let error)? = reply { return .unreadable(error) }
+    guard case .secrets(let texts)? = reply, !texts.isEmpty else { return .unavailable }
     await (host?.secrets ?? region?.secrets)?.adopt(texts, writer: writer) { [region] password in
       // Only the process that runs the writer can check a password.
       if let region, let primary = region.primary {
@@ -187,19 +195,30 @@ extension RoleDriver {
         _ = await rpc.call(peer, topic, HostRequest.password(password)) as HostReply?
       }
     }
-    return true
+    return .copied
   }
   /// Waits for another host's secrets, because a host that has lost its directory would generate a new password.
-  func findSecrets() async {
+  ///
+  /// If no reachable host has secrets, the call returns after a warning, so that the cluster can start without them.
+  ///
+  /// - Throws: `.refused` if no host supplies secrets and one cannot read its own, which new ones would overwrite.
+  func findSecrets() async throws(ClusterError) {
     guard let host, let secrets = host.secrets, host.link.roster?.metadata != nil, !routing.hasSoughtSecrets,
       await onThread({ secrets.read().isEmpty })
     else { return }
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.secretsInterval)
     while SystemClock.now < deadline, !host.link.rpc.isClosed {
+      var refusal: String?
       for other in host.watch.hosts where other.report.state.name != host.name {
         let writer = other.report.writer?.address?.value
-        if await fetchSecrets(from: other.peer, host.link.rpc, .host, writer: writer) { return }
+        switch await fetchSecrets(from: other.peer, host.link.rpc, .host, writer: writer) {
+        case .copied: return
+        case .unavailable: break
+        case .unreadable(let error):
+          refusal = "this host needs the database credentials of host \(other.report.state.name), where \(error)"
+        }
       }
+      if let refusal { throw .refused(refusal) }
       try? await Task.sleep(for: .milliseconds(500))
     }
     routing.hasSoughtSecrets = true

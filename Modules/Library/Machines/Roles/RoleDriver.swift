@@ -106,7 +106,7 @@ actor RoleDriver {
     }
   }
   private func open() async throws(ClusterError) {
-    await findSecrets()
+    try await findSecrets()
     try await cluster.openForFollowing()
     region?.replicator.wake()
   }
@@ -114,7 +114,7 @@ actor RoleDriver {
     let (assignment, detectedAt) = (controller.served, SystemClock.wallClock)
     let last = routing.lastWriter
     let hasEnded = last.map { host?.link.rpc.transport.isListening($0.peer) != true } ?? true
-    if let region { await adopt(history: region.replicator.view.history) } else { await findSecrets() }
+    if let region { await adopt(history: region.replicator.view.history) } else { try await findSecrets() }
     let (writer, fencedAt) = try await cluster.takeOver(assignment?.instance.map { InstanceIdentifier($0) })
     routing.lastWriter = nil
     guard let last, let epoch = await cluster.standing.writer?.epoch else { return }
