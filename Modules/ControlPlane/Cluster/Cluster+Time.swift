@@ -162,11 +162,20 @@ extension Cluster {
     let (origin, rejection) = try await history.readableOrigin(
       at: point, for: "\(configuration.identifier) in \(configuration.storage.place.name)", isCopied: isCopied,
       expires: isPassing ? SystemClock.wallClock + temporaryHold.nanoseconds : .max, places)
-    let release: @Sendable () async -> Void = { try? await history.release(origin.hold, at: origin.position, places) }
+    let release: @Sendable () async -> String? = {
+      let problem = await releaseHold(of: origin, in: history, places)
+      // A destination that has rejected the hold has none to release.
+      return rejection == nil ? problem : nil
+    }
     do throws(ClusterError) {
       let cluster = try await start(
         configuration, defaultEngine: engine, observedBy: ClusterStart(), .create(from: origin))
-      if isPassing { await cluster.setAtEnd(release) }
+      if isPassing {
+        await cluster.setAtEnd { [log = cluster.log] in
+          guard let problem = await release() else { return }
+          log.add(ClusterEvent("holdNotReleased", problem, level: .warning, fields: ["hold": origin.hold]))
+        }
+      }
       if let rejection {
         cluster.post(
           "sourceNotHeld",
@@ -177,9 +186,19 @@ extension Cluster {
     } catch {
       // If only an engine has failed, the volume exists and needs the hold at its next start.
       if case .engine = error, !isPassing { throw BackupError(.cluster, "\(error)") }
-      await release()
+      if let problem = await release() { throw BackupError(.cluster, "\(error); \(problem)") }
       throw BackupError(.cluster, "\(error)")
     }
+  }
+  /// Releases a hold that no volume needs, and returns a message for the operator if that fails.
+  private static func releaseHold(of origin: VolumeOrigin, in history: BackupHistory, _ places: KnownPlaces) async
+    -> String?
+  {
+    do { try await history.release(origin.hold, at: origin.position, places) } catch {
+      return "hold \(origin.hold) still keeps data in the backup, so release it with `borealis backups release`: "
+        + "\(error)"
+    }
+    return nil
   }
   package func setAtEnd(_ body: @escaping @Sendable () async -> Void) { atEnd = body }
 
@@ -214,8 +233,10 @@ extension Cluster {
       }
     } catch {
       // After other failures, the backtrack may have taken effect, so the volume may need the hold.
-      if case .refused = error, !isApplied.withLock({ $0 }) {
-        try? await history.release(origin.hold, at: origin.position, archiving.places)
+      if case .refused = error, !isApplied.withLock({ $0 }),
+        let problem = await Self.releaseHold(of: origin, in: history, archiving.places)
+      {
+        throw BackupError(.cluster, "\(error); \(problem)")
       }
       throw BackupError(.cluster, "\(error)")
     }
