@@ -13,20 +13,27 @@
     }
 
     /// The endpoints, each in the form `scheme://host:port`.
-    let addresses: [String]
+    private(set) var addresses: [String]
     let credentials: Credentials?
 
     init(endpoints: [String], bundle: String?) throws(MetadataStoreError) {
+      addresses = try Self.addresses(of: endpoints, usesTLS: bundle != nil)
+      credentials = try bundle.map(Self.credentials)
+    }
+    /// Replaces the endpoints, and keeps the credentials.
+    mutating func use(endpoints: [String]) throws(MetadataStoreError) {
+      addresses = try Self.addresses(of: endpoints, usesTLS: credentials != nil)
+    }
+    private static func addresses(of endpoints: [String], usesTLS: Bool) throws(MetadataStoreError) -> [String] {
       guard !endpoints.isEmpty else { throw MetadataStoreError(.unavailable, "no etcd endpoint was specified") }
-      addresses = try endpoints.map { endpoint throws(MetadataStoreError) in
-        guard let address = Self.address(endpoint, scheme: bundle == nil ? "http" : "https") else {
+      return try endpoints.map { endpoint throws(MetadataStoreError) in
+        guard let address = Self.address(endpoint, scheme: usesTLS ? "https" : "http") else {
           throw MetadataStoreError(
             .unavailable, "'\(endpoint)' is not a valid etcd endpoint",
             advice: "use host:port, http://host:port or https://host:port")
         }
         return address
       }
-      credentials = try bundle.map(Self.credentials)
     }
 
     private static func address(_ endpoint: String, scheme: String) -> String? {

@@ -55,8 +55,7 @@
     }
     /// Sends later calls to other members; a list with an invalid endpoint is ignored.
     package func use(endpoints: [String]) {
-      guard let new = try? EtcdAccess(endpoints: endpoints, bundle: bundle) else { return }
-      loaded.withLock { $0.access = new }
+      loaded.withLock { _ = try? $0.access.use(endpoints: endpoints) }
     }
 
     /// Returns the value of a key, or nil if the key does not exist.
