@@ -86,6 +86,7 @@ extension Cluster {
   }
   /// Removes a reader; the caller must be inside `serialized`.
   func removeReader(_ name: InstanceIdentifier) async throws(ClusterError) {
+    precondition(isChanging, "a reader is removed within a serialized change")
     let i = try index(of: name)
     guard members[i].role == .reader else {
       throw .refused("'\(name)' has become the writer again; repeat the request")

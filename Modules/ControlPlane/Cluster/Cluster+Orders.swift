@@ -23,6 +23,7 @@ extension Cluster {
   func takeVolume(for capacity: InstanceCapacity, _ taking: VolumeTaking = .open) async throws(ClusterError)
     -> TakenVolume
   {
+    precondition(isChanging, "the volume is opened within a serialized change")
     if let reason = await hosts?.objection(false) { throw .refused(reason) }
     do throws(InstanceError) {
       let taken = try await host.takeVolume(for: capacity, taking)
@@ -67,6 +68,8 @@ extension Cluster {
     if let reason = await hosts?.objection(true) { throw .refused(reason) }
     guard !isStopped else { throw .stopped }
     guard hosts?.isAssigned != false else { throw .refused("another host is assigned the writer role") }
+    precondition(isChanging && writerOrder == nil, "one writer starts at a time, within a serialized change")
+    precondition(UInt64(epoch.value) == lastEpoch, "a writer starts in the epoch that the cluster has opened last")
     let order = order(member, to: .write(epoch))
     writerOrder = order.number
     defer { writerOrder = nil }

@@ -185,6 +185,7 @@ final class ReaderArrival: Sendable {
   func outcome() async -> Outcome {
     await withCheckedContinuation { continuation in
       let known = state.withLock { state in
+        precondition(state.waiting == nil, "one task waits for the start of a reader")
         if state.outcome == nil { state.waiting = continuation }
         return state.outcome
       }

@@ -362,9 +362,11 @@ public actor Cluster {
       late.cancel()
     }
     isBusy = true
+    precondition(activities.change == nil, "changes of the cluster run one at a time")
     activities.change = what
     endIdleness()
     defer {
+      assertInvariants()
       activities.change = nil
       if queue.isEmpty { isBusy = false } else { queue.removeFirst().resume() }
     }
@@ -374,6 +376,12 @@ public actor Cluster {
       if isPaused { try await wakeWriter() }
     }
     return try await body()
+  }
+  /// Checks what holds between two changes; within a failover, the old and the new writer briefly share the role.
+  private func assertInvariants() {
+    precondition(members.count { $0.role == .writer } <= 1, "a cluster has at most one writer")
+    precondition(Set(members.map(\.identifier)).count == members.count, "the names of the instances are unique")
+    precondition(members.allSatisfy { $0.state != .available || $0.run != nil }, "an available instance has an engine")
   }
   /// Whether a serialized change is in progress.
   var isChanging: Bool { isBusy }

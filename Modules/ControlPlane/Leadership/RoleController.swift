@@ -97,6 +97,7 @@ package struct RoleController: Sendable {
 
   /// Records the current inputs, and returns the action that they require.
   package mutating func step(_ inputs: Inputs, now: Instant) -> Action? {
+    defer { assertInvariants() }
     self.inputs = inputs
     observe(now)
     if state != .following, state != .demoting {
@@ -131,6 +132,8 @@ package struct RoleController: Sendable {
   }
   /// Records the end of an action; after a failure, the caller has closed the volume.
   package mutating func finish(failing kind: Failure? = nil, now: Instant) {
+    precondition([.opening, .promoting, .demoting].contains(state), "only an action in progress can finish")
+    defer { assertInvariants() }
     if let kind, !isCanceled {
       engineFailures = kind == .engine ? engineFailures + 1 : 0
       failure = (kind, served, state == .promoting, now)
@@ -143,7 +146,17 @@ package struct RoleController: Sendable {
   /// Forgets a failure of the cluster store, so that the failover controllers do not cut the next recovery short.
   package mutating func noteStoreResponded() { if failure?.kind == .store { failure = nil } }
 
+  private func assertInvariants() {
+    if state == .following {
+      precondition(served == nil && !isCanceled, "a host that follows has no assignment to serve or to give up")
+    } else {
+      precondition(served?.host == host, "a host holds the volume only under an assignment that names it")
+    }
+  }
   private mutating func begin(_ action: Action) -> Action {
+    if action == .open || action == .promote {
+      precondition(isAssigned && !isCanceled, "only the assigned host opens the volume")
+    }
     state = action == .open ? .opening : action == .promote ? .promoting : .demoting
     return action
   }

@@ -85,6 +85,7 @@ extension RoleDriver {
     }
   }
   private func change(_ body: @escaping @Sendable () async throws -> Void) {
+    precondition(!membership.isChanging, "changes of a Region run one at a time")
     membership.isChanging = true
     Task {
       do {
@@ -118,6 +119,7 @@ extension RoleDriver {
   }
   /// Stops the writer for the rest of a `serialized` change, and returns when the volume is open without an engine.
   func stopWriter() async throws {
+    precondition(membership.isChanging, "a switchover stops the writer within a serialized change")
     let assignment = controller.served
     membership.isSwitchingOver = true
     wake()

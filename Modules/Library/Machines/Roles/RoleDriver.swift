@@ -106,11 +106,13 @@ actor RoleDriver {
     }
   }
   private func open() async throws(ClusterError) {
+    precondition(controller.state == .opening, "the role controller decides when the volume is opened")
     try await findSecrets()
     try await cluster.openForFollowing()
     region?.replicator.wake()
   }
   private func promote() async throws(ClusterError) {
+    precondition(controller.state == .promoting, "the role controller decides when the writer starts")
     let (assignment, detectedAt) = (controller.served, SystemClock.wallClock)
     let last = routing.lastWriter
     let hasEnded = last.map { host?.link.rpc.transport.isListening($0.peer) != true } ?? true
