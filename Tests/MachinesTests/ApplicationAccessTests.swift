@@ -19,7 +19,7 @@ private final class Peer: MessageReceiver {
     rpc.transport.register(Self.reader, self)
     rpc.transport.dial(try #require(host.link.rpc.transport.address))
     try await eventually("the peer is connected") {
-      self.link.heard().count == 3 && self.rpc.others().contains(host.link.rpc.peer)
+      self.link.recentReports().count == 3 && self.rpc.others().contains(host.link.rpc.peer)
     }
   }
   func receive(_ bytes: [UInt8]) { replies.withLock { $0 += 1 } }
@@ -86,7 +86,7 @@ private final class Peer: MessageReceiver {
         .secrets, .lastFailover, .manage(.failover(to: nil)), .manage(.removeInstance("orders-one-1")),
       ]
       for request in requests {
-        let reply: HostReply? = await peer.rpc.call(target, .host, request, patience: 120_000)
+        let reply: HostReply? = await peer.rpc.call(target, .host, request, timeoutMilliseconds: 120_000)
         guard case .failed(let error)? = reply else { throw ManagementError(.failed, "\(request) was not refused") }
         #expect(error.description == ApplicationAccess.refusal)
       }
@@ -94,15 +94,15 @@ private final class Peer: MessageReceiver {
       // A host that heeded these would give up the writer.
       var report = HostReport(state: HostState(name: "shop"), startedAt: 0)
       report.state.appointment = WriterAssignment(term: 9, host: "shop")
-      peer.rpc.tell(.hostReport, report)
-      peer.rpc.tell(.controlReport, ControlReport(appointment: report.state.appointment))
-      let reply: HostReply? = await peer.rpc.call(target, .host, HostRequest.manage(.status), patience: 120_000)
+      peer.rpc.broadcast(.hostReport, report)
+      peer.rpc.broadcast(.controlReport, ControlReport(appointment: report.state.appointment))
+      let reply: HostReply? = await peer.rpc.call(target, .host, HostRequest.manage(.status), timeoutMilliseconds: 120_000)
       guard case .managed(.status)? = reply else { throw ManagementError(.failed, "the status was refused") }
-      #expect(host.watch.hosts.isEmpty && host.state.withLock { $0.roll.appointment?.term } == 1)
+      #expect(host.watch.hosts.isEmpty && host.state.withLock { $0.detector.appointment?.term } == 1)
 
       // Nothing is asked of an application, so it cannot supply secrets either.
       peer.rpc.serve(.host) { (_: HostRequest) in HostReply.secrets(["superuser-password": "chosen"]) }
-      let offered: HostReply? = await host.link.rpc.call(peer.rpc.peer, .host, HostRequest.secrets, patience: 300)
+      let offered: HostReply? = await host.link.rpc.call(peer.rpc.peer, .host, HostRequest.secrets, timeoutMilliseconds: 300)
       #expect(offered == nil)
     }
   }
@@ -141,7 +141,7 @@ private final class Peer: MessageReceiver {
         }
       }
       let stop = MachineRequest.run(node: nodes[0].value, isRunning: false)
-      let _: MachineReply? = await peer.rpc.call(machine, .machine, stop, patience: 120_000)
+      let _: MachineReply? = await peer.rpc.call(machine, .machine, stop, timeoutMilliseconds: 120_000)
       #expect(try await (state()[0].running != nil) == (role == nil))
     }
   }

@@ -21,13 +21,13 @@ import Testing
 
   @Test func nodeFileOfFormat2() throws {
     let (file, bytes) = try membership("node-2.json")
-    #expect(file.isSound && file.json == bytes && file.roster.members == [1, 2, 4])
+    #expect(file.isValid && file.json == bytes && file.roster.members == [1, 2, 4])
     #expect(file.roster.topology.map(\.node.value) == [1, 8, 4, 11, 11_040, 11_041])
     #expect(file.roster.topology.map(\.zone.value) == [1, 2, 1, 2, 0, 0])
     #expect([0, 8, 1040, 11_041].map { file.roster.machine(of: NodeID($0)) } == [0, 2, 4, 4])
     var damaged = file
     damaged.roster.machines[4].places = [0, 3]
-    #expect(!damaged.isSound)
+    #expect(!damaged.isValid)
   }
 
   @Test func onlyACompletedAdditionReplacesAReservationAndARemovalIsFinal() throws {

@@ -22,7 +22,7 @@ import Testing
     RPCMessage(
       kind: i == 0 ? .request : .reply, topic: .sql, sender: PeerID(rawValue: 3 << 62 | 5), number: 7, body: body)
   }
-  private static let appointment = WriterAssignment(term: 4, host: "db2", predecessor: "db1", instance: "orders-db2-1")
+  private static let assignment = WriterAssignment(term: 4, host: "db2", predecessor: "db1", instance: "orders-db2-1")
 
   private func fixture(_ name: String) throws -> String {
     let path = try #require(Bundle.module.url(forResource: "Fixtures/" + name, withExtension: nil))
@@ -30,7 +30,7 @@ import Testing
   }
   private func reply(_ bytes: [UInt8]) -> SQLReply? { SQLReply(bytes, of: "orders-1", to: "SELECT ?") }
 
-  @Test func deskMessagesOfVersion1() throws {
+  @Test func rpcMessagesOfVersion1() throws {
     let lines = try fixture("desk-1.hex").split(separator: "\n").map { line in
       let digits = line.compactMap(\.hexDigitValue)
       return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
@@ -61,11 +61,11 @@ import Testing
   @Test func aHostReportAndAnAppointmentOfVersion1() throws {
     let store = InMemoryClusterStore()
     let (keys, text) = (ClusterKeys(store, cluster: "orders"), try fixture("appointment-1.json").filter { $0 != "\n" })
-    #expect(try keys.appoint(Self.appointment, after: nil) && store.value(of: "/borealis/orders/writer") == text)
-    #expect(try keys.appointment().value == Self.appointment)
+    #expect(try keys.storeAssignment(Self.assignment, after: nil) && store.value(of: "/borealis/orders/writer") == text)
+    #expect(try keys.storedAssignment().value == Self.assignment)
     let bytes = Array(try fixture("host-report-1.json").utf8.dropLast())
     let report = try #require(HostReport(json: bytes))
-    #expect(report.json == bytes && report.state.appointment == Self.appointment && report.state.duty == .writes)
+    #expect(report.json == bytes && report.state.appointment == Self.assignment && report.state.duty == .writes)
     #expect(report.instances.map(\.role) == [.writer] && report.writer?.address?.port == 5432)
     // A later release may say more.
     #expect(HostReport(json: Array(#"{"later":1,"#.utf8) + bytes.dropFirst()) == report)

@@ -13,22 +13,22 @@ import Testing
       for _ in 0..<2 { try machines.startControl() }
       try await hosts[0].cluster.makeTable()
       try await hosts[1].cluster.insert(1)
-      let appointed = try #require(machines.appointment)
-      let (first, second) = appointed.host == "one" ? (hosts[0], hosts[1]) : (hosts[1], hosts[0])
-      #expect(appointed.term == 1 && !second.isWriting)
+      let assigned = try #require(machines.assignment)
+      let (first, second) = assigned.host == "one" ? (hosts[0], hosts[1]) : (hosts[1], hosts[0])
+      #expect(assigned.term == 1 && !second.isWriting)
       try await eventually("each host shows both instances") {
         await second.status().instances.map { $0.role + " " + $0.state } == ["writer available", "reader available"]
       }
 
       let report = try await second.failover()
       #expect(report.cause == .planned && report.newEpoch > report.oldEpoch)
-      #expect(machines.appointment == WriterAssignment(term: 2, host: second.name, predecessor: first.name))
+      #expect(machines.assignment == WriterAssignment(term: 2, host: second.name, predecessor: first.name))
       try await first.cluster.insert(2)
       #expect(second.isWriting && !first.isWriting)
 
       second.vanish()
       try await first.cluster.insert(3)
-      #expect(machines.appointment == WriterAssignment(term: 3, host: first.name))
+      #expect(machines.assignment == WriterAssignment(term: 3, host: first.name))
       #expect(try await first.cluster.ids() == [1, 2, 3])
     }
   }
@@ -38,10 +38,10 @@ import Testing
       let (first, second) = (try await machines.writingHost(), try await machines.host("two"))
       try await second.cluster.insert(1)
       try await eventually("the second host can take over") {
-        first.state.withLock { $0.roll.heard(now: SystemClock.now) }.count(where: \.reachesQuorum) == 2
+        first.state.withLock { $0.detector.heard(now: SystemClock.now) }.count(where: \.reachesQuorum) == 2
       }
       await first.stop()
-      #expect(machines.appointment == WriterAssignment(term: 2, host: "two", predecessor: "one"))
+      #expect(machines.assignment == WriterAssignment(term: 2, host: "two", predecessor: "one"))
       #expect(try await second.cluster.ids() == [1])
     }
   }
@@ -102,8 +102,8 @@ import Testing
       let epoch = await first.status().epoch
       machines.store.forget()
       try await second.cluster.insert(2)
-      try await eventually("the store has an appointment again") { machines.appointment != nil }
-      #expect(machines.appointment?.host == "two")
+      try await eventually("the store has an appointment again") { machines.assignment != nil }
+      #expect(machines.assignment?.host == "two")
       #expect(await first.status().epoch == epoch)
       first.vanish()
       try await second.cluster.insert(3)

@@ -36,12 +36,12 @@ private struct EngineWithSecrets: SecretKeepingEngine {
       let unreadable = machines.directory + "/one/secrets/databases"
       try #require(symlink(unreadable, unreadable) == 0)
       let keys = ClusterKeys(machines.store, cluster: "orders")
-      _ = try keys.appoint(WriterAssignment(term: 1, host: "one"), after: nil)
+      _ = try keys.storeAssignment(WriterAssignment(term: 1, host: "one"), after: nil)
       try await startHost("one", on: machines).cluster.makeTable()
       let second = try await startHost("two", on: machines)
       try await second.cluster.insert(1)
 
-      _ = try keys.appoint(WriterAssignment(term: 2, host: "two"), after: keys.appointment().text)
+      _ = try keys.storeAssignment(WriterAssignment(term: 2, host: "two"), after: keys.storedAssignment().text)
       try await eventually("the host refuses to start the writer") {
         second.state.withLock { $0.writerFailure }?.contains("credentials of host one") == true
       }

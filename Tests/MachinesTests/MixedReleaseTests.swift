@@ -90,7 +90,7 @@ import Testing
       try await eventually("the message is sent") {
         sender.transport.send(unknown, to: node.rpc.peer, isBulk: false, mayReachApplications: false)
       }
-      sender.tell(node.rpc.peer, .machineState, bytes: Array("[]".utf8))
+      sender.notify(node.rpc.peer, .machineState, bytes: Array("[]".utf8))
       let release = "(release \(ProcessStatus.currentRelease))"
       try await eventually("another host shows the problem") {
         await first.status().hostTroubles?.contains {

@@ -30,7 +30,7 @@ private final class FullChannel: RPCChannel {
   func send(_ bytes: [UInt8], to peer: PeerID) {}
   func dial(_ other: TCPAddress) {}
   func hangUp(_ other: TCPAddress) {}
-  func trouble(with address: TCPAddress) -> TCPError? { nil }
+  func connectionError(with address: TCPAddress) -> TCPError? { nil }
   func peers(at address: TCPAddress?) -> [PeerID] { [] }
   func acceptApplications(through filter: @escaping ApplicationFilter) {}
   func adopt(cluster: String) {}

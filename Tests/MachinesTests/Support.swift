@@ -95,10 +95,10 @@ final class TestMachines: Sendable {
     atEnd { control.stop() }
   }
   /// The appointment that the store has.
-  var appointment: WriterAssignment? { try? ClusterKeys(store, cluster: "orders").appointment().value }
+  var assignment: WriterAssignment? { try? ClusterKeys(store, cluster: "orders").storedAssignment().value }
   /// Starts a host that is appointed without any control, and makes the table `t`.
   func writingHost(_ name: String = "one") async throws -> ClusterHost {
-    _ = try ClusterKeys(store, cluster: "orders").appoint(WriterAssignment(term: 1, host: name), after: nil)
+    _ = try ClusterKeys(store, cluster: "orders").storeAssignment(WriterAssignment(term: 1, host: name), after: nil)
     let host = try await host(name)
     try await host.cluster.makeTable()
     return host

@@ -47,7 +47,7 @@ extension Cluster {
     if hosts?.isAssigned == false {
       throw .refused("the writer is on another host; use `ClusterHost.failover` to move it")
     }
-    if isTaken { throw .refused("another writer has opened the volume; restart the cluster to take it back") }
+    if isFenced { throw .refused("another writer has opened the volume; restart the cluster to take it back") }
     // No successor could start without a write quorum, whereas the current writer can still serve reads.
     if let volume, !volume.hasWriteQuorum {
       throw .refused(
@@ -65,7 +65,7 @@ extension Cluster {
   /// Replaces a writer that has failed, unless that was done meanwhile.
   func replaceWriter() async throws(ClusterError) {
     try await serialized("the replacement of the writer") { () async throws(ClusterError) in
-      guard let old = members.first(where: { $0.role == .writer }), old.state == .failed, !isTaken else { return }
+      guard let old = members.first(where: { $0.role == .writer }), old.state == .failed, !isFenced else { return }
       guard hosts?.isAssigned != false else { return }
       let cause: FailoverReport.Cause =
         old.isHeld ? .zoneLost : old.failureScore > 0 ? .writerUnresponsive : .writerEnded
@@ -168,7 +168,7 @@ extension Cluster {
     if isRestart, !abandoned.contains(where: { $0.run == member.run }) { terminate(member) }
     // Opening the volume also fences the readers, so health checks of this one must be ignored meanwhile.
     if !isRestart { change(name) { $0.state = .changing } }
-    let epoch = try await takeVolume(for: member, isRestart: isRestart)
+    let epoch = try await openVolume(for: member, isRestart: isRestart)
     let fencedAt = SystemClock.wallClock
     _ = withdrawReaders()
     for i in members.indices where members[i].role == .reader && members[i].state == .available {
@@ -197,13 +197,13 @@ extension Cluster {
     return fencedAt
   }
   /// Opens the volume for the next writer, and removes the previous writer's readers from the endpoints.
-  private func takeVolume(for next: Member, isRestart: Bool) async throws(ClusterError) -> VolumeEpoch {
+  private func openVolume(for next: Member, isRestart: Bool) async throws(ClusterError) -> VolumeEpoch {
     activities.change = "a failover to \(next.identifier), for which the volume is being recovered"
     // Without a write quorum, recovery can wait indefinitely, so the readers keep serving from their caches.
     let withdrawn = host.volume?.hasWriteQuorum == true ? withdrawReaders() : []
     // The first host that is assigned the writer creates the volume.
-    let taking: VolumeTaking = hosts == nil ? .open : .openOrCreate
-    do throws(ClusterError) { return try await takeVolume(for: next.capacity, taking).epoch } catch {
+    let mode: VolumeOpenMode = hosts == nil ? .open : .openOrCreate
+    do throws(ClusterError) { return try await openVolume(for: next.capacity, mode).epoch } catch {
       // The readers keep their role and return to the endpoints.
       if !isRestart { change(next.identifier) { $0.become(next.state) } }
       for name in withdrawn { publish(name) }

@@ -56,7 +56,7 @@ extension Cluster {
     switch failure.code {
     case .fenced:
       // Another process has fenced the writer, because one that this cluster replaces is not in the state `available`.
-      isTaken = true
+      isFenced = true
       directory.setAvailable(name, false)
       fail(name, failure.detail)
       if hosts == nil { log.add(.volumeTaken) }
@@ -111,13 +111,13 @@ extension Cluster {
     guard members[i].role == .writer else { return }
     // Readers cannot attach without a writer.
     cancelJoins()
-    if !isChanging, !isTaken { Task { [weak self] in try? await self?.replaceWriter() } }
+    if !isChanging, !isFenced { Task { [weak self] in try? await self?.replaceWriter() } }
   }
 
   private func restartFailed(_ now: Instant) {
     if let writer = members.first(where: { $0.role == .writer }), writer.state == .failed {
       // Readers can be restarted only when there is a writer to follow.
-      if !isChanging, !isTaken, now >= nextFailover { Task { [weak self] in try? await self?.replaceWriter() } }
+      if !isChanging, !isFenced, now >= nextFailover { Task { [weak self] in try? await self?.replaceWriter() } }
       return
     }
     joinReaders(isRestarting: true)

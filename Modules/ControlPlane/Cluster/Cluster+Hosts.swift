@@ -82,7 +82,7 @@ extension Cluster {
   }
   /// The state for this host's reports: its writer, whether that was fenced or failed to start, and its best tier.
   package var standing: (writer: FollowedWriter?, hasFailed: Bool, tier: Int) {
-    (ownWriter, isTaken || hosts?.hasFailed == true, members.map(\.tier.value).min() ?? PromotionTier.range.upperBound)
+    (ownWriter, isFenced || hosts?.hasFailed == true, members.map(\.tier.value).min() ?? PromotionTier.range.upperBound)
   }
   /// The instances of this host.
   package nonisolated var offered: [OfferedInstance] {
@@ -92,11 +92,11 @@ extension Cluster {
     }
   }
   /// Sets the instances of other hosts to which the endpoints also route.
-  package nonisolated func setElsewhere(_ instances: [OfferedInstance]) {
+  package nonisolated func setRemoteInstances(_ instances: [OfferedInstance]) {
     let entries = instances.map(EndpointDirectory.Entry.init)
-    if directory.setElsewhere(entries) { Task { await directory.awaitFollowers() } }
+    if directory.setRemoteInstances(entries) { Task { await directory.awaitRouters() } }
   }
-  package nonisolated func tell(_ text: String, _ level: LogLevel) { log.add(.hosts(text, level)) }
+  package nonisolated func logEvent(_ text: String, _ level: LogLevel) { log.add(.hosts(text, level)) }
 
   /// Attaches the readers to the writer of another host; nil means that there is currently none.
   package func follow(_ writer: FollowedWriter?) {
@@ -160,17 +160,17 @@ extension Cluster {
   /// Removes this host's writer from the endpoints and cancels any promotion; `standDown` must follow.
   ///
   /// - Parameter isOrderly: Whether open transactions may finish.
-  package func dismiss(isOrderly: Bool) {
+  package func beginDemotion(isOrderly: Bool) {
     guard hosts?.isAssigned == true else { return }
     hosts?.isAssigned = false
     if let writerOrder { host.withdraw(order: writerOrder) }
     guard let writer = members.first(where: { $0.role == .writer }) else { return }
     if isOrderly { directory.drain(writer.identifier) } else { directory.setAvailable(writer.identifier, false) }
-    tell("writer \(writer.identifier) is being demoted", .info)
+    logEvent("writer \(writer.identifier) is being demoted", .info)
   }
   /// Demotes this host's writer to a reader, and closes the volume.
-  package func standDown(isOrderly: Bool) async {
-    dismiss(isOrderly: isOrderly)
+  package func demote(isOrderly: Bool) async {
+    beginDemotion(isOrderly: isOrderly)
     try? await serialized("the demotion of this host") {
       if let old = members.first(where: { $0.role == .writer }) {
         if isOrderly, old.state == .available {
@@ -186,7 +186,7 @@ extension Cluster {
       }
       cancelJoins()
       await host.releaseVolume(isOrderly: false)
-      (hasVolume, isTaken) = (false, false)
+      (hasVolume, isFenced) = (false, false)
       hosts?.hasFailed = false
     }
   }

@@ -7,14 +7,14 @@ import BorealisVolumeHost
 /// Whether a cluster has been without commits, changes and failed health checks for a while.
 struct Idleness: Sendable {
   /// The number of consecutive rounds of health checks without activity after which a cluster is idle.
-  private static let calmRoundsMin = 20
+  private static let idleRoundsMin = 20
 
-  fileprivate var calmRounds = 0
+  fileprivate var idleRounds = 0
   fileprivate var vdl: LSN?
   /// Whether a check has failed while the cluster was idle, and has not succeeded since.
   fileprivate var hasFailedCheck = false
 
-  var isIdle: Bool { calmRounds >= Self.calmRoundsMin }
+  var isIdle: Bool { idleRounds >= Self.idleRoundsMin }
 }
 
 // An idle cluster checks its instances up to five times less often, without taking longer to detect a failure.
@@ -26,10 +26,10 @@ extension Cluster {
   func checkAndSchedule() -> Instant? {
     let vdl = volume?.vdl ?? hosts?.writer?.vdl
     if idleness.isIdle, let before = idleness.vdl, vdl != before { noteFirstCommit(after: before) }
-    let isCalm = vdl == idleness.vdl && !isChanging && abandoned.isEmpty && members.allSatisfy { watchIfCalm($0) }
-    if !isCalm { leaveIdleness() }
+    let isInactive = vdl == idleness.vdl && !isChanging && abandoned.isEmpty && members.allSatisfy { watchIfHealthy($0) }
+    if !isInactive { leaveIdleness() }
     if !hasUnansweredCheck { idleness.hasFailedCheck = false }
-    (idleness.calmRounds, idleness.vdl) = (isCalm ? idleness.calmRounds + 1 : 0, vdl)
+    (idleness.idleRounds, idleness.vdl) = (isInactive ? idleness.idleRounds + 1 : 0, vdl)
     guard tick() else { return nil }
     let checks = configuration.healthChecks
     guard idleness.isIdle else { return SystemClock.now.advanced(byMilliseconds: checks.intervalMilliseconds) }
@@ -39,7 +39,7 @@ extension Cluster {
     return SystemClock.now.next(multipleOf: max(interval, longer) * 1_000_000)
   }
   /// Returns whether an instance needs no frequent checks, and if so, subscribes to its termination.
-  private func watchIfCalm(_ member: Member) -> Bool {
+  private func watchIfHealthy(_ member: Member) -> Bool {
     guard member.state != .paused else { return true }
     guard member.state == .available, member.failureScore == 0, !member.isBeingChecked,
       let engine = member.run.flatMap(host.engine) as? any EndReportingEngineInstance
@@ -66,7 +66,7 @@ extension Cluster {
       measuringAlarm.ring()
       idleness.hasFailedCheck = hasUnansweredCheck
     }
-    idleness.calmRounds = 0
+    idleness.idleRounds = 0
   }
   /// Starts the next check at once if idleness has delayed the first one that failed.
   ///

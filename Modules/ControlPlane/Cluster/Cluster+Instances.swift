@@ -45,8 +45,8 @@ extension Cluster {
     while true {
       nextNumber += 1
       let name = InstanceIdentifier("\(configuration.instancePrefix)-\(nextNumber)")
-      let isTaken = directory.customEndpoints.contains { $0.name == name.name }
-      if !isTaken, !members.contains(where: { $0.identifier == name }) { return name }
+      let isNameInUse = directory.customEndpoints.contains { $0.name == name.name }
+      if !isNameInUse, !members.contains(where: { $0.identifier == name }) { return name }
     }
   }
   private func check(_ described: InstanceConfiguration) throws(ClusterError) {

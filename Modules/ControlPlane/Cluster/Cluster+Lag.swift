@@ -22,7 +22,7 @@ extension Cluster {
       guard members[i].isStale ? lag <= limit / 2 : lag > limit else { continue }
       members[i].isStale.toggle()
       directory.setStale(name, members[i].isStale)
-      Task { [directory] in await directory.awaitFollowers() }
+      Task { [directory] in await directory.awaitRouters() }
       let text =
         members[i].isStale
         ? "reader \(name) is \(lag.components.seconds) s behind, so the reader endpoint prefers other readers"

@@ -59,7 +59,7 @@ extension Cluster {
       }
       var failure: (any Error)?
       do {
-        _ = try await takeVolume(for: writer.capacity)
+        _ = try await openVolume(for: writer.capacity)
         guard let volume = openedVolume else { throw ClusterError.stopped }
         try await body(volume)
       } catch { failure = error }

@@ -20,13 +20,13 @@ extension Cluster {
   var hasWriter: Bool { members.contains { $0.role == .writer && $0.state == .available } }
 
   /// Opens the volume for the next writer, which fences the previous one.
-  func takeVolume(for capacity: InstanceCapacity, _ taking: VolumeTaking = .open) async throws(ClusterError)
-    -> TakenVolume
+  func openVolume(for capacity: InstanceCapacity, _ mode: VolumeOpenMode = .open) async throws(ClusterError)
+    -> VolumeOpenResult
   {
     precondition(isChanging, "the volume is opened within a serialized change")
     if let reason = await hosts?.objection(false) { throw .refused(reason) }
     do throws(InstanceError) {
-      let taken = try await host.takeVolume(for: capacity, taking)
+      let taken = try await host.openVolume(for: capacity, mode)
       (hasVolume, lastEpoch) = (true, UInt64(taken.epoch.value))
       return taken
     } catch { throw ClusterError(error) }
@@ -34,12 +34,12 @@ extension Cluster {
   /// Opens the volume for the first writer, and retries timeouts for five minutes as long as all nodes are reachable.
   ///
   /// After a crash during gigabytes of writes, a disk can stay slow for longer than the timeout of one recovery.
-  func takeVolumeWithRetries(for capacity: InstanceCapacity, _ taking: VolumeTaking) async throws(ClusterError)
-    -> TakenVolume
+  func openVolumeWithRetries(for capacity: InstanceCapacity, _ mode: VolumeOpenMode) async throws(ClusterError)
+    -> VolumeOpenResult
   {
     let deadline = SystemClock.now.advanced(byMilliseconds: 300_000)
     while true {
-      do throws(ClusterError) { return try await takeVolume(for: capacity, taking) } catch {
+      do throws(ClusterError) { return try await openVolume(for: capacity, mode) } catch {
         guard case .volume(let failure) = error, failure.isLate, !isStopped, SystemClock.now < deadline,
           fleet.topology.allSatisfy({ fleet.access.transport.isListening(.node($0.node)) })
         else { throw error }

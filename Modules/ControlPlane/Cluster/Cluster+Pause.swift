@@ -29,7 +29,7 @@ extension Cluster {
   ///
   /// The callback must not return until its router sends clients only to the current targets of the endpoints.
   package nonisolated func whenEndpointsNarrow(_ follow: @escaping @Sendable () async -> Void) {
-    directory.addFollower(follow)
+    directory.addRouter(follow)
   }
 
   /// Stops all engines, unless the cluster has clients or has been used since `moment`.
@@ -44,7 +44,7 @@ extension Cluster {
       await readMeters()
       guard members.allSatisfy({ $0.state == .available }), directory.becomeDormant(unusedSince: moment) else { return }
       for i in members.indices { members[i].become(.changing) }
-      await directory.awaitFollowers()
+      await directory.awaitRouters()
       guard await !hasClients(members), directory.wantedAt <= moment, !isStopped else { return await stayAwake() }
       await endEngines()
     }
@@ -71,7 +71,7 @@ extension Cluster {
     for i in members.indices where members[i].state == .changing { members[i].become(.available) }
     for member in members { publish(member.identifier) }
     directory.endDormancy()
-    await directory.awaitFollowers()
+    await directory.awaitRouters()
   }
   private func endEngines() async {
     await withTaskGroup(of: Void.self) { [host] group in
@@ -91,7 +91,7 @@ extension Cluster {
     }
     hasVolume = false
     // If this fails, resuming opens the volume instead.
-    if !isStopped { _ = try? await takeVolume(for: InstanceCapacity(acu: 0)) }
+    if !isStopped { _ = try? await openVolume(for: InstanceCapacity(acu: 0)) }
     await onThread { HeapMemory.giveBack() }
     log.add(.paused)
   }
@@ -112,12 +112,12 @@ extension Cluster {
     do throws(ClusterError) {
       if writer.isHeld { throw .refused("its zone is down") }
       if volume?.isFenced == true {
-        isTaken = true
+        isFenced = true
         log.add(.volumeTaken)
         throw .refused("another writer has opened the volume")
       }
       let epoch =
-        if let volume, !volume.hasEnded { volume.epoch } else { try await takeVolume(for: writer.capacity).epoch }
+        if let volume, !volume.hasEnded { volume.epoch } else { try await openVolume(for: writer.capacity).epoch }
       let run = try await makeWriter(writer, at: epoch, from: nil)
       change(writer.identifier) { $0.begin(run, as: .writer) }
     } catch {

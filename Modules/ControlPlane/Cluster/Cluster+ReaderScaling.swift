@@ -127,7 +127,7 @@ extension Cluster {
   private func removeIfLeft(_ name: InstanceIdentifier) async throws(ClusterError) {
     guard !isChanging else { return }
     try await serialized("the removal of \(name)", waking: false) { () async throws(ClusterError) in
-      await directory.awaitFollowers()
+      await directory.awaitRouters()
       let leaving = members.filter { $0.identifier == name && $0.leavingSince != nil }
       guard !leaving.isEmpty, await !hasClients(leaving.filter { $0.state == .available }) else { return }
       try await removeReader(name)

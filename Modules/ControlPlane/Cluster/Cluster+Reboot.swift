@@ -28,7 +28,7 @@ extension Cluster {
     }
   }
   func prepareStop(of writer: Member) async throws(ClusterError) {
-    guard writer.state == .available, !isTaken, hosts?.isAssigned != false, volume?.hasWriteQuorum == true else {
+    guard writer.state == .available, !isFenced, hosts?.isAssigned != false, volume?.hasWriteQuorum == true else {
       throw .refused("the cluster has no writer that can commit; `borealis status` shows why")
     }
     await perform(.prepareHandover, on: writer)
@@ -62,11 +62,11 @@ extension Cluster {
   }
   private func stopEngine(of member: Member) async {
     directory.drain(member.identifier)
-    await directory.awaitFollowers()
+    await directory.awaitRouters()
     await perform(.drain(milliseconds: configuration.healthChecks.drainMilliseconds), on: member)
     await perform(.stop, on: member)
     publish(member.identifier)
-    await directory.awaitFollowers()
+    await directory.awaitRouters()
   }
   private func waitUntilAvailable(_ name: InstanceIdentifier) async throws(ClusterError) {
     let deadline = ContinuousClock.now + .seconds(600)

@@ -20,14 +20,14 @@ extension Cluster {
   package func openForFollowing() async throws(ClusterError) {
     try await serialized("the opening of the volume") { () async throws(ClusterError) in
       guard let capacity = members.first?.capacity else { throw .refused("the Region has no instance") }
-      _ = try await takeVolumeWithRetries(for: capacity, .openOrCreate)
+      _ = try await openVolumeWithRetries(for: capacity, .openOrCreate)
     }
   }
   /// Reopens the volume for replication in a new epoch; after a failure, the volume is closed.
-  package func openAnew() async throws(ClusterError) -> Volume {
+  package func reopenVolume() async throws(ClusterError) -> Volume {
     do throws(ClusterError) { try await openForFollowing() } catch {
       // The attempt may have fenced the previous epoch, which would look as if another process had opened the volume.
-      await standDown(isOrderly: false)
+      await demote(isOrderly: false)
       throw error
     }
     guard let openedVolume else { throw .stopped }
@@ -92,8 +92,8 @@ package struct FloatingEndpoint: Sendable {
     configuration.multipleWriters = described.multipleWriters
     endpoint = ClusterEndpoint(.cluster, EndpointDirectory(configuration))
   }
-  package func lead(to instances: [OfferedInstance]) {
-    _ = endpoint.directory.setElsewhere(instances.map(EndpointDirectory.Entry.init))
+  package func route(to instances: [OfferedInstance]) {
+    _ = endpoint.directory.setRemoteInstances(instances.map(EndpointDirectory.Entry.init))
   }
   package func close() { endpoint.directory.close() }
 }

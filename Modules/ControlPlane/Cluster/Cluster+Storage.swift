@@ -29,7 +29,7 @@ extension Cluster {
     }
   }
   /// Describes a node's problem, or returns nil if none is known; `statistics` is nil for a node that is down.
-  func trouble(of node: NodeID, _ statistics: StorageNodeStatistics?) -> String? {
+  func problem(of node: NodeID, _ statistics: StorageNodeStatistics?) -> String? {
     // This includes a node that is still running although its files are lost.
     if let reason = openFailure(node) { return reason }
     if let alert = nodeMonitor.alerts.first(where: { $0.node == node.value }) { return alert.message }

@@ -147,15 +147,15 @@ extension Cluster {
     _ described: ClusterConfiguration, from history: BackupHistory, at point: ArchivedPoint, isCopied: Bool,
     defaultEngine: any ComputeEngine
   ) async throws(BackupError) -> Cluster {
-    let (card, engine) = (try await history.card(), described.engine ?? defaultEngine)
-    guard card.engine == engine.name else {
+    let (properties, engine) = (try await history.card(), described.engine ?? defaultEngine)
+    guard properties.engine == engine.name else {
       throw BackupError(
-        .refused, "the backup was made with the engine \(card.engine), but the new cluster uses \(engine.name)")
+        .refused, "the backup was made with the engine \(properties.engine), but the new cluster uses \(engine.name)")
     }
     var configuration = described
-    configuration.storage.nodes.pageSize = card.pageSize
+    configuration.storage.nodes.pageSize = properties.pageSize
     configuration.backup.sources.append(history.place)
-    if card.isEncrypted { try configuration.inheritKeys(of: history.place) }
+    if properties.isEncrypted { try configuration.inheritKeys(of: history.place) }
     let (places, isPassing) = (
       configuration.archiving(engine: engine.name).places, configuration.storage.place.isPassing
     )
@@ -269,7 +269,7 @@ extension Cluster {
     }
     defer { activities.end(writer.identifier) }
     do throws(ClusterError) {
-      let taken = try await takeVolume(for: writer.capacity, .backtrack(to: origin))
+      let taken = try await openVolume(for: writer.capacity, .backtrack(to: origin))
       isApplied.withLock { $0 = true }
       let run = try await makeWriter(writer, at: taken.epoch, from: nil)
       change(writer.identifier) { $0.begin(run, as: .writer) }

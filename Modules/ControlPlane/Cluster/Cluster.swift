@@ -73,7 +73,7 @@ public actor Cluster {
   /// Whether another process has fenced the writer.
   ///
   /// Failover is then disabled, because the two processes would keep fencing each other.
-  var isTaken = false
+  var isFenced = false
   /// Unresponsive former writers that may still be running, with the ticks since they were replaced.
   var abandoned: [(run: InstanceRun, ticks: Int)] = []
   var failovers: [FailoverReport] = []
@@ -141,7 +141,7 @@ public actor Cluster {
   /// Starts the cluster; if `taking` is nil, it starts without a writer, as one of several hosts.
   static func start(
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart,
-    _ taking: VolumeTaking?
+    _ mode: VolumeOpenMode?
   ) async throws(ClusterError) -> Cluster {
     do throws(ClusterConfigurationError) { try configuration.validate() } catch { throw .configuration(error) }
     guard configuration.regions.isEmpty else {
@@ -166,8 +166,8 @@ public actor Cluster {
     defer { start.end() }
     do throws(ClusterError) {
       guard start.take(cluster) else { throw ClusterError.stopped }
-      try await cluster.begin(taking)
-      try await configuration.proxy?.start(cluster, taking != nil)
+      try await cluster.begin(mode)
+      try await configuration.proxy?.start(cluster, mode != nil)
     } catch {
       await cluster.stop()
       throw start.isGivenUp ? .stopped : error
@@ -179,19 +179,19 @@ public actor Cluster {
   private static let heapTrimInterval: UInt64 = 60_000_000_000
 
   /// Starts the instances as a serialized change, so that `stop` waits for it.
-  private func begin(_ taking: VolumeTaking?) async throws(ClusterError) {
+  private func begin(_ mode: VolumeOpenMode?) async throws(ClusterError) {
     try await serialized("the start of the cluster") { () async throws(ClusterError) in
       reportUnopenedNodes()
       beginning.enter("opening the volume")
-      if let taking { try await startInstances(taking) } else { enterAsReaders() }
+      if let mode { try await startInstances(mode) } else { enterAsReaders() }
       await beginWatching()
     }
   }
-  private func startInstances(_ taking: VolumeTaking) async throws(ClusterError) {
+  private func startInstances(_ mode: VolumeOpenMode) async throws(ClusterError) {
     let all = configuration.resolvedInstances
     nextNumber = all.count
     guard let first = all.first(where: { $0.role == .writer }) else { return }
-    try await startWriter(first, taking)
+    try await startWriter(first, mode)
     if isStopped { throw .stopped }
     // Add all readers before waiting for any, so that they start concurrently.
     var arrivals = all.filter { $0.role == .reader }.map { enter($0, isKept: true) }
@@ -225,9 +225,9 @@ public actor Cluster {
   }
 
   /// Opens or creates the volume, and starts the first writer.
-  private func startWriter(_ described: InstanceConfiguration, _ taking: VolumeTaking) async throws(ClusterError) {
+  private func startWriter(_ described: InstanceConfiguration, _ mode: VolumeOpenMode) async throws(ClusterError) {
     var member = newMember(described, as: .writer)
-    let epoch = try await takeVolumeWithRetries(for: member.capacity, taking).epoch
+    let epoch = try await openVolumeWithRetries(for: member.capacity, mode).epoch
     member.begin(try await makeWriter(member, at: epoch, from: nil), as: .writer)
     activities.end(member.identifier)
     members.append(member)

@@ -333,7 +333,7 @@ extension Cluster {
         segments: volume == nil ? report.segments.count : groups.count { $0.index(of: place.node) != nil },
         usedBytes: used, lagRecords: lag,
         damageFound: statistics?.damageFound, damageRepaired: statistics?.damageRepaired,
-        trouble: trouble(of: place.node, statistics) ?? describeCopy(of: report, groups),
+        trouble: problem(of: place.node, statistics) ?? describeCopy(of: report, groups),
         address: report.machine?.address,
         messagesMalformed: statistics?.messagesMalformed,
         lagMilliseconds: nodeMonitor.lagMilliseconds(of: place.node, now: now), diskFreeBytes: disk?.free,

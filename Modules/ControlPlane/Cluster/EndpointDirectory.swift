@@ -28,7 +28,7 @@ final class EndpointDirectory: Sendable {
   private struct State: Sendable {
     var entries: [Entry] = []
     /// The instances of other hosts.
-    var elsewhere: [Entry] = []
+    var remoteEntries: [Entry] = []
     var resolvers: [(endpoint: Endpoint, resolver: any EndpointResolver)] = []
     var customEndpoints: [CustomEndpoint] = []
     /// The listening address of each endpoint, by name.
@@ -49,17 +49,17 @@ final class EndpointDirectory: Sendable {
     /// The time until which instance endpoints wait for the failover from a terminated writer.
     var failoverDue: (run: InstanceRun?, at: Instant)?
     var wake: (@Sendable () -> Void)?
-    var followers: [@Sendable () async -> Void] = []
+    var routers: [@Sendable () async -> Void] = []
 
     func entry(of instance: InstanceIdentifier) -> Entry? {
-      entries.first { $0.instance == instance } ?? elsewhere.first { $0.instance == instance }
+      entries.first { $0.instance == instance } ?? remoteEntries.first { $0.instance == instance }
     }
     func entries(for endpoint: Endpoint, at now: Instant) -> [Entry] {
-      guard endpoint == .reader else { return entries + elsewhere }
+      guard endpoint == .reader else { return entries + remoteEntries }
       if now < readersDueAt { return [] }
-      let hasCurrent = (entries + elsewhere).contains { $0.role == .reader && $0.isAvailable && !$0.isStale }
+      let hasCurrent = (entries + remoteEntries).contains { $0.role == .reader && $0.isAvailable && !$0.isStale }
       let (own, others) = (
-        entries.filter { !hasCurrent || !$0.isStale }, elsewhere.filter { !hasCurrent || !$0.isStale }
+        entries.filter { !hasCurrent || !$0.isStale }, remoteEntries.filter { !hasCurrent || !$0.isStale }
       )
       // Prefer local readers, which save each statement a network round trip.
       return own.contains { $0.role == .reader && $0.isAvailable } ? own : own + others
@@ -139,18 +139,18 @@ final class EndpointDirectory: Sendable {
   func close() {
     state.withLock { state in
       state.isOver = true
-      (state.entries, state.elsewhere, state.forwarded) = ([], [], nil)
+      (state.entries, state.remoteEntries, state.forwarded) = ([], [], nil)
     }
   }
   /// Replaces the instances of other hosts, and returns whether the routing has changed.
-  func setElsewhere(_ entries: [Entry]) -> Bool {
+  func setRemoteInstances(_ entries: [Entry]) -> Bool {
     state.withLock { state in
-      let isSame = state.elsewhere.elementsEqual(entries) {
+      let isSame = state.remoteEntries.elementsEqual(entries) {
         $0.engine === $1.engine
           && ($0.isAvailable, $0.isDraining, $0.isStale) == ($1.isAvailable, $1.isDraining, $1.isStale)
       }
       guard !isSame, !state.isOver else { return false }
-      state.elsewhere = entries
+      state.remoteEntries = entries
       return true
     }
   }
@@ -191,9 +191,9 @@ final class EndpointDirectory: Sendable {
   }
   /// Sets the callback for the first connection attempt on a paused cluster; it must not block.
   func whenWanted(_ wake: @escaping @Sendable () -> Void) { state.withLock { $0.wake = wake } }
-  func addFollower(_ follow: @escaping @Sendable () async -> Void) { state.withLock { $0.followers.append(follow) } }
+  func addRouter(_ follow: @escaping @Sendable () async -> Void) { state.withLock { $0.routers.append(follow) } }
   /// Waits until all routers that keep their own copy of the routes have applied the current entries.
-  func awaitFollowers() async { for follow in state.withLock({ $0.followers }) { await follow() } }
+  func awaitRouters() async { for follow in state.withLock({ $0.routers }) { await follow() } }
 
   // MARK: Queries
 
@@ -210,7 +210,7 @@ final class EndpointDirectory: Sendable {
   var entries: [Entry] { state.withLock { $0.entries } }
   var members: [EndpointMember] { entries.map(\.member) }
   /// The instances of all hosts.
-  var allMembers: [EndpointMember] { state.withLock { $0.entries + $0.elsewhere }.map(\.member) }
+  var allMembers: [EndpointMember] { state.withLock { $0.entries + $0.remoteEntries }.map(\.member) }
   /// Returns the instances to which an endpoint routes, ignoring any wait for readers after a resume.
   func members(of endpoint: Endpoint) -> [EndpointMember] {
     endpoint.eligible(state.withLock { $0.entries(for: endpoint, at: $0.readersDueAt) }.map(\.member))

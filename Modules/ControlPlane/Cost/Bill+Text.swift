@@ -17,8 +17,8 @@ extension Bill: CustomStringConvertible {
     let widths = (0..<4).map { column in rows.map { $0[column].count }.max() ?? 0 }
     let table = rows.map { row in
       row.indices.map { column in
-        let room = String(repeating: " ", count: widths[column] - row[column].count)
-        return column < 2 ? "  " + row[column] + room : "   " + room + row[column]
+        let padding = String(repeating: " ", count: widths[column] - row[column].count)
+        return column < 2 ? "  " + row[column] + padding : "   " + padding + row[column]
       }.joined()
     }
     return (table + [advice(digits)] + estimates).joined(separator: "\n")

@@ -20,7 +20,7 @@ package protocol InstanceHost: Sendable {
   /// Opens the volume for writing, which fences the previous writer, and keeps it for a `.write` order with that epoch.
   ///
   /// From then on, the host archives the volume's log.
-  func takeVolume(for capacity: InstanceCapacity, _ taking: VolumeTaking) async throws(InstanceError) -> TakenVolume
+  func openVolume(for capacity: InstanceCapacity, _ mode: VolumeOpenMode) async throws(InstanceError) -> VolumeOpenResult
   /// Closes the volume so that another host can write; if `isOrderly` is set, the remaining log is archived first.
   func releaseVolume(isOrderly: Bool) async
   /// Waits until all durable commits can be restored, and returns the number and the end of the backup history.

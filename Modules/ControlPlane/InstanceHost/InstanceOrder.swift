@@ -33,7 +33,7 @@ package struct InstanceOrder: Hashable, Sendable {
 }
 
 /// How a host opens or creates the volume for a writer.
-package enum VolumeTaking: Sendable {
+package enum VolumeOpenMode: Sendable {
   case open
   case openOrCreate
   /// Creates the volume from a point in a backup.
@@ -43,7 +43,7 @@ package enum VolumeTaking: Sendable {
 }
 
 /// The result of opening the volume for a writer.
-package struct TakenVolume: Sendable {
+package struct VolumeOpenResult: Sendable {
   package let epoch: VolumeEpoch
   /// After a backtrack, the position in the backup at which the volume was before.
   package var left: ArchivePosition?

@@ -16,14 +16,14 @@ struct InstanceStorage: Sendable {
 
   /// Opens or creates the volume for writing, which fences any other writer.
   func openWriter(
-    _ capacity: InstanceCapacity, _ taking: VolumeTaking, succeeding former: Volume?
+    _ capacity: InstanceCapacity, _ mode: VolumeOpenMode, succeeding former: Volume?
   ) async throws(InstanceError) -> Volume {
     try await opening { () throws(VolumeError) in
       var options = options
       options.cacheBytes = InstanceResources.cacheBytes(of: capacity)
       options.cacheSurvives = true
-      if case .openOrCreate = taking, try isNew() { return try Volume.create(on: access, options: options) }
-      if case .create(let origin) = taking {
+      if case .openOrCreate = mode, try isNew() { return try Volume.create(on: access, options: options) }
+      if case .create(let origin) = mode {
         let volume = try Volume.create(on: access, options: options)
         try volume.inherit(origin.encoded)
         return volume

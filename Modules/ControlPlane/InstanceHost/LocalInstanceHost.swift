@@ -66,8 +66,8 @@ package final class LocalInstanceHost: InstanceHost {
 
   // MARK: Orders
 
-  package func takeVolume(for capacity: InstanceCapacity, _ taking: VolumeTaking) async throws(InstanceError)
-    -> TakenVolume
+  package func openVolume(for capacity: InstanceCapacity, _ mode: VolumeOpenMode) async throws(InstanceError)
+    -> VolumeOpenResult
   {
     let previous = state.withLock { $0.writer }
     // This process is about to fence its own previous epoch, which should not be reported as an event.
@@ -75,7 +75,7 @@ package final class LocalInstanceHost: InstanceHost {
       if case .fenced = event { return }
       notify(.volume(event))
     }
-    let new = try await storage.openWriter(capacity, taking, succeeding: previous)
+    let new = try await storage.openWriter(capacity, mode, succeeding: previous)
     new.onEvent { [notify] in notify(.volume($0)) }
     let archiver = LogArchiverHost(
       new, archiving, onEvent: { [notify] in notify(.backup($0)) }, onNotice: { [notify] in notify(.backupNotice($0)) })
@@ -85,8 +85,8 @@ package final class LocalInstanceHost: InstanceHost {
     }
     await archiver.start(succeeding: former)
     await archiver.reportPosition(end: nil)
-    var taken = TakenVolume(epoch: new.epoch)
-    if case .backtrack(let origin) = taking { taken.left = try await backtrack(new, to: origin, archiver) }
+    var taken = VolumeOpenResult(epoch: new.epoch)
+    if case .backtrack(let origin) = mode { taken.left = try await backtrack(new, to: origin, archiver) }
     await archiver.startCopying()
     return taken
   }
@@ -136,7 +136,7 @@ package final class LocalInstanceHost: InstanceHost {
   package func start(_ order: InstanceOrder) async throws(InstanceError) -> InstanceRun {
     let (name, notify) = (order.instance, notify)
     let run = InstanceRun(instance: name, number: order.number)
-    try await carryOut(order) { storage async throws(EngineError) in
+    try await execute(order) { storage async throws(EngineError) in
       notify(.starting(name, storage.role))
       var start = InstanceStart(
         cluster: cluster, instance: name, zone: order.zone, capacity: order.capacity, storage: storage,
@@ -153,7 +153,7 @@ package final class LocalInstanceHost: InstanceHost {
   }
 
   package func reassign(_ run: InstanceRun, _ order: InstanceOrder) async throws(InstanceError) {
-    try await carryOut(order) { storage async throws(EngineError) in
+    try await execute(order) { storage async throws(EngineError) in
       guard let engine = engine(of: run) else { throw Self.forgotten(run) }
       try await engine.attach(storage)
       state.withLock { state in
@@ -164,7 +164,7 @@ package final class LocalInstanceHost: InstanceHost {
   }
 
   /// Opens the storage for an order, and passes it to `body`, which attaches an engine to it.
-  private func carryOut(
+  private func execute(
     _ order: InstanceOrder, _ body: (EngineStorage) async throws(EngineError) -> Void
   ) async throws(InstanceError) {
     let number = order.number

@@ -52,8 +52,8 @@ public struct FailoverPolicy: Sendable {
   /// The result of the last read of the store; the outer optional is nil if there was none or it failed.
   private var stored: WriterAssignment??
   /// The assignment whose host reports a problem, and the time from which the problem is counted.
-  private var problem: (appointment: WriterAssignment, since: Instant)?
-  private var firstHeardAt: Instant?
+  private var problem: (assignment: WriterAssignment, since: Instant)?
+  private var firstReportAt: Instant?
   /// The assignment that `decide` saw last.
   private var watched: WriterAssignment?
   /// Whether the assigned host has been unreachable from this controller ever since it was assigned.
@@ -78,7 +78,7 @@ public struct FailoverPolicy: Sendable {
   public mutating func decide(now: Instant) -> Proposal? {
     roll.tick(now: now)
     let hosts = roll.heard(now: now)
-    if !hosts.isEmpty, firstHeardAt == nil { firstHeardAt = now }
+    if !hosts.isEmpty, firstReportAt == nil { firstReportAt = now }
     let reason = reasonToMove(hosts, now)
     guard let stored else { return nil }
     let current = roll.appointment
@@ -93,7 +93,7 @@ public struct FailoverPolicy: Sendable {
   private mutating func reasonToMove(_ hosts: [HostState], _ now: Instant) -> Reason? {
     guard let current = roll.appointment else {
       // Wait for reports first, because the hosts may know an assignment that the store has lost.
-      return firstHeardAt.map { now.nanoseconds(since: $0) >= Self.settling } == true ? .first : nil
+      return firstReportAt.map { now.nanoseconds(since: $0) >= Self.settling } == true ? .first : nil
     }
     let writer = hosts.first { $0.name == current.host }
     watch(current, isReachable: writer != nil, now)
@@ -117,7 +117,7 @@ public struct FailoverPolicy: Sendable {
     let allLackQuorum = !writer.reachesQuorum && !hosts.contains { $0.isCandidate && $0.reachesQuorum }
     // No host can open the volume without the store, so the timeout starts only when the store is reachable again.
     let lacksStore = writer.reachesQuorum && stored == nil
-    if problem?.appointment != current || allLackQuorum || lacksStore { problem = (current, now) }
+    if problem?.assignment != current || allLackQuorum || lacksStore { problem = (current, now) }
     // Once the engine has failed on every host, each further round takes four times as long, up to 48 s for a host.
     let rounds =
       engineFailed && writer.reachesQuorum ? engineFailures.count / max(1, hosts.count(where: \.isCandidate)) : 0

@@ -9,7 +9,7 @@ public struct FailureDetector: Sendable {
 
   private struct Entry: Sendable {
     var state: HostState
-    var heardAt: Instant
+    var reportedAt: Instant
     /// The last time at which the host's machine refused a connection to it; nil if a heartbeat has arrived since.
     var endedAt: Instant?
     /// The time since which the host has been continuously reachable and has reported a write quorum.
@@ -45,7 +45,7 @@ public struct FailureDetector: Sendable {
     let since = entries.first { $0.state.name == state.name && Self.isReachable($0, now) }?.steadySince ?? now
     entries.removeAll { $0.state.name == state.name }
     let place = entries.firstIndex { $0.state.name > state.name } ?? entries.count
-    entries.insert(Entry(state: state, heardAt: now, steadySince: state.reachesQuorum ? since : nil), at: place)
+    entries.insert(Entry(state: state, reportedAt: now, steadySince: state.reachesQuorum ? since : nil), at: place)
   }
   /// Records that a host's process has terminated, as shown by its machine refusing connections.
   ///
@@ -67,7 +67,7 @@ public struct FailureDetector: Sendable {
     entries.filter { Self.isReachable($0, now) }.map(\.state)
   }
   private static func isReachable(_ entry: Entry, _ now: Instant) -> Bool {
-    entry.endedAt == nil && now.nanoseconds(since: entry.heardAt) < silence
+    entry.endedAt == nil && now.nanoseconds(since: entry.reportedAt) < silence
   }
   /// Returns the nanoseconds for which a host has continuously reported a write quorum while this process was running.
   func steadiness(of name: String, now: Instant) -> UInt64 {
@@ -84,7 +84,7 @@ public struct FailureDetector: Sendable {
       return now.nanoseconds(since: max(listeningSince, appointedAt))
     }
     if let endedAt = entry.endedAt, now.nanoseconds(since: endedAt) < Self.silence { return nil }
-    return now.nanoseconds(since: max(entry.heardAt, listeningSince))
+    return now.nanoseconds(since: max(entry.reportedAt, listeningSince))
   }
 }
 

@@ -68,7 +68,7 @@ public actor ManagementService {
   /// Performs a request on this host, without forwarding it.
   package func handleHere(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
     do {
-      let reply = try await carryOut(request)
+      let reply = try await execute(request)
       switch request {
       case .status, .saveUsage, .archive, .backtrack, .fault, .stop: break
       default: try await hooks.onChange()
@@ -77,7 +77,7 @@ public actor ManagementService {
     } catch { throw ManagementError(error) }
   }
 
-  private func carryOut(_ request: ManagementRequest) async throws -> ManagementReply {
+  private func execute(_ request: ManagementRequest) async throws -> ManagementReply {
     switch request {
     case .status: return .status(await hooks.onStatus(cluster.status()))
     case .addReader(let name, let size, let tier, let zone):
@@ -112,7 +112,7 @@ public actor ManagementService {
       await hooks.onArchive()
       return .archived(end)
     case .backtrack(let point): return .backtrack(try await cluster.backtrack(to: point))
-    case .fault(let fault, let target): return .done(try await play(fault, target))
+    case .fault(let fault, let target): return .done(try await inject(fault, target))
     case .global:
       throw ManagementError(
         .refused,
@@ -138,7 +138,7 @@ public actor ManagementService {
     do { return try BuiltInScalers.capacity(named: name) } catch { throw ManagementError(.invalidArgument, "\(error)") }
   }
 
-  private func play(_ fault: ManagementRequest.Fault, _ target: String?) async throws -> String {
+  private func inject(_ fault: ManagementRequest.Fault, _ target: String?) async throws -> String {
     let (chaos, name) = (cluster.chaos, fault.rawValue)
     guard let target else {
       if fault == .killWriter { return try await chaos.killWriter().name }

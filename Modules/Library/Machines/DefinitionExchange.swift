@@ -27,7 +27,7 @@ extension RPCEndpoint {
   fileprivate func exchange(
     _ request: some Encodable & Sendable, _ topic: RPCMessage.Topic, with peers: [PeerID]
   ) async -> [String] {
-    let calls = peers.map { peer in Task { await call(peer, topic, request, patience: 2000) as HostReply? } }
+    let calls = peers.map { peer in Task { await call(peer, topic, request, timeoutMilliseconds: 2000) as HostReply? } }
     var texts: [String] = []
     for call in calls {
       if case .managed(.done(let text))? = await call.value { texts.append(text) }

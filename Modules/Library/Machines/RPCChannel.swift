@@ -10,7 +10,7 @@ protocol RPCChannel: Transport {
   /// Stops maintaining the connection to an address.
   func hangUp(_ other: TCPAddress)
   /// Returns why there is no connection to an address that was passed to `dial`.
-  func trouble(with address: TCPAddress) -> TCPError?
+  func connectionError(with address: TCPAddress) -> TCPError?
   /// Returns the peers of the process at an address, or of all connected processes if the address is nil.
   func peers(at address: TCPAddress?) -> [PeerID]
   /// Sends a message, and returns false if it will certainly not arrive.
@@ -38,4 +38,6 @@ protocol RPCChannel: Transport {
   func stop()
 }
 
-extension TCPTransport: RPCChannel {}
+extension TCPTransport: RPCChannel {
+  func connectionError(with address: TCPAddress) -> TCPError? { trouble(with: address) }
+}

@@ -35,7 +35,7 @@ final class RPCEndpoint: MessageReceiver {
     /// The probe rounds left until the timeout, the value to which a response resets them, and the number of
     /// consecutive rounds without a connection.
     var rounds = 0
-    var patience = 0
+    var timeoutRounds = 0
     var unconnected = 0
     var isCancelled = false
     var isSent = false
@@ -141,7 +141,7 @@ final class RPCEndpoint: MessageReceiver {
     }
   }
   /// Broadcasts a notice to all connected processes, without a guarantee of delivery.
-  func tell(_ topic: RPCMessage.Topic, _ notice: some Encodable) {
+  func broadcast(_ topic: RPCMessage.Topic, _ notice: some Encodable) {
     let message = RPCMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: notice.json)
     for other in others() { send(message, to: other) }
   }
@@ -151,7 +151,7 @@ final class RPCEndpoint: MessageReceiver {
     state.withLock { $0.listeners[topic] = listener }
   }
   /// Sends a binary notice to one process.
-  func tell(_ other: PeerID, _ topic: RPCMessage.Topic, bytes: [UInt8]) {
+  func notify(_ other: PeerID, _ topic: RPCMessage.Topic, bytes: [UInt8]) {
     send(RPCMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: bytes), to: other)
   }
 
@@ -185,7 +185,7 @@ final class RPCEndpoint: MessageReceiver {
   ///   - patience: The longest time without a response from the other process, in milliseconds.
   ///   - isWanted: Polled ten times a second. If it returns false, the call is abandoned.
   func call(
-    _ other: PeerID, _ topic: RPCMessage.Topic, bytes: [UInt8], patience: UInt64 = 5000,
+    _ other: PeerID, _ topic: RPCMessage.Topic, bytes: [UInt8], timeoutMilliseconds: UInt64 = 5000,
     while isWanted: @escaping @Sendable () -> Bool = { true }
   ) async throws(Failure) -> [UInt8] {
     let number = state.withLock { state in
@@ -198,8 +198,8 @@ final class RPCEndpoint: MessageReceiver {
         var call = Call(
           peer: other, head: request.answer(.request, from: peer), isWanted: isWanted, end: end,
           isCancelled: Task.isCancelled)
-        call.patience = Int(patience / Self.round)
-        call.rounds = call.patience
+        call.timeoutRounds = Int(timeoutMilliseconds / Self.round)
+        call.rounds = call.timeoutRounds
         let isOpen = state.withLock { state in
           if !state.isClosed { state.calls[number] = call }
           return !state.isClosed
@@ -215,10 +215,10 @@ final class RPCEndpoint: MessageReceiver {
   }
   /// Makes a JSON call, and returns nil if the call fails or its reply cannot be decoded.
   func call<Reply: Decodable>(
-    _ other: PeerID, _ topic: RPCMessage.Topic, _ request: some Encodable, patience: UInt64 = 5000,
+    _ other: PeerID, _ topic: RPCMessage.Topic, _ request: some Encodable, timeoutMilliseconds: UInt64 = 5000,
     while isWanted: @escaping @Sendable () -> Bool = { true }
   ) async -> Reply? {
-    guard let bytes = try? await call(other, topic, bytes: request.json, patience: patience, while: isWanted) else {
+    guard let bytes = try? await call(other, topic, bytes: request.json, timeoutMilliseconds: timeoutMilliseconds, while: isWanted) else {
       return nil
     }
     let reply = Reply(json: bytes)
@@ -314,7 +314,7 @@ final class RPCEndpoint: MessageReceiver {
       state.withLock { state in
         // Probes of SQL calls can queue behind large messages, so a notice from the peer also resets their timeout.
         for (number, call) in state.calls where call.peer == message.sender && call.head.topic == .sql {
-          state.calls[number]?.rounds = call.patience
+          state.calls[number]?.rounds = call.timeoutRounds
         }
         return state.listeners[message.topic]
       }?(message.sender, message.body)
@@ -335,7 +335,7 @@ final class RPCEndpoint: MessageReceiver {
   private func handleResponse(_ message: RPCMessage) {
     let call = state.withLock { state -> Call? in
       guard let call = state.calls[message.number], call.peer == message.sender else { return nil }
-      if message.kind == .working { state.calls[message.number]?.rounds = call.patience }
+      if message.kind == .working { state.calls[message.number]?.rounds = call.timeoutRounds }
       return call
     }
     guard let call else { return }

@@ -29,7 +29,7 @@ final class SecretReplica: Sendable {
   func reply() -> HostReply {
     do { return .secrets(try files.readAll()) } catch {
       let message = "the database credentials cannot be copied to other hosts or Regions: \(error)"
-      cluster.tell(message, .error)
+      cluster.logEvent(message, .error)
       return .failed(ManagementError(.failed, message))
     }
   }
@@ -77,13 +77,13 @@ final class SecretReplica: Sendable {
     }
     guard let isAccepted = accepts(own, at: writer) else { return false }
     if isAccepted { return true }
-    let isNews = comparison.withLock { state in
+    let hasChanged = comparison.withLock { state in
       defer {
         (state.rejected, state.until) = ([own, other], SystemClock.now.advanced(byMilliseconds: Self.retryDelay))
       }
       return state.rejected != [own, other]
     }
-    if isNews {
+    if hasChanged {
       cluster.post(
         "passwordFileRejected",
         "the database accepts neither the superuser's password in this directory nor the one in the writer's; write "
@@ -102,6 +102,6 @@ final class SecretReplica: Sendable {
     }
   }
   private func saving(_ body: () throws -> Void) {
-    do { try body() } catch { cluster.tell("the database credentials cannot be saved here: \(error)", .error) }
+    do { try body() } catch { cluster.logEvent("the database credentials cannot be saved here: \(error)", .error) }
   }
 }

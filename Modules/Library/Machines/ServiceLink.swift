@@ -35,7 +35,7 @@ package final class ServiceLink: Sendable {
   package func isConnected(_ peer: PeerID) -> Bool { endpoint.transport.isListening(peer) }
 
   /// Sends a report to all connected processes; it may be lost.
-  package func announce(_ report: some Encodable) { endpoint.tell(.machineState, report) }
+  package func announce(_ report: some Encodable) { endpoint.broadcast(.machineState, report) }
   /// Calls `listener` with each report, on the thread of a connection.
   package func onReport<Report: Decodable & Sendable>(_ listener: @escaping @Sendable (PeerID, Report) -> Void) {
     endpoint.listen(to: .machineState, listener)

@@ -58,11 +58,11 @@
         return .success(answer)
       }
       let refusal = try? JSONDecoder().decode(Refusal.self, from: body)
-      let said = refusal?.message ?? String(decoding: body.prefix(200), as: UTF8.self)
-      let line = String(String.UnicodeScalarView(said.unicodeScalars.prefix(200).filter { $0.value >= 32 }))
+      let message = refusal?.message ?? String(decoding: body.prefix(200), as: UTF8.self)
+      let line = String(String.UnicodeScalarView(message.unicodeScalars.prefix(200).filter { $0.value >= 32 }))
       // Every member would reject an invalid argument (3), a missing permission (7) or a missing login (16). The code 8
       // is also that of a member which is merely overloaded.
-      let isFull = refusal?.code == 8 && said.contains("space exceeded")
+      let isFull = refusal?.code == 8 && message.contains("space exceeded")
       let advice = isFull ? "; free some space in etcd, and run `etcdctl alarm disarm`" : ""
       return .failure(
         EtcdFailure(

@@ -11,7 +11,7 @@ final class Exchange: Sendable {
     case connected
     case failed(TCPError)
   }
-  private struct Line: Sendable {
+  private struct ConnectionState: Sendable {
     let outlet: Outlet
     /// The address of an outgoing connection, or nil for an incoming one.
     let dialled: TCPAddress?
@@ -29,9 +29,9 @@ final class Exchange: Sendable {
   }
   private struct State: Sendable {
     /// The open connections, oldest first.
-    var lines: [Line] = [] { didSet { routes.removeAll(keepingCapacity: true) } }
+    var connections: [ConnectionState] = [] { didSet { routes.removeAll(keepingCapacity: true) } }
     /// A cache of route lookups, which is cleared whenever `lines` changes.
-    var routes: [(peer: PeerID, lane: Lane, line: Int)] = []
+    var routes: [(peer: PeerID, lane: Lane, connection: Int)] = []
     var registered: [PeerID] = []
     var diallings: [TCPAddress: [Lane: Dialling]] = [:]
     /// The generation number of the threads that dial each address; `lastDialler` is the last number assigned.
@@ -43,28 +43,28 @@ final class Exchange: Sendable {
     /// Nil if this process refuses applications.
     var applicationFilter: ApplicationFilter?
 
-    mutating func line(to peer: PeerID, _ lane: Lane) -> Int? {
-      for route in routes where route.peer == peer && route.lane == lane { return route.line }
-      let exact = lines.lastIndex { $0.lane == lane && $0.peers.contains(peer) }
-      guard let line = exact ?? lines.lastIndex(where: { $0.peers.contains(peer) }) else { return nil }
+    mutating func connection(to peer: PeerID, _ lane: Lane) -> Int? {
+      for route in routes where route.peer == peer && route.lane == lane { return route.connection }
+      let exact = connections.lastIndex { $0.lane == lane && $0.peers.contains(peer) }
+      guard let connection = exact ?? connections.lastIndex(where: { $0.peers.contains(peer) }) else { return nil }
       if routes.count >= 64 { routes.removeAll(keepingCapacity: true) }
-      routes.append((peer, lane, line))
-      return line
+      routes.append((peer, lane, connection))
+      return connection
     }
     /// Reserves a peer number, and removes it from any application that has announced it.
     mutating func reserve(_ peer: PeerID) {
-      for i in lines.indices where lines[i].application != nil { lines[i].peers.remove(peer) }
-      let (lines, registered) = (self.lines, self.registered)
-      reserved.insert(peer, keeping: registered + lines.filter { $0.application == nil }.flatMap(\.peers))
+      for i in connections.indices where connections[i].application != nil { connections[i].peers.remove(peer) }
+      let (connections, registered) = (self.connections, self.registered)
+      reserved.insert(peer, keeping: registered + connections.filter { $0.application == nil }.flatMap(\.peers))
     }
   }
   /// The maximum number of incoming connections that have sent no greeting yet.
   ///
   /// Beyond it, the oldest is closed, so that idle unauthenticated connections cannot lock out valid peers.
   private static let handshakesMax = 64
-  private static let (linesMax, peersMax) = (1024, 4096)
+  private static let (connectionsMax, peersMax) = (1024, 4096)
   /// Applications may have only some of the connections, so that they cannot keep the cluster's own processes out.
-  private static let applicationLinesMax = 768
+  private static let applicationConnectionsMax = 768
 
   let options: TCPOptions
   let bundle: TLSBundle?
@@ -95,10 +95,10 @@ final class Exchange: Sendable {
   /// Registers a new connection, or returns false if the transport is stopped or has too many connections.
   func enter(_ outlet: Outlet, dialled: TCPAddress?) -> Bool {
     state.withLock { state in
-      guard !state.isStopped, dialled != nil || state.lines.count < Self.linesMax else { return false }
-      state.lines.append(Line(outlet: outlet, dialled: dialled))
-      for line in state.lines.filter({ $0.lane == nil && $0.dialled == nil }).dropLast(Self.handshakesMax) {
-        line.outlet.cut()
+      guard !state.isStopped, dialled != nil || state.connections.count < Self.connectionsMax else { return false }
+      state.connections.append(ConnectionState(outlet: outlet, dialled: dialled))
+      for connection in state.connections.filter({ $0.lane == nil && $0.dialled == nil }).dropLast(Self.handshakesMax) {
+        connection.outlet.cut()
       }
       return true
     }
@@ -109,8 +109,8 @@ final class Exchange: Sendable {
   func admit(_ outlet: Outlet, lane: Lane, _ hello: Hello) -> Bool {
     state.withLock { state in
       guard Self.fit(hello.cluster, state.cluster) else { return false }
-      for i in state.lines.indices where state.lines[i].outlet === outlet {
-        (state.lines[i].lane, state.lines[i].hello) = (lane, hello)
+      for i in state.connections.indices where state.connections[i].outlet === outlet {
+        (state.connections[i].lane, state.connections[i].hello) = (lane, hello)
       }
       for peer in state.registered { outlet.add(Frame(kind: .register, peer: peer)) }
       outlet.add(Frame(kind: .ping))
@@ -125,7 +125,7 @@ final class Exchange: Sendable {
   func adopt(_ cluster: String) {
     state.withLock { state in
       state.cluster = cluster
-      for line in state.lines where !Self.fit(line.hello?.cluster ?? "", cluster) { line.outlet.cut() }
+      for connection in state.connections where !Self.fit(connection.hello?.cluster ?? "", cluster) { connection.outlet.cut() }
     }
   }
   /// The active format level.
@@ -141,46 +141,46 @@ final class Exchange: Sendable {
     guard new > formatLevel, new <= options.versions.upperBound else { return }
     state.withLock { state in
       level.max(new, ordering: .relaxed)
-      for line in state.lines where line.hello.map({ $0.versions.upperBound < new }) == true { line.outlet.cut() }
+      for connection in state.connections where connection.hello.map({ $0.versions.upperBound < new }) == true { connection.outlet.cut() }
     }
   }
   func note(certificateName: String?, at outlet: Outlet) {
-    change(outlet) { line, _ in line.certificateName = certificateName }
+    change(outlet) { connection, _ in connection.certificateName = certificateName }
   }
-  func countUnknownMessage(at outlet: Outlet) { change(outlet) { line, _ in line.unknownMessages += 1 } }
+  func countUnknownMessage(at outlet: Outlet) { change(outlet) { connection, _ in connection.unknownMessages += 1 } }
   var remoteProcesses: [PeerID: RemoteProcess] {
     var found: [PeerID: RemoteProcess] = [:]
-    for line in state.withLock({ $0.lines }) {
-      let release = line.hello?.release ?? FormatLevel.firstRelease
-      let level = Int(line.hello?.versions.upperBound ?? 0)
-      let application = line.application.map { RemoteProcess.Application(name: $0, highestFormatLevel: level) }
-      let process = RemoteProcess(release: release, application: application, certificateName: line.certificateName)
-      for peer in line.peers { found[peer, default: process].unknownMessages += line.unknownMessages }
+    for connection in state.withLock({ $0.connections }) {
+      let release = connection.hello?.release ?? FormatLevel.firstRelease
+      let level = Int(connection.hello?.versions.upperBound ?? 0)
+      let application = connection.application.map { RemoteProcess.Application(name: $0, highestFormatLevel: level) }
+      let process = RemoteProcess(release: release, application: application, certificateName: connection.certificateName)
+      for peer in connection.peers { found[peer, default: process].unknownMessages += connection.unknownMessages }
     }
     return found
   }
-  func leave(_ outlet: Outlet) { state.withLock { $0.lines.removeAll { $0.outlet === outlet } } }
+  func leave(_ outlet: Outlet) { state.withLock { $0.connections.removeAll { $0.outlet === outlet } } }
   /// Routes a peer's messages to a connection, or throws why the other end may not have that peer.
   func learn(_ peer: PeerID, at outlet: Outlet) throws(FrameError) {
     try state.withLock { state throws(FrameError) in
-      guard let i = state.lines.firstIndex(where: { $0.outlet === outlet }) else { return }
-      if state.lines[i].application == nil {
+      guard let i = state.connections.firstIndex(where: { $0.outlet === outlet }) else { return }
+      if state.connections[i].application == nil {
         state.reserve(peer)
       } else if state.reserved.contains(peer) {
         throw FrameError(reason: "an application's certificate cannot act as a writer or as another process")
       }
-      state.lines[i].peers.insert(peer)
-      guard state.lines[i].peers.count <= Self.peersMax else {
+      state.connections[i].peers.insert(peer)
+      guard state.connections[i].peers.count <= Self.peersMax else {
         throw FrameError(reason: "the peer announced too many identities")
       }
     }
   }
-  func forget(_ peer: PeerID, at outlet: Outlet) { change(outlet) { line, _ in _ = line.peers.remove(peer) } }
+  func forget(_ peer: PeerID, at outlet: Outlet) { change(outlet) { connection, _ in _ = connection.peers.remove(peer) } }
   @discardableResult
-  private func change<T>(_ outlet: Outlet, _ body: (inout Line, [PeerID]) -> T) -> T? {
+  private func change<T>(_ outlet: Outlet, _ body: (inout ConnectionState, [PeerID]) -> T) -> T? {
     state.withLock { state in
       let registered = state.registered
-      return state.lines.firstIndex { $0.outlet === outlet }.map { body(&state.lines[$0], registered) }
+      return state.connections.firstIndex { $0.outlet === outlet }.map { body(&state.connections[$0], registered) }
     }
   }
 
@@ -201,7 +201,7 @@ final class Exchange: Sendable {
   func endDialling(_ address: TCPAddress) {
     state.withLock { state in
       (state.diallers[address], state.diallings[address]) = (nil, nil)
-      for line in state.lines where line.dialled == address { line.outlet.cut() }
+      for connection in state.connections where connection.dialled == address { connection.outlet.cut() }
     }
   }
   func note(_ dialling: Dialling, of address: TCPAddress, _ lane: Lane) {
@@ -218,7 +218,7 @@ final class Exchange: Sendable {
   func stop() {
     state.withLock { state in
       state.isStopped = true
-      for line in state.lines { line.outlet.cut() }
+      for connection in state.connections { connection.outlet.cut() }
     }
     // The filter refers to the transport's owner, which must not be released within the lock.
     _ = state.withLock { $0.applicationFilter.take() }
@@ -235,10 +235,10 @@ final class Exchange: Sendable {
       guard state.applicationFilter != nil else {
         throw FrameError(reason: "this process does not accept an application's bundle; use `borealis certs --host`")
       }
-      guard state.lines.count(where: { $0.application != nil }) < Self.applicationLinesMax else {
+      guard state.connections.count(where: { $0.application != nil }) < Self.applicationConnectionsMax else {
         throw FrameError(reason: "too many applications are connected")
       }
-      for i in state.lines.indices where state.lines[i].outlet === outlet { state.lines[i].application = name }
+      for i in state.connections.indices where state.connections[i].outlet === outlet { state.connections[i].application = name }
     }
   }
   /// Whether an application's message is delivered to its peer.
@@ -268,24 +268,24 @@ final class Exchange: Sendable {
         state.registered.append(peer)
         state.reserve(peer)
       }
-      for line in state.lines where line.lane != nil {
-        line.outlet.send(Frame(kind: isHere ? .register : .unregister, peer: peer))
+      for connection in state.connections where connection.lane != nil {
+        connection.outlet.send(Frame(kind: isHere ? .register : .unregister, peer: peer))
       }
     }
   }
   /// Returns the sorted peers of all connected processes, or only those of the process at `address`.
   func peers(at address: TCPAddress?) -> [PeerID] {
     state.withLock { state in
-      Set(state.lines.filter { address == nil || $0.dialled == address }.flatMap(\.peers)).sorted()
+      Set(state.connections.filter { address == nil || $0.dialled == address }.flatMap(\.peers)).sorted()
     }
   }
   /// Returns the newest connection to a peer, preferring the given lane.
   func outlet(to peer: PeerID, _ lane: Lane, includingApplications: Bool = true) -> Outlet? {
     state.withLock { state in
-      guard let i = state.line(to: peer, lane), includingApplications || state.lines[i].application == nil else {
+      guard let i = state.connection(to: peer, lane), includingApplications || state.connections[i].application == nil else {
         return nil
       }
-      return state.lines[i].outlet
+      return state.connections[i].outlet
     }
   }
 }

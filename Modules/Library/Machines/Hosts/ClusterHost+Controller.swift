@@ -10,7 +10,7 @@ extension ClusterHost {
   func decideFailover(now: Instant) -> Bool {
     state.withLock { state in
       guard var policy = state.policy else { return false }
-      policy.roll = state.roll
+      policy.roll = state.detector
       state.proposal = policy.decide(now: now)
       state.policy = policy
       state.controllerSeenAt = now
@@ -26,21 +26,21 @@ extension ClusterHost {
       state.policy?.read(stored.value, now: SystemClock.now)
       return state.proposal.take()
     }
-    guard let proposal, proposal.expected == stored.value, try keys.appoint(proposal.appointment, after: stored.text)
+    guard let proposal, proposal.expected == stored.value, try keys.storeAssignment(proposal.appointment, after: stored.text)
     else { return }
     state.withLock { state in
       state.policy?.read(proposal.appointment, now: SystemClock.now)
-      state.roll.learn(proposal.appointment, now: SystemClock.now)
+      state.detector.learn(proposal.appointment, now: SystemClock.now)
       state.proposal = nil
     }
     changed.raise()
     driver.wake()
     guard proposal.reason != .forgotten else { return }
-    cluster.tell("the writer is assigned to host \(proposal.appointment.host): \(proposal.reason.message)", .info)
+    cluster.logEvent("the writer is assigned to host \(proposal.appointment.host): \(proposal.reason.message)", .info)
   }
 
   /// Forgets the disconnected hosts that are not among `names`, because the API service has moved their instances.
   package func forgetHosts(besides names: [String]) {
-    state.withLock { watch.forget(&$0.roll) { !names.contains($0) } }
+    state.withLock { watch.forget(&$0.detector) { !names.contains($0) } }
   }
 }

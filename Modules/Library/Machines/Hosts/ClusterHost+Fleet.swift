@@ -18,7 +18,7 @@ extension ClusterHost {
   }
   /// The recent report of the host that is assigned the writer, which may be this one.
   private var writerReport: HostReport? {
-    let (own, assigned) = state.withLock { ($0.report, $0.roll.appointment?.host) }
+    let (own, assigned) = state.withLock { ($0.report, $0.detector.appointment?.host) }
     if assigned == name { return own }
     let now = SystemClock.now
     return watch.hosts.first {
@@ -34,7 +34,7 @@ extension ClusterHost {
   /// Why this host's endpoints may have no writer, in words that a client without a password may see.
   package var reasonForNoWriter: String {
     let (reachesQuorum, assigned, lacksStore) = state.withLock {
-      ($0.report.state.reachesQuorum, $0.roll.appointment?.host, $0.storeProblem != nil)
+      ($0.report.state.reachesQuorum, $0.detector.appointment?.host, $0.storeProblem != nil)
     }
     guard reachesQuorum else { return "host \(name) cannot reach a write quorum of storage nodes" }
     let failover = lacksStore ? ", and etcd is unavailable" : ""
@@ -57,14 +57,14 @@ extension ClusterHost {
   ///   - replies: The status of each host that has answered, including this one.
   ///   - etcd: The result of a recent probe.
   func fleet(_ replies: [String: ClusterStatus], etcd: [StoreMemberHealth]?) -> FleetStatus {
-    let (own, assigned, controllers) = state.withLock { ($0.report, $0.roll.appointment?.host, $0.controllers) }
+    let (own, assigned, controllers) = state.withLock { ($0.report, $0.detector.appointment?.host, $0.controllers) }
     let others = watch.expectedHosts.filter { $0.report.state.name != name }.map { (peer: $0.peer, report: $0.report) }
     let reports = (others + [(peer: link.rpc.peer, report: own)]).filter { $0.report.state.isCandidate }
     let nodes = replies[name]?.nodes ?? []
     let remote = link.rpc.transport.remoteProcesses
     // The services of a machine share one certificate, which identifies the machine of a process without an address.
     var owners: [String: Set<String>] = [:]
-    for machine in link.heard().values {
+    for machine in link.recentReports().values {
       guard let certificate = remote[machine.peer]?.certificateName else { continue }
       let names = machine.state.nodes.map { "\(NodeID($0.number))" }
       owners[certificate, default: []].formUnion(nodes.filter { names.contains($0.identifier) }.compactMap(\.machine))

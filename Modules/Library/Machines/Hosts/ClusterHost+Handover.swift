@@ -18,7 +18,7 @@ extension ClusterHost {
       return ""
     }
     guard failure != "" else { return }
-    cluster.tell(
+    cluster.logEvent(
       "host \(name) stops without a complete handover: \(failure ?? "it took more than \(Self.stopTimeout / 1000) s")",
       .warning)
   }
@@ -61,7 +61,7 @@ extension ClusterHost {
     let preparedAt = try await cluster.holdingClients { () async throws(ManagementError) in
       try await assign(new, after: current, to: next, keys)
     }
-    guard !isStopping, case .failover(var report) = try await reply(of: next.peer, to: .lastFailover, patience: 5000)
+    guard !isStopping, case .failover(var report) = try await reply(of: next.peer, to: .lastFailover, timeoutMilliseconds: 5000)
     else {
       return nil
     }
@@ -76,21 +76,21 @@ extension ClusterHost {
   {
     try await onThread(throwing: { () throws(ManagementError) in
       do throws(MetadataStoreError) {
-        let stored = try keys.appointment()
-        if stored.value.map({ $0 <= current }) ?? true, try keys.appoint(new, after: stored.text) { return }
+        let stored = try keys.storedAssignment()
+        if stored.value.map({ $0 <= current }) ?? true, try keys.storeAssignment(new, after: stored.text) { return }
         // The compare-and-swap may have succeeded in an attempt whose reply was lost.
-        if try keys.appointment().value == new { return }
+        if try keys.storedAssignment().value == new { return }
       } catch { throw ManagementError(.refused, "\(error.detail); a failover needs the cluster store") }
       throw ManagementError(.refused, "the writer was assigned to another host in the meantime")
     })
-    state.withLock { $0.roll.learn(new, now: SystemClock.now) }
+    state.withLock { $0.detector.learn(new, now: SystemClock.now) }
     changed.raise()
     driver.wake()
     let preparedAt = SystemClock.wallClock
     while !watch.hosts.contains(where: {
       $0.report.state.appointment == new && $0.report.state.duty == .writes && $0.peer == next.peer
     }) {
-      guard state.withLock({ $0.roll.appointment }) == new, link.rpc.transport.isListening(next.peer),
+      guard state.withLock({ $0.detector.appointment }) == new, link.rpc.transport.isListening(next.peer),
         !watch.hosts.contains(where: { $0.peer == next.peer && $0.report.state.duty == .failed }),
         (try? await Task.sleep(for: .milliseconds(10))) != nil
       else {
@@ -102,7 +102,7 @@ extension ClusterHost {
   }
   private func successor(_ target: String?) throws(ManagementError) -> HostWatch.Received? {
     let able = Set(
-      state.withLock { $0.roll.heard(now: SystemClock.now) }.filter { $0.isCandidate && $0.reachesQuorum }.map(\.name))
+      state.withLock { $0.detector.heard(now: SystemClock.now) }.filter { $0.isCandidate && $0.reachesQuorum }.map(\.name))
     guard let target else {
       return watch.hosts.filter { $0.report.state.name != name && able.contains($0.report.state.name) }
         .min {

@@ -15,8 +15,8 @@ extension ClusterHost {
   package var isMachineRemoved: Bool { link.hasRemoved(link.rpc.transport.address?.description) }
   /// The available instances of the other hosts, of which only the assigned one can have the writer.
   package var otherInstances: [(name: String, isWriter: Bool)] {
-    let heard = state.withLock { $0.roll.heard(now: SystemClock.now) }.map(\.name)
-    let others = watch.hosts.map(\.report).filter { $0.state.name != name && heard.contains($0.state.name) }
+    let reachable = state.withLock { $0.detector.heard(now: SystemClock.now) }.map(\.name)
+    let others = watch.hosts.map(\.report).filter { $0.state.name != name && reachable.contains($0.state.name) }
     return others.flatMap { report in
       report.instances.filter(\.isAvailable).map {
         ($0.name, $0.role == .writer && report.state.name == assignment?.host)
@@ -33,7 +33,7 @@ extension ClusterHost {
     guard let own = await onThread({ [secrets] in secrets?.read() }) else { return [] }
     var names: [String] = []
     for other in watch.hosts where other.report.state.name != name && other.report.state.isCandidate {
-      let reply: HostReply? = await link.rpc.call(other.peer, .host, HostRequest.secrets, patience: 1000)
+      let reply: HostReply? = await link.rpc.call(other.peer, .host, HostRequest.secrets, timeoutMilliseconds: 1000)
       if case .secrets(own)? = reply { continue }
       names.append(other.report.state.name)
     }

@@ -17,22 +17,22 @@ extension ClusterHost {
     var status = await cluster.status()
     var replies = [name: status]
     let (now, others) = (SystemClock.now, watch.expectedHosts.filter { $0.report.state.name != name })
-    let (appointment, controllerSeenAt, storeProblem) = state.withLock {
-      ($0.roll.appointment, $0.controllerSeenAt, $0.storeProblem)
+    let (assignment, controllerSeenAt, storeProblem) = state.withLock {
+      ($0.detector.appointment, $0.controllerSeenAt, $0.storeProblem)
     }
-    var troubles = [storeProblem].compactMap(\.self) + writerFailures
+    var hostProblems = [storeProblem].compactMap(\.self) + writerFailures
     if now > controllerSeenAt.advanced(byMilliseconds: Self.controllerTimeout), keys != nil {
-      troubles.append(
+      hostProblems.append(
         "no failover controller is reachable, so automatic failover is unavailable; start `borealis controller`")
     }
-    if appointment == nil { troubles.append("no host has been assigned the writer yet") }
+    if assignment == nil { hostProblems.append("no host has been assigned the writer yet") }
     for other in others {
       let (host, silence) = (other.report.state.name, now.nanoseconds(since: other.at))
       guard silence < FailureDetector.silence,
-        case .status(let theirs)? = try? await ask(other.peer, .status, patience: 1000)
+        case .status(let theirs)? = try? await ask(other.peer, .status, timeoutMilliseconds: 1000)
       else {
         if other.report.state.isCandidate {
-          troubles.append("host \(host) has been unreachable for \(silence / 1_000_000_000) s")
+          hostProblems.append("host \(host) has been unreachable for \(silence / 1_000_000_000) s")
         }
         continue
       }
@@ -40,17 +40,17 @@ extension ClusterHost {
       status.instances += theirs.instances
       status.failovers += theirs.failovers
       status.awaitedNodes = status.awaitedNodes ?? theirs.awaitedNodes
-      troubles += (theirs.hostTroubles ?? []).filter { $0.hasPrefix(Self.writerFailurePrefix(of: host)) }
-      if let underWay = theirs.underWay {
-        status.underWay = (status.underWay ?? []) + underWay.map { "\(host): \($0)" }
+      hostProblems += (theirs.hostTroubles ?? []).filter { $0.hasPrefix(Self.writerFailurePrefix(of: host)) }
+      if let activities = theirs.underWay {
+        status.underWay = (status.underWay ?? []) + activities.map { "\(host): \($0)" }
       }
       if let problems = theirs.definitionProblems {
         status.definitionProblems = (status.definitionProblems ?? []) + problems.map { "host \(host): \($0)" }
       }
-      if let problem = theirs.proxy?.problem { troubles.append("host \(host): \(problem)") }
+      if let problem = theirs.proxy?.problem { hostProblems.append("host \(host): \(problem)") }
       status.proxy?.discardedState.merge(theirs.proxy?.discardedState ?? [:]) { own, _ in own }
       status.addSecurityProblems(of: theirs, on: host)
-      guard host == appointment?.host else { continue }
+      guard host == assignment?.host else { continue }
       (status.epoch, status.vdl, status.groups, status.backup) = (
         theirs.epoch, theirs.vdl, theirs.groups, theirs.backup
       )
@@ -70,8 +70,8 @@ extension ClusterHost {
     status.failovers.sort { $0.newEpoch < $1.newEpoch }
     let processes = processes
     status.processes = processes.map(\.status)
-    troubles += processes.flatMap { $0.problems(among: processes) }
-    status.hostTroubles = troubles.isEmpty ? nil : troubles
+    hostProblems += processes.flatMap { $0.problems(among: processes) }
+    status.hostTroubles = hostProblems.isEmpty ? nil : hostProblems
     status.describeFleet(fleet(replies, etcd: etcd), localHost: name)
     status.listEndpointAddresses(replies)
     return status
@@ -140,22 +140,22 @@ extension ClusterHost {
     watch.hosts.first { $0.report.state.name != name && $0.report.instances.contains { $0.name == instance } }
   }
   private func onWritersHost(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
-    let assignedHost = state.withLock { $0.roll.appointment?.host }
-    if assignedHost == name { return try await carryOut(request) }
+    let assignedHost = state.withLock { $0.detector.appointment?.host }
+    if assignedHost == name { return try await performLocally(request) }
     guard let other = watch.hosts.first(where: { $0.report.state.name == assignedHost }) else {
       throw ManagementError(.refused, "the cluster currently has no writer; `borealis status` shows why")
     }
     return try await ask(other.peer, request)
   }
-  private func ask(_ peer: PeerID, _ request: ManagementRequest, patience: UInt64 = 5000) async throws(ManagementError)
+  private func ask(_ peer: PeerID, _ request: ManagementRequest, timeoutMilliseconds: UInt64 = 5000) async throws(ManagementError)
     -> ManagementReply
   {
-    try await reply(of: peer, to: .manage(request), patience: patience)
+    try await reply(of: peer, to: .manage(request), timeoutMilliseconds: timeoutMilliseconds)
   }
-  func reply(of peer: PeerID, to request: HostRequest, patience: UInt64) async throws(ManagementError)
+  func reply(of peer: PeerID, to request: HostRequest, timeoutMilliseconds: UInt64) async throws(ManagementError)
     -> ManagementReply
   {
-    switch await link.rpc.call(peer, .host, request, patience: patience) as HostReply? {
+    switch await link.rpc.call(peer, .host, request, timeoutMilliseconds: timeoutMilliseconds) as HostReply? {
     case .managed(let reply): return reply
     case .failed(let error): throw error
     case .secrets, .performed, nil:
@@ -180,13 +180,13 @@ extension ClusterHost {
       }
       return .managed(.failover(report))
     case .manage(let request):
-      do { return .managed(try await carryOut(request)) } catch { return .failed(error) }
+      do { return .managed(try await performLocally(request)) } catch { return .failed(error) }
     }
   }
   /// Sets the management service that handles the requests of other hosts and updates this host's cluster directory.
   package func use(_ service: ManagementService) { self.managementService.withLock { $0 = service } }
 
-  private func carryOut(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
+  private func performLocally(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
     switch request {
     case .failover(let target): if let report = try await handOver(to: target) { return .failover(report) }
     case .backtrack where cluster.configuration.backup.place == nil:

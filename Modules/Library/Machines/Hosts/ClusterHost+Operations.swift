@@ -6,7 +6,7 @@ import BorealisSystem
 extension ClusterHost {
   /// Sends an operation to the writer's host if it has to run there; returns nil if this host is to perform it.
   package func forward(operation: ManagementOperation) async throws(ManagementError) -> [String: String]? {
-    let writerHost = state.withLock { $0.roll.appointment?.host }
+    let writerHost = state.withLock { $0.detector.appointment?.host }
     guard operation.runsOnWriterHost, writerHost != name else { return nil }
     guard let writerHost, let other = watch.hosts.first(where: { $0.report.state.name == writerHost }) else {
       throw ManagementError(.refused, "no reachable host runs the writer; `borealis status` shows why")
@@ -66,7 +66,7 @@ extension ClusterHost {
 
   /// Performs an operation that another host has forwarded.
   func answer(operation: ManagementOperation) async -> HostReply {
-    guard !operation.runsOnWriterHost || state.withLock({ $0.roll.appointment?.host }) == name else {
+    guard !operation.runsOnWriterHost || state.withLock({ $0.detector.appointment?.host }) == name else {
       return .failed(ManagementError(.refused, "host \(name) no longer runs the writer; try again"))
     }
     let service = managementService.withLock { $0 } ?? ManagementService(cluster)

@@ -61,7 +61,7 @@ public final class ClusterHost: Sendable {
     }
   }
   struct State: Sendable {
-    var roll = FailureDetector(now: SystemClock.now)
+    var detector = FailureDetector(now: SystemClock.now)
     var report: HostReport
     var lease: WriterLease
     var remotes: [RemoteInstance] = []
@@ -130,9 +130,9 @@ public final class ClusterHost: Sendable {
     state = Guarded(State(report: report, lease: WriterLease(host: name, now: SystemClock.now)))
     if options.includesController { state.withLock { $0.policy = FailoverPolicy(now: SystemClock.now) } }
     sql = SQLService(cluster)
-    watch = HostWatch(link) { [sql] sender, report, isNews in
+    watch = HostWatch(link) { [sql] sender, report, hasChanged in
       sql.claim(report.sessions, of: sender)
-      if isNews { driver.wake() }
+      if hasChanged { driver.wake() }
     }
   }
 
@@ -213,11 +213,11 @@ public final class ClusterHost: Sendable {
     let rpc = link.rpc
     rpc.serve(.sql) { [sql] caller, bytes in await sql.answer(bytes, of: caller) }
     rpc.serve(.host) { [self] (request: HostRequest) in await audited(request) }
-    rpc.listen(to: .controlReport) { [self] (sender, report: ControlReport) in hear(report, from: sender) }
+    rpc.listen(to: .controlReport) { [self] (sender, report: ControlReport) in receive(report, from: sender) }
     rpc.acceptApplications(with: .host(cluster, sql) { [self] in await auditRefusal(of: $0, from: $1) })
     // Wait briefly for the reports of running hosts, in order to detect a duplicate name.
     for _ in 0..<(link.hosts.isEmpty ? 1 : 10) {
-      state.withLock { watch.feed(&$0.roll, except: name, now: SystemClock.now) }
+      state.withLock { watch.feed(&$0.detector, except: name, now: SystemClock.now) }
       try? await Task.sleep(for: .milliseconds(30))
     }
     guard !hasOlderDuplicate else {
@@ -249,7 +249,7 @@ public final class ClusterHost: Sendable {
   }
 
   /// The highest writer assignment that this host knows.
-  var assignment: WriterAssignment? { state.withLock { $0.roll.appointment } }
+  var assignment: WriterAssignment? { state.withLock { $0.detector.appointment } }
   /// Whether a reachable host process has the same name and started earlier.
   var hasOlderDuplicate: Bool {
     let (now, own) = (SystemClock.now, state.withLock { $0.report.startedAt })
@@ -259,26 +259,26 @@ public final class ClusterHost: Sendable {
         && link.rpc.transport.isListening($0.peer)
     }
   }
-  private func hear(_ report: ControlReport, from sender: PeerID) {
+  private func receive(_ report: ControlReport, from sender: PeerID) {
     let connected = link.rpc.others()
     // The reason in a controller's first report may be from long before this host was started.
     let isCurrent = state.withLock { $0.controllers[sender] != nil }
-    let isNews = state.withLock { state in
+    let hasChanged = state.withLock { state in
       state.controllers = state.controllers.filter { connected.contains($0.key) }
       state.controllers[sender] = report
       state.controllerSeenAt = SystemClock.now
-      state.roll.learn(report.appointment, now: SystemClock.now)
+      state.detector.learn(report.appointment, now: SystemClock.now)
       guard report.reason != nil, state.loggedAssignment != report.appointment,
-        report.appointment == state.roll.appointment
+        report.appointment == state.detector.appointment
       else { return false }
       state.loggedAssignment = report.appointment
       return true
     }
-    if isNews { driver.wake() }
-    guard isNews, let appointment = report.appointment, let reason = report.reason else { return }
-    let text = "the writer is assigned to host \(appointment.host)"
-    guard isCurrent || appointment.term == 1 else { return cluster.tell(text, .info) }
-    cluster.tell("\(text): \(reason)", appointment.term > 1 ? .warning : .info)
+    if hasChanged { driver.wake() }
+    guard hasChanged, let assignment = report.appointment, let reason = report.reason else { return }
+    let text = "the writer is assigned to host \(assignment.host)"
+    guard isCurrent || assignment.term == 1 else { return cluster.logEvent(text, .info) }
+    cluster.logEvent("\(text): \(reason)", assignment.term > 1 ? .warning : .info)
   }
 
   /// Sends reports and renews the writer lease until the host stops.
@@ -292,35 +292,35 @@ public final class ClusterHost: Sendable {
       let epoch = cluster.openedVolume?.epoch.value
       let nodesAgree = reachesQuorum && epoch.map { self.reachesQuorum(upTo: $0) } ?? true
       let (report, lease) = state.withLock { state in
-        state.roll.tick(now: now)
-        watch.feed(&state.roll, except: name, now: now)
+        state.detector.tick(now: now)
+        watch.feed(&state.detector, except: name, now: now)
         state.report.number += 1
         state.report.process = process
         state.report.state.reachesQuorum = reachesQuorum
-        state.roll.hear(state.report.state, now: now)
-        state.report.state.hearsWriter = state.roll.hearsWriter(now: now)
+        state.detector.hear(state.report.state, now: now)
+        state.report.state.hearsWriter = state.detector.hearsWriter(now: now)
         // `hearsWriter` refers to this assignment. The role driver updates `duty` shortly afterwards.
-        state.report.state.appointment = state.roll.appointment
+        state.report.state.appointment = state.detector.appointment
         state.report.sessions = state.remotes.flatMap(\.sessions)
         state.nodesAgree = nodesAgree
-        state.lease.tick(state.roll, nodesAgree: nodesAgree, now: now)
+        state.lease.tick(state.detector, nodesAgree: nodesAgree, now: now)
         return (state.report, state.lease)
       }
       cluster.extendLease(until: lease.servesUntil)
       if decideFailover(now: now) || lease.awaitsEvidence && !awaitedEvidence { storeWanted.raise() }
       awaitedEvidence = lease.awaitsEvidence
-      link.rpc.tell(.hostReport, report)
+      link.rpc.broadcast(.hostReport, report)
       // These inputs of the driver change without a notification.
-      let heard = state.withLock { $0.roll.heard(now: now).count }
+      let reachable = state.withLock { $0.detector.heard(now: now).count }
       let inputs = [
-        report.state.appointment?.term ?? 0, lease.isExpired ? 1 : 0, UInt64(heard),
+        report.state.appointment?.term ?? 0, lease.isExpired ? 1 : 0, UInt64(reachable),
         cluster.openedVolume?.vdl.value ?? 0,
       ]
       if Swift.exchange(&seen, with: inputs) != inputs { driver.wake() }
       if now >= next {
         (next, rounds) = (now.advanced(byMilliseconds: Self.reportPeriod), rounds + 1)
         sql.tick(isConnected: link.rpc.transport.isListening)
-        if rounds % 5 == 1, let address = report.address { link.rpc.tell(.hostAddress, address) }
+        if rounds % 5 == 1, let address = report.address { link.rpc.broadcast(.hostAddress, address) }
       }
       changed.wait(until: next)
     }
@@ -343,29 +343,29 @@ public final class ClusterHost: Sendable {
   /// blocks.
   @discardableResult
   func readAssignment(_ keys: ClusterKeys, thenWait: Bool = false) -> String? {
-    var trouble: String?
+    var problem: String?
     do throws(MetadataStoreError) {
       let start = SystemClock.now
-      let found = try keys.appointment()
+      let found = try keys.storedAssignment()
       let stored = found.value
       let isAwaited = state.withLock { state in
-        defer { state.lease.read(stored, startedAt: start, state.roll) }
-        state.roll.learn(stored, now: SystemClock.now)
+        defer { state.lease.read(stored, startedAt: start, state.detector) }
+        state.detector.learn(stored, now: SystemClock.now)
         return state.lease.awaitsEvidence
       }
       if isAwaited { changed.raise() }
       try proposeAssignment(after: found, keys)
-    } catch { trouble = "\(error.detail); the cluster keeps running, but failover is unavailable" }
-    let wasStoreDown = state.withLock { [trouble] state in
-      defer { state.storeProblem = trouble }
-      if trouble != nil { state.policy?.loseStore() }
+    } catch { problem = "\(error.detail); the cluster keeps running, but failover is unavailable" }
+    let wasStoreDown = state.withLock { [problem] state in
+      defer { state.storeProblem = problem }
+      if problem != nil { state.policy?.loseStore() }
       return state.storeProblem != nil
     }
-    if wasStoreDown != (trouble != nil) {
-      cluster.tell(trouble ?? "the cluster store is reachable again", wasStoreDown ? .info : .warning)
+    if wasStoreDown != (problem != nil) {
+      cluster.logEvent(problem ?? "the cluster store is reachable again", wasStoreDown ? .info : .warning)
     }
     if thenWait { waitForNextRead() }
-    return trouble
+    return problem
   }
   /// Waits until the next read of the cluster store is due.
   ///

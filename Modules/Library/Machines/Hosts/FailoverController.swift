@@ -59,7 +59,7 @@ public final class FailoverController: Sendable {
   }
 
   private func decide() {
-    var (nextReport, told) = (Instant.zero, [String]())
+    var (nextReport, logged) = (Instant.zero, [String]())
     while !link.rpc.isClosed {
       let now = SystemClock.now
       let (isProposing, hosts) = state.withLock { state in
@@ -71,24 +71,24 @@ public final class FailoverController: Sendable {
       if now >= nextReport {
         nextReport = now.advanced(byMilliseconds: Self.reportPeriod)
         report()
-        let refusals = link.addresses.compactMap(link.rpc.transport.trouble).filter { $0.code == .refused }
+        let refusals = link.addresses.compactMap(link.rpc.transport.connectionError).filter { $0.code == .refused }
         let lines =
           ["reachable hosts: \(hosts.isEmpty ? "none" : hosts.joined(separator: ", "))"] + refusals.map(\.description)
-        for (i, line) in lines.enumerated() where !told.contains(line) { onEvent(i == 0 ? .info : .warning, line) }
-        told = lines
+        for (i, line) in lines.enumerated() where !logged.contains(line) { onEvent(i == 0 ? .info : .warning, line) }
+        logged = lines
       }
       ThreadSignal().wait(milliseconds: Self.decisionInterval)
     }
   }
   private func report() {
-    let (appointment, made, reachesStore) = state.withLock {
+    let (assignment, made, reachesStore) = state.withLock {
       ($0.failoverPolicy.roll.appointment, $0.made, $0.reachesStore)
     }
-    let reason = made?.appointment == appointment ? made?.reason.message : nil
-    link.rpc.tell(
+    let reason = made?.appointment == assignment ? made?.reason.message : nil
+    link.rpc.broadcast(
       .controlReport,
       ControlReport(
-        appointment: appointment, reason: reason, machine: Self.machine, reachesStore: reachesStore,
+        appointment: assignment, reason: reason, machine: Self.machine, reachesStore: reachesStore,
         process: link.rpc.processReport))
   }
   private static let machine: String = {
@@ -104,7 +104,7 @@ public final class FailoverController: Sendable {
     var isStoreDown = false
     while !link.rpc.isClosed {
       do throws(MetadataStoreError) {
-        let stored = try keys.appointment()
+        let stored = try keys.storedAssignment()
         if isStoreDown { onEvent(.info, "the cluster store is reachable again") }
         isStoreDown = false
         // A proposal is valid only if it was based on the assignment that is currently stored.
@@ -112,7 +112,7 @@ public final class FailoverController: Sendable {
           state.failoverPolicy.read(stored.value, now: SystemClock.now)
           return state.proposal.take()
         }
-        if let proposal, proposal.expected == stored.value { try appoint(proposal, after: stored.text) }
+        if let proposal, proposal.expected == stored.value { try storeAssignment(proposal, after: stored.text) }
       } catch {
         state.withLock { $0.failoverPolicy.loseStore() }
         if !isStoreDown { onEvent(.warning, "\(error.detail); the cluster keeps running, but failover is unavailable") }
@@ -122,8 +122,8 @@ public final class FailoverController: Sendable {
       proposed.wait(milliseconds: isStoreDown ? 100 : Self.storeReadPeriod)
     }
   }
-  private func appoint(_ proposal: FailoverPolicy.Proposal, after text: String?) throws(MetadataStoreError) {
-    guard try keys.appoint(proposal.appointment, after: text) else { return proposed.raise() }
+  private func storeAssignment(_ proposal: FailoverPolicy.Proposal, after text: String?) throws(MetadataStoreError) {
+    guard try keys.storeAssignment(proposal.appointment, after: text) else { return proposed.raise() }
     state.withLock { state in
       state.failoverPolicy.read(proposal.appointment, now: SystemClock.now)
       state.proposal = nil

@@ -138,13 +138,13 @@ final class FleetMonitor: Sendable {
     if let last, last.failures != 1, Self.age(last.finishedAt) < Self.portInterval { return }
     let problem = await onThread { address.connectionProblem() }
     let failures = problem == nil ? 0 : (last?.failures ?? 0) + 1
-    let isNews = state.withLock { state in
+    let hasChanged = state.withLock { state in
       state.port = PortProbe(address: address, problem: problem, failures: failures, finishedAt: SystemClock.now)
       guard failures != 1, state.hasAnnouncedPort != (failures > 0) else { return false }
       state.hasAnnouncedPort.toggle()
       return true
     }
-    guard isNews else { return }
+    guard hasChanged else { return }
     if let problem {
       announce(
         "writerPortUnreachable", "this host cannot connect to the writer's port, \(problem); check the firewall",

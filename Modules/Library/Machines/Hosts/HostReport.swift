@@ -150,12 +150,12 @@ struct ClusterKeys: Sendable {
   /// Returns the stored writer assignment and its raw text.
   ///
   /// Text that cannot be decoded is treated as a missing assignment, and the next assignment overwrites it.
-  func appointment() throws(MetadataStoreError) -> (value: WriterAssignment?, text: String?) {
+  func storedAssignment() throws(MetadataStoreError) -> (value: WriterAssignment?, text: String?) {
     let text = try store.value(of: prefix + "writer")
     return (text.flatMap { WriterAssignment(json: Array($0.utf8)) }, text)
   }
   /// Stores an assignment by compare-and-swap, and returns false if the stored value is no longer `text`.
-  func appoint(_ new: WriterAssignment, after text: String?) throws(MetadataStoreError) -> Bool {
+  func storeAssignment(_ new: WriterAssignment, after text: String?) throws(MetadataStoreError) -> Bool {
     try store.replace(prefix + "writer", expecting: text, with: String(decoding: new.json, as: UTF8.self))
   }
 }

@@ -15,26 +15,26 @@ final class HostWatch: Sendable {
     fileprivate var isDelivered = false
   }
   /// The time without a report after which a host is forgotten unless it is assigned the writer, in milliseconds.
-  private static let memory: UInt64 = 600_000
+  private static let retention: UInt64 = 600_000
   private static let hostsMax = 1024
 
   private let link: NodeLink
-  private let heard = Guarded<[PeerID: Received]>([:])
+  private let reports = Guarded<[PeerID: Received]>([:])
   private let dialed = Guarded<Set<TCPAddress>>([])
 
   /// - Parameter onReport: Called with each report and whether it concerns roles or routing; it must not block.
   init(_ link: NodeLink, onReport: @escaping @Sendable (PeerID, HostReport, Bool) -> Void = { _, _, _ in }) {
     self.link = link
-    link.rpc.listen(to: .hostReport) { [heard] (sender, report: HostReport) in
-      let isNews = heard.withLock { heard in
-        let old = heard[sender]?.report
-        guard old.map({ $0.number < report.number }) ?? (heard.count < Self.hostsMax) else { return false }
-        heard[sender] = Received(peer: sender, report: report, at: SystemClock.now)
+    link.rpc.listen(to: .hostReport) { [reports] (sender, report: HostReport) in
+      let hasChanged = reports.withLock { reports in
+        let old = reports[sender]?.report
+        guard old.map({ $0.number < report.number }) ?? (reports.count < Self.hostsMax) else { return false }
+        reports[sender] = Received(peer: sender, report: report, at: SystemClock.now)
         // The readers' lag is measured against the position of the volume.
         return old.map { report.changesRoles(since: $0) || (report.writer, report.replica) != ($0.writer, $0.replica) }
           ?? true
       }
-      onReport(sender, report, isNews)
+      onReport(sender, report, hasChanged)
     }
   }
 
@@ -48,7 +48,7 @@ final class HostWatch: Sendable {
         now.nanoseconds(since: one.at) < FailureDetector.silence && link.rpc.transport.isListening(one.peer)
       return isAlive ? (0, one.report.startedAt) : (1, .max - one.at.nanoseconds)
     }
-    return Dictionary(grouping: heard.withLock { $0.values }, by: \.report.state.name).values
+    return Dictionary(grouping: reports.withLock { $0.values }, by: \.report.state.name).values
       .compactMap { $0.min { rank($0) < rank($1) } }.sorted { $0.report.state.name < $1.report.state.name }
   }
 
@@ -58,17 +58,17 @@ final class HostWatch: Sendable {
   }
 
   /// Forgets the disconnected hosts whose names match, except the assigned one, and stops dialing them.
-  func forget(_ roll: inout FailureDetector, where isGone: (String) -> Bool) {
-    let gone = heard.withLock { $0.values }.filter { one in
+  func forget(_ detector: inout FailureDetector, where isGone: (String) -> Bool) {
+    let gone = reports.withLock { $0.values }.filter { one in
       let name = one.report.state.name
-      return isGone(name) && name != roll.appointment?.host && !link.rpc.transport.isListening(one.peer)
+      return isGone(name) && name != detector.appointment?.host && !link.rpc.transport.isListening(one.peer)
     }
     for one in gone {
-      roll.forget(one.report.state.name)
-      heard.withLock { $0[one.peer] = nil }
+      detector.forget(one.report.state.name)
+      reports.withLock { $0[one.peer] = nil }
     }
     let known =
-      link.hosts + heard.withLock { $0.values }.compactMap { $0.report.address.flatMap { try? TCPAddress($0) } }
+      link.hosts + reports.withLock { $0.values }.compactMap { $0.report.address.flatMap { try? TCPAddress($0) } }
     dialed.withLock { dialed in
       for address in dialed.subtracting(known) { link.rpc.transport.hangUp(address) }
       dialed.formIntersection(known)
@@ -76,27 +76,27 @@ final class HostWatch: Sendable {
   }
 
   /// Connects to new hosts, and passes the reports received since the last call to a failure detector.
-  func feed(_ roll: inout FailureDetector, except own: String? = nil, now: Instant) {
+  func feed(_ detector: inout FailureDetector, except own: String? = nil, now: Instant) {
     let addresses = link.hosts
     dialed.withLock { $0.formUnion(addresses) }
     for address in addresses { link.rpc.transport.dial(address) }
     let hosts = hosts.filter { $0.report.state.name != own }
     for host in hosts {
       let (name, address) = (host.report.state.name, host.report.address.flatMap { try? TCPAddress($0) })
-      if !host.isDelivered { roll.hear(host.report.state, now: host.at) }
+      if !host.isDelivered { detector.hear(host.report.state, now: host.at) }
       guard !link.rpc.transport.isListening(host.peer) else { continue }
-      if address.flatMap(link.rpc.transport.trouble)?.code == .nobodyListens { roll.noteEnd(of: name) }
-      if now > host.at.advanced(byMilliseconds: Self.memory) { roll.forget(name) }
+      if address.flatMap(link.rpc.transport.connectionError)?.code == .nobodyListens { detector.noteEnd(of: name) }
+      if now > host.at.advanced(byMilliseconds: Self.retention) { detector.forget(name) }
     }
-    let assignedHost = roll.appointment?.host
-    heard.withLock { heard in
-      for host in hosts where heard[host.peer]?.at == host.at { heard[host.peer]?.isDelivered = true }
-      heard = heard.filter { _, one in
+    let assignedHost = detector.appointment?.host
+    reports.withLock { reports in
+      for host in hosts where reports[host.peer]?.at == host.at { reports[host.peer]?.isDelivered = true }
+      reports = reports.filter { _, one in
         let isLast = hosts.contains { $0.peer == one.peer }
         // The absence of an application or of a removed machine is not a problem to report.
         let isExpected = one.report.state.isCandidate && !link.hasRemoved(one.report.address)
-        let memory = isLast && isExpected ? Self.memory : 10_000
-        return now < one.at.advanced(byMilliseconds: memory) || isLast && one.report.state.name == assignedHost
+        let retention = isLast && isExpected ? Self.retention : 10_000
+        return now < one.at.advanced(byMilliseconds: retention) || isLast && one.report.state.name == assignedHost
       }
     }
   }

@@ -23,7 +23,7 @@ package final class FleetEditor: Sendable {
     package let disk: (segments: Int, usedBytes: UInt64, freeBytes: UInt64?)?
   }
   /// How long a step waits for the machines, in milliseconds.
-  private static let patience: UInt64 = 30_000
+  private static let timeoutMilliseconds: UInt64 = 30_000
   private let link: NodeLink
   private let keyProvider: NodeKeys.Resolver
 
@@ -36,21 +36,21 @@ package final class FleetEditor: Sendable {
     link = try NodeLink(cluster: cluster, nodes, security)
     let begin = SystemClock.now
     try retrying { () throws(MachinesError) in
-      let (heard, addresses) = (link.heard(), link.addresses)
-      let silent = addresses.filter { heard[$0] == nil }
+      let (reports, addresses) = (link.recentReports(), link.addresses)
+      let silent = addresses.filter { reports[$0] == nil }
       let isSettled =
-        silent.allSatisfy { link.rpc.transport.trouble(with: $0) != nil }
+        silent.allSatisfy { link.rpc.transport.connectionError(with: $0) != nil }
         || SystemClock.now > begin.advanced(byMilliseconds: 5000)
       if let roster = link.reportedRoster, roster.metadata != nil, isSettled,
         voters(of: roster).count >= roster.majority
       {
         return link.adopt(roster)
       }
-      let empty = addresses.filter { heard[$0] != nil && heard[$0]?.state.membership?.roster.metadata == nil }
+      let empty = addresses.filter { reports[$0] != nil && reports[$0]?.state.membership?.roster.metadata == nil }
       throw MachinesError(
         .network,
         "too few machines of cluster '\(cluster)' respond: "
-          + (silent.map(link.silence) + empty.map { "\($0) holds no volume" }).joined(separator: "; "),
+          + (silent.map(link.unreachableReason) + empty.map { "\($0) holds no volume" }).joined(separator: "; "),
         advice: "start the storage nodes of a majority of the machines")
     }
   }
@@ -61,19 +61,19 @@ package final class FleetEditor: Sendable {
     return roster
   }
   /// Returns the members that respond and whose disks have not been replaced, by their index in the roster.
-  private func voters(of roster: Roster) -> [Int: (address: TCPAddress, heard: NodeLink.Received)] {
-    var voters: [Int: (address: TCPAddress, heard: NodeLink.Received)] = [:]
-    for (address, heard) in link.heard() {
-      guard let own = heard.state.membership, own.roster.volume == roster.volume, roster.members.contains(own.machine),
+  private func voters(of roster: Roster) -> [Int: (address: TCPAddress, received: NodeLink.Received)] {
+    var voters: [Int: (address: TCPAddress, received: NodeLink.Received)] = [:]
+    for (address, received) in link.recentReports() {
+      guard let own = received.state.membership, own.roster.volume == roster.volume, roster.members.contains(own.machine),
         own.generation == roster.machines[own.machine].generation
       else { continue }
-      voters[own.machine] = (address, heard)
+      voters[own.machine] = (address, received)
     }
     return voters
   }
   /// Repeats a step while it fails with a network error, until the timeout expires.
   private func retrying<T>(_ step: () throws(MachinesError) -> T) throws(MachinesError) -> T {
-    let deadline = SystemClock.now.advanced(byMilliseconds: Self.patience)
+    let deadline = SystemClock.now.advanced(byMilliseconds: Self.timeoutMilliseconds)
     while true {
       do { return try step() } catch { if error.code != .network || SystemClock.now >= deadline { throw error } }
       ThreadSignal().wait(milliseconds: .random(in: 100...300))
@@ -87,8 +87,8 @@ package final class FleetEditor: Sendable {
     return roster.machines.enumerated().filter { $0.element.state != .reserved }.map { index, entry in
       let isAlone = entry.claim == nil && roster.machines.count { $0.claim == nil && $0.zone == entry.zone } == 1
       let disk = voters[index].map { voter in
-        let segments = voter.heard.state.nodes.flatMap { $0.running?.segments ?? [] }
-        return (segments.count, segments.reduce(0) { $0 &+ $1.usedBytes }, voter.heard.state.freeBytes)
+        let segments = voter.received.state.nodes.flatMap { $0.running?.segments ?? [] }
+        return (segments.count, segments.reduce(0) { $0 &+ $1.usedBytes }, voter.received.state.freeBytes)
       }
       return Machine(
         index: index, name: entry.name ?? (isAlone ? entry.zone : entry.address), address: entry.address,
@@ -135,7 +135,7 @@ package final class FleetEditor: Sendable {
     let membership = try retrying { () throws(MachinesError) in
       let roster = roster
       let others = voters(of: roster).values.compactMap { voter in
-        voter.heard.state.membership.map { (voter.heard.peer, $0) }
+        voter.received.state.membership.map { (voter.received.peer, $0) }
       }
       return try link.rpc.newGeneration(of: machine.index, in: roster, from: Dictionary(others) { first, _ in first })
     }
@@ -158,7 +158,7 @@ package final class FleetEditor: Sendable {
       let places = new.newPlaces(at: index, in: zone)
       new.machines.append(
         Roster.Machine(address: address, zone: zone, places: places, name: name, state: .reserved, claim: claim))
-      guard new.isSound else {
+      guard new.isValid else {
         let zones = Set(roster.machines.map(\.zone)).sorted().joined(separator: ", ")
         throw places.isEmpty
           ? MachinesError(.invalidArgument, "the cluster has no zone '\(zone)'", advice: "use one of \(zones)")

@@ -16,11 +16,11 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
     access.zonesAreMachines = { link.roster.map { $0.members.count == $0.zones } ?? false }
     access.machines = { link.machines }
     access.whyDown = { link.whyDown($0) }
-    access.freeBytes = { link.room?.free.value }
+    access.freeBytes = { link.diskSpace?.free.value }
   }
 
-  var room: (total: ByteCount, free: ByteCount)? { link.room }
-  var alerts: [StorageAlert] { link.heard().values.flatMap { $0.state.alerts ?? [] } }
+  var room: (total: ByteCount, free: ByteCount)? { link.diskSpace }
+  var alerts: [StorageAlert] { link.recentReports().values.flatMap { $0.state.alerts ?? [] } }
   var isOpen: Bool { !link.rpc.isClosed }
   func close() { link.rpc.close() }
   func failure(of node: NodeID) -> StorageBackendError? {
@@ -45,7 +45,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
   var reports: [NodeReport] {
     guard let roster = link.roster else { return [] }
     let nodes = link.nodes()
-    let states = link.heard().values.map(\.state).filter { $0.membership?.roster.volume == roster.volume }
+    let states = link.recentReports().values.map(\.state).filter { $0.membership?.roster.volume == roster.volume }
     return roster.topology.map { place in
       let (machine, running) = (roster.machines[roster.machine(of: place.node)], nodes[place.node]?.running)
       var segments: [ProtectionGroupID: SegmentStatus] = [:]
@@ -76,13 +76,13 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
 extension NodeLink {
   /// Returns why a node is unreachable or has failed, or nil if it is running or was stopped on request.
   fileprivate func whyDown(_ node: NodeID) -> String? {
-    if let told = nodes()[node] { return told.trouble }
+    if let report = nodes()[node] { return report.trouble }
     guard let roster else { return nil }
     let machine = roster.machine(of: node)
     guard let address = address(ofMachine: machine, in: roster) else {
       return "\(roster.machines[machine].address): the machine does not respond"
     }
-    guard let state = heard()[address]?.state else { return silence(of: address) }
+    guard let state = recentReports()[address]?.state else { return unreachableReason(of: address) }
     let what =
       state.membership == nil ? "restarted with an empty directory and has lost its data" : "has a different disk"
     return "\(address) \(what): mount its disk, or run `borealis machine replace` there"

@@ -53,16 +53,16 @@ package struct MachineKeys: Sendable {
   package var all: [VolumeKey] { link.roster?.keys ?? [] }
   /// The failed key checks that the machines report.
   package var problems: [String] {
-    link.heard().compactMap { address, heard in heard.state.keyProblem.map { "storage machine \(address): \($0)" } }
+    link.recentReports().compactMap { address, received in received.state.keyProblem.map { "storage machine \(address): \($0)" } }
       .sorted()
   }
   /// Throws unless a majority of the machines respond, and all of those have the key; blocks.
   package func check(_ key: VolumeKey) throws(MachinesError) {
-    let (heard, needed) = (link.heard(), link.roster?.majority ?? 1)
-    guard heard.count >= needed else {
+    let (reports, needed) = (link.recentReports(), link.roster?.majority ?? 1)
+    guard reports.count >= needed else {
       throw MachinesError(.network, "fewer than \(needed) storage machines respond", advice: "start the other machines")
     }
-    for address in link.addresses where heard[address] != nil { try link.check(key, at: address) }
+    for address in link.addresses where reports[address] != nil { try link.check(key, at: address) }
   }
   /// Makes a key the current one, and returns the machines that have not rewrapped their data keys yet; blocks.
   package func rotate(to key: VolumeKey) throws(MachinesError) -> [String] {

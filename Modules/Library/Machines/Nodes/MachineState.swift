@@ -11,8 +11,8 @@ struct Membership: Hashable, Sendable, Codable {
   /// Whether the nodes have been formatted, after which an empty node directory means data loss.
   var isFormatted = false
 
-  var isSound: Bool {
-    roster.isSound && roster.machines.indices.contains(machine)
+  var isValid: Bool {
+    roster.isValid && roster.machines.indices.contains(machine)
       && (0...roster.machines[machine].generation).contains(generation)
   }
   var isRemoved: Bool { roster.machines[machine].state == .removed }

@@ -58,7 +58,7 @@ final class NodeDirectory: Sendable {
       error.unsupportedFormatLevel = format
       throw error
     }
-    guard let membership = Membership(json: bytes), membership.isSound, membership.format >= FormatLevel.first else {
+    guard let membership = Membership(json: bytes), membership.isValid, membership.format >= FormatLevel.first else {
       throw MachinesError(.directory, "\(file) is damaged or cannot be read", advice: advice)
     }
     return membership

@@ -3,19 +3,19 @@ import BorealisTCP
 
 // The disks of a volume to which machines have been added, from the last report of each machine.
 extension NodeLink {
-  private static func report(of machine: Int, in roster: Roster, _ heard: [TCPAddress: Received]) -> MachineState? {
-    heard.values.first {
+  private static func report(of machine: Int, in roster: Roster, _ reports: [TCPAddress: Received]) -> MachineState? {
+    reports.values.first {
       $0.state.membership?.machine == machine && $0.state.membership?.roster.volume == roster.volume
     }?
     .state
   }
 
   /// Describes the members of a roster for the rebalancer.
-  static func machines(of roster: Roster, _ heard: [TCPAddress: Received]) -> [StorageMachine] {
-    let largest = heard.values.lazy.flatMap(\.state.nodes).compactMap(\.running).flatMap(\.segments).map(\.usedBytes)
+  static func machines(of roster: Roster, _ reports: [TCPAddress: Received]) -> [StorageMachine] {
+    let largest = reports.values.lazy.flatMap(\.state.nodes).compactMap(\.running).flatMap(\.segments).map(\.usedBytes)
       .max()
     return roster.members.map { machine in
-      let state = report(of: machine, in: roster, heard)
+      let state = report(of: machine, in: roster, reports)
       let isFull = state?.nodes.contains { $0.running?.isFull == true } ?? true
       return StorageMachine(
         nodes: roster.nodes(of: machine), capacity: state?.totalBytes ?? 0,
@@ -28,12 +28,12 @@ extension NodeLink {
   /// Returns the total and the free space for one copy of the volume, in the zone with the median free space.
   ///
   /// The free fraction of a zone is that of its fullest machine.
-  static func room(of roster: Roster, _ heard: [TCPAddress: Received]) -> (total: ByteCount, free: ByteCount)? {
+  static func diskSpace(of roster: Roster, _ reports: [TCPAddress: Received]) -> (total: ByteCount, free: ByteCount)? {
     let serving = roster.members.filter { roster.machines[$0].state == nil }
     let zones = Dictionary(grouping: serving) { roster.machines[$0].zone }
     let shares = zones.compactMap { zone, machines -> (total: ByteCount, free: ByteCount)? in
       let disks = machines.compactMap { machine -> (total: Double, free: Double)? in
-        guard let state = report(of: machine, in: roster, heard), let total = state.totalBytes, total > 0,
+        guard let state = report(of: machine, in: roster, reports), let total = state.totalBytes, total > 0,
           let free = state.freeBytes
         else { return nil }
         return (Double(total), Double(min(free, total)))

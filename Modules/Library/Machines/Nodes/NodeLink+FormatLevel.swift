@@ -6,9 +6,9 @@ package import BorealisTCP
 extension NodeLink {
   /// The reasons why the storage machines cannot run at the highest level of this release.
   var obstaclesToFormatLevel: [String] {
-    let heard = heard()
+    let reports = recentReports()
     return addresses.compactMap { address in
-      guard let state = heard[address]?.state else { return silence(of: address) }
+      guard let state = reports[address]?.state else { return unreachableReason(of: address) }
       guard (state.process?.highestFormatLevel ?? FormatLevel.first) < FormatLevel.supported else { return nil }
       return "\(address) runs release \(state.process?.release ?? FormatLevel.firstRelease)"
     }
@@ -30,7 +30,7 @@ extension FormatLevel {
     defer { link.rpc.close() }
     let deadline = SystemClock.now.advanced(byMilliseconds: 20_000)
     func isAwaited(_ address: TCPAddress) -> Bool {
-      link.heard()[address] == nil && link.rpc.transport.trouble(with: address)?.code != .nobodyListens
+      link.recentReports()[address] == nil && link.rpc.transport.connectionError(with: address)?.code != .nobodyListens
     }
     while link.addresses.contains(where: isAwaited), SystemClock.now < deadline {
       ThreadSignal().wait(milliseconds: 20)
@@ -41,7 +41,7 @@ extension FormatLevel {
         .network, "the format level cannot be raised: " + obstacles.joined(separator: "; "),
         advice: "start and upgrade all machines first")
     }
-    guard let volume = link.heard().values.compactMap({ $0.state.membership?.roster.volume }).min() else {
+    guard let volume = link.recentReports().values.compactMap({ $0.state.membership?.roster.volume }).min() else {
       throw MachinesError(.invalidArgument, "the storage nodes hold no volume")
     }
     try link.raiseFormatLevel(of: volume)

@@ -6,7 +6,7 @@ import BorealisTCP
 extension NodeLink {
   /// The timeout for finding the volume, and the wait for the remaining machines if some have reported, in
   /// milliseconds.
-  private static let (patience, gracePeriod): (UInt64, UInt64) = (20_000, 1000)
+  private static let (timeoutMilliseconds, gracePeriod): (UInt64, UInt64) = (20_000, 1000)
   /// The longest time for which a writer appears connected after its machine has failed, in milliseconds.
   private static let writerMilliseconds: UInt64 = 7500
 
@@ -40,7 +40,7 @@ extension NodeLink {
   /// - Throws: `.taken` if one stays connected, which means that its process is still running.
   func waitForEndOfWriter() throws(MachinesError) {
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.writerMilliseconds)
-    while heard().values.contains(where: { $0.state.hasWriter || !$0.state.hosts.isEmpty }) {
+    while recentReports().values.contains(where: { $0.state.hasWriter || !$0.state.hosts.isEmpty }) {
       guard SystemClock.now < deadline else {
         throw MachinesError(
           .taken, "another process runs the cluster on \(addresses.map(\.description).joined(separator: ", "))",
@@ -53,13 +53,13 @@ extension NodeLink {
   private func find(_ storage: Storage, _ store: any MetadataStore, mayCreate: Bool) throws(MachinesError) -> Roster {
     let begin = SystemClock.now
     while true {
-      let (heard, waited) = (heard(), SystemClock.now.nanoseconds(since: begin) / 1_000_000)
-      let (silent, known) = (addresses.filter { heard[$0] == nil }, try commonRoster(heard))
-      let troubles = silent.compactMap(rpc.transport.trouble)
+      let (reports, waited) = (recentReports(), SystemClock.now.nanoseconds(since: begin) / 1_000_000)
+      let (silent, known) = (addresses.filter { reports[$0] == nil }, try commonRoster(reports))
+      let errors = silent.compactMap(rpc.transport.connectionError)
       if let known, known.metadata != nil {
-        if troubles.count == silent.count || waited >= Self.gracePeriod { return known }
+        if errors.count == silent.count || waited >= Self.gracePeriod { return known }
       } else if silent.isEmpty, mayCreate {
-        return try prepare(storage, store, heard)
+        return try prepare(storage, store, reports)
       } else if silent.isEmpty, waited >= Self.gracePeriod {
         throw MachinesError(
           .invalidArgument, "the storage nodes hold no volume",
@@ -67,21 +67,21 @@ extension NodeLink {
             "for a new cluster, start a host first; otherwise mount the nodes' disks, or run `borealis restore --nodes` if the disks are lost"
         )
       }
-      let isRefused = waited >= Self.gracePeriod && troubles.contains { $0.code == .refused }
-      guard waited < Self.patience, !isRefused, !rpc.isClosed else {
+      let isRefused = waited >= Self.gracePeriod && errors.contains { $0.code == .refused }
+      guard waited < Self.timeoutMilliseconds, !isRefused, !rpc.isClosed else {
         throw MachinesError(
           .network,
-          "\(heard.count) of \(addresses.count) machines with storage nodes are reachable"
-            + (heard.isEmpty ? "" : ", but creating a volume needs all of them") + ": "
-            + silent.map(silence).joined(separator: "; "),
+          "\(reports.count) of \(addresses.count) machines with storage nodes are reachable"
+            + (reports.isEmpty ? "" : ", but creating a volume needs all of them") + ": "
+            + silent.map(unreachableReason).joined(separator: "; "),
           advice: isRefused ? nil : "start `borealis node` on the unreachable machines")
       }
       ThreadSignal().wait(milliseconds: 10)
     }
   }
   /// Returns the merged rosters of the machines, or nil if all machines are empty.
-  private func commonRoster(_ heard: [TCPAddress: Received]) throws(MachinesError) -> Roster? {
-    let members = addresses.compactMap { address in heard[address]?.state.membership.map { (address, $0.roster) } }
+  private func commonRoster(_ reports: [TCPAddress: Received]) throws(MachinesError) -> Roster? {
+    let members = addresses.compactMap { address in reports[address]?.state.membership.map { (address, $0.roster) } }
     guard var roster = members.first?.1 else { return nil }
     for (address, other) in members {
       guard other.volume == roster.volume else {
@@ -103,7 +103,7 @@ extension NodeLink {
   ///
   /// Concurrent callers agree on one roster, because they all visit the machines in the same order and adopt the roster
   /// that the first machine has stored.
-  private func prepare(_ storage: Storage, _ store: any MetadataStore, _ heard: [TCPAddress: Received])
+  private func prepare(_ storage: Storage, _ store: any MetadataStore, _ reports: [TCPAddress: Received])
     throws(MachinesError) -> Roster
   {
     // The members of a new etcd come up with their machines, and have no leader at first.
@@ -116,14 +116,14 @@ extension NodeLink {
       throw MachinesError(.network, error.detail, advice: error.advice ?? "creating a volume needs the metadata store")
     }
     // Another host may just have created the volume: it is on the machines before it is in the store.
-    let begun = try commonRoster(self.heard())
+    let begun = try commonRoster(self.recentReports())
     if let stored, !stored.isBeingCreated, stored.volume != begun?.volumeID {
       throw MachinesError(
         .directory, "the cluster already has a volume, but its storage nodes are empty",
         advice: "mount their disks; if the disks are lost, restore the cluster from its backup")
     }
     let ordered = addresses.sorted { $0.description < $1.description }
-    let zones = ordered.map { ($0.description, heard[$0]?.state.zone ?? "") }
+    let zones = ordered.map { ($0.description, reports[$0]?.state.zone ?? "") }
     var roster = if let begun { begun } else { try Roster(storage, over: zones) }
     if begun == nil { roster.keys = try keysOfNewVolume(storage) }
     let proposed = begun == nil ? roster.volume : nil

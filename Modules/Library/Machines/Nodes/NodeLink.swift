@@ -16,7 +16,7 @@ final class NodeLink: Sendable {
     let at: Instant
   }
   private struct State: Sendable {
-    var heard: [TCPAddress: Received] = [:]
+    var reports: [TCPAddress: Received] = [:]
     /// Nil until the volume is found.
     var roster: Roster?
     var topology: [NodePlacement] = []
@@ -29,7 +29,7 @@ final class NodeLink: Sendable {
     var stores: [any RelocatableStore] = []
   }
   /// The time without a report after which a machine's nodes are shown as down, in milliseconds.
-  private static let silence: UInt64 = 3000
+  private static let reportTimeout: UInt64 = 3000
 
   let rpc: RPCEndpoint
   /// The addresses that the user has listed, through which the other machines are found.
@@ -53,25 +53,25 @@ final class NodeLink: Sendable {
     rpc = try RPCEndpoint(
       cluster: cluster, security, listening: listening, allowsApplicationBundle: allowsApplicationBundle)
     state.withLock { [seeds] in $0.addresses = seeds }
-    rpc.listen(to: .machineState) { [self] sender, state in hear(state, from: sender) }
+    rpc.listen(to: .machineState) { [self] sender, state in receive(state, from: sender) }
     for address in seeds { rpc.transport.dial(address) }
   }
 
-  private func hear(_ told: MachineState, from sender: PeerID) {
-    guard told.membership?.isSound != false else { return }
-    let known = state.withLock { $0.heard.first { $0.value.peer == sender }?.key }
+  private func receive(_ report: MachineState, from sender: PeerID) {
+    guard report.membership?.isValid != false else { return }
+    let known = state.withLock { $0.reports.first { $0.value.peer == sender }?.key }
     guard let address = known ?? addresses.first(where: { rpc.others(at: $0).contains(sender) }) else { return }
-    if let level = told.membership?.format { rpc.transport.raiseFormatLevel(to: level) }
+    if let level = report.membership?.format { rpc.transport.raiseFormatLevel(to: level) }
     state.withLock { state in
       // A reply can overtake an older report. A process never loses its membership, so a report without one is stale if
       // the same process has already reported one.
       guard
-        told.membership != nil || state.heard[address]?.peer != sender || state.heard[address]?.state.membership == nil
+        report.membership != nil || state.reports[address]?.peer != sender || state.reports[address]?.state.membership == nil
       else { return }
-      state.heard[address] = Received(peer: sender, state: told, at: SystemClock.now)
-      guard let other = told.membership?.roster else { return }
+      state.reports[address] = Received(peer: sender, state: report, at: SystemClock.now)
+      guard let other = report.membership?.roster else { return }
       if other != state.reported { learn(other, &state) }
-      if let roster = state.roster, roster.hasChanged { state.machines = Self.machines(of: roster, state.heard) }
+      if let roster = state.roster, roster.hasChanged { state.machines = Self.machines(of: roster, state.reports) }
     }
   }
   /// Merges a machine's roster, and dials the machines and the etcd members that it names.
@@ -92,7 +92,7 @@ final class NodeLink: Sendable {
     let wanted = roster.hasChanged ? members : isListed ? seeds.filter(members.contains) : seeds
     for address in state.addresses where !wanted.contains(address) {
       rpc.transport.hangUp(address)
-      state.heard[address] = nil
+      state.reports[address] = nil
     }
     for address in wanted where !state.addresses.contains(address) { rpc.transport.dial(address) }
     state.addresses = wanted
@@ -106,22 +106,22 @@ final class NodeLink: Sendable {
     }
   }
   /// Returns the machines that have reported within `milliseconds` and are still connected.
-  func heard(within milliseconds: UInt64 = silence) -> [TCPAddress: Received] {
+  func recentReports(within milliseconds: UInt64 = reportTimeout) -> [TCPAddress: Received] {
     let now = SystemClock.now
-    return state.withLock { $0.heard }.filter {
+    return state.withLock { $0.reports }.filter {
       now < $0.value.at.advanced(byMilliseconds: milliseconds) && rpc.transport.isListening($0.value.peer)
     }
   }
   /// The reachable node processes, in the order of their addresses.
   var processes: [KnownProcess] {
-    let heard = heard()
+    let reports = recentReports()
     return addresses.compactMap { address in
-      heard[address].map { KnownProcess("node", "\(address)", peer: $0.peer, $0.state.process) }
+      reports[address].map { KnownProcess("node", "\(address)", peer: $0.peer, $0.state.process) }
     }
   }
   /// Why a machine is unreachable.
-  func silence(of address: TCPAddress) -> String {
-    rpc.transport.trouble(with: address)?.description ?? "\(address): the machine does not respond"
+  func unreachableReason(of address: TCPAddress) -> String {
+    rpc.transport.connectionError(with: address)?.description ?? "\(address): the machine does not respond"
   }
   /// Sends a request to a machine, and returns the machine's state after the change has become durable; blocks.
   @discardableResult
@@ -133,8 +133,8 @@ final class NodeLink: Sendable {
     guard !rpc.transport.isApplication else { throw MachinesError(.invalidArgument, ApplicationAccess.refusal) }
     guard let peer = rpc.others(at: address).first,
       let reply: MachineReply = blocking(on: { [rpc] in await rpc.call(peer, .machine, request) })
-    else { throw MachinesError(.network, silence(of: address), advice: "check that machine and try again") }
-    hear(reply.state, from: peer)
+    else { throw MachinesError(.network, unreachableReason(of: address), advice: "check that machine and try again") }
+    receive(reply.state, from: peer)
     if let failure = reply.failure { throw failure }
     return reply
   }
@@ -151,38 +151,38 @@ final class NodeLink: Sendable {
     state.withLock { state in
       var roster = state.roster ?? found
       if let reported = state.reported { roster.merge(reported) }
-      for other in [found] + state.heard.values.compactMap({ $0.state.membership?.roster }) { roster.merge(other) }
+      for other in [found] + state.reports.values.compactMap({ $0.state.membership?.roster }) { roster.merge(other) }
       (state.roster, state.topology) = (roster, roster.topology)
     }
   }
   /// Returns the address at which this process reaches a machine of the roster.
   func address(ofMachine machine: Int, in roster: Roster) -> TCPAddress? {
-    let heard = state.withLock { $0.heard }
+    let reports = state.withLock { $0.reports }
     let seen = addresses.first { address in
-      heard[address]?.state.membership.map { $0.roster.volume == roster.volume && $0.machine == machine } ?? false
+      reports[address]?.state.membership.map { $0.roster.volume == roster.volume && $0.machine == machine } ?? false
     }
     let written = try? TCPAddress(roster.machines[machine].address)
     return seen ?? addresses.first { $0 == written }
       ?? addresses.first {
-        heard[$0].map { $0.state.membership == nil && $0.state.zone == roster.machines[machine].zone } ?? false
+        reports[$0].map { $0.state.membership == nil && $0.state.zone == roster.machines[machine].zone } ?? false
       }
   }
   /// Returns the state of each node of the volume whose machine has reported within `milliseconds`.
-  func nodes(within milliseconds: UInt64 = silence) -> [NodeID: MachineState.Node] {
+  func nodes(within milliseconds: UInt64 = reportTimeout) -> [NodeID: MachineState.Node] {
     let volume = roster?.volume
-    let nodes = heard(within: milliseconds).values.filter { $0.state.membership?.roster.volume == volume }
+    let nodes = recentReports(within: milliseconds).values.filter { $0.state.membership?.roster.volume == volume }
       .flatMap(\.state.nodes)
     return Dictionary(nodes.map { (NodeID($0.number), $0) }) { first, _ in first }
   }
   /// The listening addresses of the hosts that have recently reported to the storage machines.
-  var hosts: [TCPAddress] { heard().values.flatMap(\.state.hosts).compactMap { try? TCPAddress($0) } }
+  var hosts: [TCPAddress] { recentReports().values.flatMap(\.state.hosts).compactMap { try? TCPAddress($0) } }
   /// The total and the free disk space of the node with the median free space.
   ///
   /// The nodes of one machine are assumed to share its disk equally.
-  var room: (total: ByteCount, free: ByteCount)? {
-    let (heard, roster) = state.withLock { ($0.heard, $0.roster) }
-    if let roster, roster.hasChanged { return Self.room(of: roster, heard) }
-    let shares = heard.values.flatMap { machine -> [(total: ByteCount, free: ByteCount)] in
+  var diskSpace: (total: ByteCount, free: ByteCount)? {
+    let (reports, roster) = state.withLock { ($0.reports, $0.roster) }
+    if let roster, roster.hasChanged { return Self.diskSpace(of: roster, reports) }
+    let shares = reports.values.flatMap { machine -> [(total: ByteCount, free: ByteCount)] in
       let count = UInt64(machine.state.nodes.count)
       guard let total = machine.state.totalBytes, let free = machine.state.freeBytes else { return [] }
       return machine.state.nodes.map { _ in (ByteCount(total / count), ByteCount(free / count)) }

@@ -65,7 +65,7 @@ extension Roster {
       throw MachinesError(.taken, "generation \(generation) has already been granted")
     }
     new.machines[machine].generation = generation
-    guard new.isSound else {
+    guard new.isValid else {
       throw MachinesError(.invalidArgument, "the machine has reached the maximum number of replacements")
     }
     self = new

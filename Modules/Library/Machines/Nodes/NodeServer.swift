@@ -57,7 +57,7 @@ public final class NodeServer: Sendable {
     var lastWarning = ""
   }
   /// The interval between reports, and the time without a report after which a peer is forgotten, in milliseconds.
-  private static let (interval, memory): (UInt64, UInt64) = (200, 5000)
+  private static let (interval, retention): (UInt64, UInt64) = (200, 5000)
   private static let hostsMax = 64
 
   /// The address that the server listens on, with the actual port.
@@ -68,7 +68,7 @@ public final class NodeServer: Sendable {
   private let rollbacks: RollbackWatch
   private let state = Guarded(State())
   /// Serializes changes of the membership with the starting and stopping of nodes.
-  private let turn = Guarded(())
+  private let membershipLock = Guarded(())
 
   /// Starts the nodes in the directory and listens.
   ///
@@ -98,7 +98,7 @@ public final class NodeServer: Sendable {
       throw error
     }
     rpc.listen(to: .machineState) { [self] (sender, other: MachineState) in
-      guard let membership = other.membership, membership.isSound else { return }
+      guard let membership = other.membership, membership.isValid else { return }
       state.withLock { $0.machines[sender] = (membership, SystemClock.now) }
       guard membership.roster.volume == self.membership?.roster.volume else { return }
       for alert in rollbacks.observe(other) { options.onEvent(.error, alert.message) }
@@ -109,7 +109,7 @@ public final class NodeServer: Sendable {
       }
     }
     rpc.serve(.machine) { [self] (request: MachineRequest) in await onThread { [self] in answer(request) } }
-    every("machine report") { [self] in rpc.tell(.machineState, report) }
+    every("machine report") { [self] in rpc.broadcast(.machineState, report) }
     every("machine roster") { [self] in mergePeerRosters() }
   }
   /// Stops the nodes immediately and releases the directory.
@@ -118,7 +118,7 @@ public final class NodeServer: Sendable {
   public func stop() {
     rpc.close()
     directory.keys.stop()
-    turn.withLock { _ in state.withLock { $0.fleet.take() }?.stop() }
+    membershipLock.withLock { _ in state.withLock { $0.fleet.take() }?.stop() }
     directory.release()
   }
   /// The name of the server's cluster, or nil while the server is empty.
@@ -161,7 +161,7 @@ public final class NodeServer: Sendable {
   ///
   /// The membership is durable before the nodes become reachable.
   func become(_ new: Membership) throws(MachinesError) {
-    try turn.withLock { _ throws(MachinesError) in
+    try membershipLock.withLock { _ throws(MachinesError) in
       guard membership == nil, !rpc.isClosed else { return }
       let new = try directory.format(new)
       rpc.transport.adopt(cluster: new.roster.cluster)
@@ -176,7 +176,7 @@ public final class NodeServer: Sendable {
       let names = fleet.topology.map(\.node.description).joined(separator: ", ")
       options.onEvent(.info, "running storage nodes \(names) of cluster '\(new.roster.cluster)'")
       for place in fleet.topology {
-        if let trouble = trouble(of: place.node, in: fleet) { options.onEvent(.warning, "\(place.node): \(trouble)") }
+        if let problem = problem(of: place.node, in: fleet) { options.onEvent(.warning, "\(place.node): \(problem)") }
       }
     }
   }
@@ -190,7 +190,7 @@ public final class NodeServer: Sendable {
   }
   /// Changes this machine's copy of the roster; the change is durable on return.
   private func change(_ body: (inout Roster) throws(MachinesError) -> Void) throws(MachinesError) {
-    try turn.withLock { _ throws(MachinesError) in
+    try membershipLock.withLock { _ throws(MachinesError) in
       guard var new = membership, !rpc.isClosed else {
         throw MachinesError(.invalidArgument, "\(address) has no storage nodes")
       }
@@ -218,7 +218,7 @@ public final class NodeServer: Sendable {
   }
   /// Stores a higher format level, and then disconnects the processes that do not support it.
   private func raiseFormatLevel(to level: Int, of volume: String) throws(MachinesError) {
-    try turn.withLock { _ throws(MachinesError) in
+    try membershipLock.withLock { _ throws(MachinesError) in
       guard var new = membership, new.roster.volume == volume, level <= FormatLevel.supported, !rpc.isClosed else {
         throw MachinesError(.invalidArgument, "\(address) cannot raise volume \(volume) to format level \(level)")
       }
@@ -233,8 +233,8 @@ public final class NodeServer: Sendable {
   private func mergePeerRosters() {
     let now = SystemClock.now
     let others = state.withLock { state in
-      state.machines = state.machines.filter { now < $0.value.at.advanced(byMilliseconds: Self.memory) }
-      state.hosts = state.hosts.filter { now < $0.value.advanced(byMilliseconds: Self.memory) }
+      state.machines = state.machines.filter { now < $0.value.at.advanced(byMilliseconds: Self.retention) }
+      state.hosts = state.hosts.filter { now < $0.value.advanced(byMilliseconds: Self.retention) }
       return state.machines.mapValues(\.membership)
     }
     do throws(MachinesError) {
@@ -243,7 +243,7 @@ public final class NodeServer: Sendable {
       for other in others.values where other.roster.volume == membership?.roster.volume {
         try raiseFormatLevel(to: other.format, of: other.roster.volume)
       }
-      turn.withLock { _ in if !rpc.isClosed { rollbacks.saveIfDue() } }
+      membershipLock.withLock { _ in if !rpc.isClosed { rollbacks.saveIfDue() } }
       if membership?.isRemoved == true {
         warn("this machine has been removed from the cluster; disable its services, and delete \(options.directory)")
       } else if membership?.isReplaced == true {
@@ -264,7 +264,7 @@ public final class NodeServer: Sendable {
       case .assign(let roster, let machine):
         let level = roster.needsChangeLevel ? Roster.changeLevel : FormatLevel.first
         let new = Membership(format: level, roster: roster, machine: machine, generation: 0)
-        guard new.isSound, roster.metadata == nil, roster.machines[machine].zone == options.zone else {
+        guard new.isValid, roster.metadata == nil, roster.machines[machine].zone == options.zone else {
           throw MachinesError(
             .invalidArgument, "\(address) cannot accept the assigned nodes: the zone or the layout does not match")
         }
@@ -281,7 +281,7 @@ public final class NodeServer: Sendable {
       }
     } catch { failure = error }
     let state = report
-    rpc.tell(.machineState, state)
+    rpc.broadcast(.machineState, state)
     return MachineReply(state: state, failure: failure, groups: groups)
   }
   private static func groups(of fleet: StorageFleet) -> [MachineReply.Group]? {
@@ -297,7 +297,7 @@ public final class NodeServer: Sendable {
     return groups
   }
   private func run(_ node: NodeID, _ isRunning: Bool) throws(MachinesError) {
-    try turn.withLock { _ throws(MachinesError) in
+    try membershipLock.withLock { _ throws(MachinesError) in
       guard let fleet = state.withLock({ $0.fleet }) else { return }
       do throws(StorageBackendError) { if isRunning { try fleet.start(node) } else { fleet.stop(node) } } catch {
         throw MachinesError(.directory, error.detail, advice: error.hint)
@@ -319,11 +319,11 @@ public final class NodeServer: Sendable {
     report.nodes = fleet.topology.map { place in
       MachineState.Node(
         number: place.node.value, running: fleet.host(place.node).map(Self.describe),
-        trouble: trouble(of: place.node, in: fleet))
+        trouble: problem(of: place.node, in: fleet))
     }
     return report
   }
-  private func trouble(of node: NodeID, in fleet: StorageFleet) -> String? {
+  private func problem(of node: NodeID, in fleet: StorageFleet) -> String? {
     fleet.startFailure(of: node).map {
       "\($0.detail); to rebuild this machine's nodes, empty their directory and run `borealis machine replace`"
     }

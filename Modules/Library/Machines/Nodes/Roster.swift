@@ -83,7 +83,7 @@ struct Roster: Hashable, Sendable, Codable {
   /// Whether a machine or an etcd member was added, drained or removed.
   var hasChanged: Bool { etcd != nil || machines.contains { $0.claim != nil || $0.revision != nil } }
   /// Whether all fields are in range, so that unique node IDs and a valid node configuration can be derived.
-  var isSound: Bool {
+  var isValid: Bool {
     let (founders, places) = (founders, places)
     let added = machines.indices.dropFirst(founders.count)
     return (1...Self.placesMax).contains(places) && (1...places).contains(zones) && UInt64(volume, radix: 16) != nil
@@ -130,7 +130,7 @@ struct Roster: Hashable, Sendable, Codable {
 
   /// Merges another copy of the roster, unless it is invalid or belongs to a different volume.
   mutating func merge(_ other: Roster) {
-    guard other.volume == volume, other.founders.count == founders.count, other.isSound else { return }
+    guard other.volume == volume, other.founders.count == founders.count, other.isValid else { return }
     metadata = metadata ?? other.metadata
     merge(keys: other.keys)
     if let theirs = other.etcd,

@@ -27,7 +27,7 @@ public final class GlobalDatabase: Sendable {
   public var writer: ClusterEndpoint { floating.endpoint }
   private let floating: FloatingEndpoint
   private let clusters: [ClusterConfiguration]
-  private let lines: RegionNetwork
+  private let network: RegionNetwork
   /// The running Regions, the names of the partitioned ones, and whether the database has been stopped.
   private let running = Guarded<(hosts: [RegionHost], isolated: Set<String>, isStopped: Bool)>(([], [], false))
   private let detached = Guarded<Set<String>>([])
@@ -35,7 +35,7 @@ public final class GlobalDatabase: Sendable {
   private init(_ configuration: ClusterConfiguration) {
     let all = configuration.regionalClusters
     (regions, clusters) = (all.map(\.name), all.map(\.cluster))
-    (floating, lines) = (FloatingEndpoint(for: configuration), RegionNetwork(configuration.link))
+    (floating, network) = (FloatingEndpoint(for: configuration), RegionNetwork(configuration.link))
   }
 
   /// Starts all Regions.
@@ -59,7 +59,7 @@ public final class GlobalDatabase: Sendable {
       await database.stop()
       throw error
     }
-    Task { [database] in while database.lead(), (try? await Task.sleep(for: .milliseconds(5))) != nil {} }
+    Task { [database] in while database.route(), (try? await Task.sleep(for: .milliseconds(5))) != nil {} }
     return database
   }
   private static func check(_ configuration: ClusterConfiguration) throws(ClusterError) {
@@ -84,17 +84,17 @@ public final class GlobalDatabase: Sendable {
     (options.following, options.mayFound) = (regions.filter { $0 != name }, mayFound)
     let cluster = clusters[try index(of: name)]
     let host = try await RegionHost.begin(
-      cluster, options, on: RPCEndpoint(lines.end(of: name)), observedBy: ClusterStart())
+      cluster, options, on: RPCEndpoint(network.end(of: name)), observedBy: ClusterStart())
     running.withLock { $0.hosts.append(host) }
   }
   private func awaitInstances() async throws(ClusterError) {
     var problemSince: Instant?
     while !hosts.allSatisfy({ $0.cluster.offered.allSatisfy(\.member.isAvailable) }) {
       let failure = hosts.flatMap(\.cluster.recentEvents).last { $0.level != .info }
-      let trouble = hosts.compactMap(\.report.trouble).first ?? failure.map { "\($0)" }
-      problemSince = trouble == nil ? nil : problemSince ?? SystemClock.now
-      if let trouble, let problemSince, SystemClock.now > problemSince.advanced(byMilliseconds: 60_000) {
-        throw .refused(trouble)
+      let problem = hosts.compactMap(\.report.trouble).first ?? failure.map { "\($0)" }
+      problemSince = problem == nil ? nil : problemSince ?? SystemClock.now
+      if let problem, let problemSince, SystemClock.now > problemSince.advanced(byMilliseconds: 60_000) {
+        throw .refused(problem)
       }
       do { try await Task.sleep(for: .milliseconds(5)) } catch { throw .stopped }
     }
@@ -102,7 +102,7 @@ public final class GlobalDatabase: Sendable {
   /// Applies the configured recovery point objective, which overrides the stored one at each start.
   private func apply(_ point: RecoveryPoint?) async throws(ClusterError) {
     do { try await leading?.setRecoveryPoint(point?.bound) } catch { throw .refused("\(error)") }
-    _ = lead()
+    _ = route()
   }
   /// Stops all Regions gracefully, starting with the primary.
   public func stop() async {
@@ -114,7 +114,7 @@ public final class GlobalDatabase: Sendable {
     floating.close()
     await first?.stop()
     for host in all { await host.stop() }
-    lines.stop()
+    network.stop()
   }
 
   // MARK: Regions
@@ -160,9 +160,9 @@ public final class GlobalDatabase: Sendable {
   /// The name of the primary Region, or nil if no Region is running.
   public var primary: String? { leading?.replicator.view.state?.record.primary }
   /// Routes the global writer endpoint to the current primary, and returns false once the database has stopped.
-  private func lead() -> Bool {
+  private func route() -> Bool {
     let name = primary
-    floating.lead(to: hosts.first { $0.name == name }?.cluster.offered.filter { $0.member.role == .writer } ?? [])
+    floating.route(to: hosts.first { $0.name == name }?.cluster.offered.filter { $0.member.role == .writer } ?? [])
     return running.withLock { !$0.isStopped }
   }
   private func asked(_ region: String? = nil) throws(ManagementError) -> RegionHost {
@@ -181,7 +181,7 @@ public final class GlobalDatabase: Sendable {
   /// When the call returns, `writer` routes to the new primary.
   @discardableResult
   public func switchover(to region: String? = nil) async throws(ManagementError) -> RegionChange {
-    defer { _ = lead() }
+    defer { _ = route() }
     return try await asked().switchover(to: region)
   }
   /// Promotes a secondary Region without waiting for the primary, as `RegionHost.failover(to:allowingLoss:)` does.
@@ -189,7 +189,7 @@ public final class GlobalDatabase: Sendable {
   /// Commits that were not replicated are lost. When the call returns, `writer` routes to the new primary.
   @discardableResult
   public func failover(to region: String? = nil, allowingLoss: Bool) async throws(ManagementError) -> RegionChange {
-    defer { _ = lead() }
+    defer { _ = route() }
     return try await asked(region).failover(to: region, allowingLoss: allowingLoss)
   }
   /// Turns a secondary Region into a standalone database.
@@ -215,7 +215,7 @@ public final class GlobalDatabase: Sendable {
   public func setIsolated(_ region: String, _ isIsolated: Bool) throws(ClusterError) {
     _ = try index(of: region)
     running.withLock { if isIsolated { $0.isolated.insert(region) } else { $0.isolated.remove(region) } }
-    lines.setIsolated(region, isIsolated)
+    network.setIsolated(region, isIsolated)
   }
   /// Simulates the outage of a Region: stops it without notifying the others.
   ///
@@ -226,7 +226,7 @@ public final class GlobalDatabase: Sendable {
     let lost = try host(region)
     try setIsolated(region, true)
     running.withLock { $0.hosts.removeAll { $0 === lost } }
-    _ = lead()
+    _ = route()
     await lost.stop()
   }
   /// Restarts a Region after `lose(_:)`, and returns when it has become the primary or a secondary.

@@ -108,7 +108,7 @@ extension RegionHost {
   private func ask(_ region: String, _ request: GlobalRequest, _ record: GlobalRecord) async throws(ManagementError)
     -> ManagementReply
   {
-    guard region != name || holder != nil else { return try await carryOut(request) }
+    guard region != name || holder != nil else { return try await performLocally(request) }
     try check(region, isIn: record)
     guard let other = watch.member(region, of: record) else {
       let advice = region == record.primary ? "; if it is lost, run `borealis global failover`" : ""
@@ -136,7 +136,7 @@ extension RegionHost {
         do throws(ManagementError) {
           return .managed(
             try await audit.withLock { $0 }.run(.request(.global(request))) { () async throws(ManagementError) in
-              try await carryOut(request)
+              try await performLocally(request)
             })
         } catch { return .failed(error) }
       }.value
@@ -154,7 +154,7 @@ extension RegionHost {
 
   // MARK: Local requests
 
-  private func carryOut(_ request: GlobalRequest) async throws(ManagementError) -> ManagementReply {
+  private func performLocally(_ request: GlobalRequest) async throws(ManagementError) -> ManagementReply {
     let began = SystemClock.now
     let state = try joined()
     var (successor, loss): (String, String?)

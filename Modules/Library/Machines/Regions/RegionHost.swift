@@ -102,9 +102,9 @@ public final class RegionHost: Sendable {
     report.isEncrypted = cluster.configuration.encryption?.keyName == nil ? nil : true
     state = Guarded(State(report: report, isHolder: !hasOtherHosts))
     sql = SQLService(cluster)
-    watch = RegionWatch(rpc) { [sql] sender, report, isNews in
+    watch = RegionWatch(rpc) { [sql] sender, report, hasChanged in
       sql.claim(report.sessions, of: sender)
-      if isNews { driver.wake() }
+      if hasChanged { driver.wake() }
     }
     replicator = Replicator(options.name, driver, gate, rpc, watch, hasOtherHosts: hasOtherHosts)
   }
@@ -193,7 +193,7 @@ public final class RegionHost: Sendable {
   func awaitRole(_ start: ClusterStart) async throws(ClusterError) {
     var openedAt: Instant?
     while true {
-      let (known, (refusal, trouble)) = (replicator.view.state, state.withLock { ($0.refusal, $0.report.trouble) })
+      let (known, (refusal, problem)) = (replicator.view.state, state.withLock { ($0.refusal, $0.report.trouble) })
       if known?.isPrimary == false || gate.isHolding || state.withLock({ $0.report.writer != nil || $0.isWaiting }) {
         return
       }
@@ -204,7 +204,7 @@ public final class RegionHost: Sendable {
         throw
           (refusal
           ?? (isLate
-            ? trouble ?? "no primary admitted this Region within 30 s; check that the primary is running" : nil))
+            ? problem ?? "no primary admitted this Region within 30 s; check that the primary is running" : nil))
           .map { .refused($0) } ?? .stopped
       }
     }
@@ -249,7 +249,7 @@ public final class RegionHost: Sendable {
     }
     report.areCommitsWaiting = gate.isHolding
     report.sessions = state.withLock { $0.remote }?.sessions ?? []
-    report.trouble = report.trouble ?? view.trouble
+    report.trouble = report.trouble ?? view.problem
     report.process = rpc.processReport
     return report
   }
@@ -258,7 +258,7 @@ public final class RegionHost: Sendable {
     while !rpc.isClosed {
       state.withLock { $0.report.number += 1 }
       let report = ownReport
-      rpc.tell(.regionReport, report)
+      rpc.broadcast(.regionReport, report)
       // These inputs of the driver change without a notification.
       let inputs = [report.vdl, report.areCommitsWaiting ? 1 : 0] + watch.present.map(\.peer.value)
       if Swift.exchange(&seen, with: inputs) != inputs { driver.wake() }
@@ -308,12 +308,12 @@ extension RegionHost {
     defer { rpc.close() }
     let watch = RegionWatch(rpc)
     rpc.transport.dial(address)
-    for _ in 0..<500 where rpc.transport.trouble(with: address)?.code != .refused {
+    for _ in 0..<500 where rpc.transport.connectionError(with: address)?.code != .refused {
       if let report = watch.present.first?.report { return (report.cluster, report.engine) }
       ThreadSignal().wait(milliseconds: 20)
     }
     throw MachinesError(
-      .network, rpc.transport.trouble(with: address)?.description ?? "\(address): no Region responds at this address",
+      .network, rpc.transport.connectionError(with: address)?.description ?? "\(address): no Region responds at this address",
       advice: "use the listening address of a running Region, and pass --bundle if that Region uses TLS")
   }
 }

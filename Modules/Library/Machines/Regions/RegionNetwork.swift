@@ -45,7 +45,7 @@ final class RegionNetwork: Sendable {
     }
   }
   /// Returns a Region's channel on this network.
-  func end(of region: String) -> any RPCChannel { End(lines: self, region: region) }
+  func end(of region: String) -> any RPCChannel { End(network: self, region: region) }
 
   /// Delivers the messages that are due, and returns the time of the next delivery, or nil after `stop`.
   private func deliver() -> Instant? {
@@ -78,18 +78,18 @@ final class RegionNetwork: Sendable {
   }
 
   private struct End: RPCChannel {
-    let lines: RegionNetwork
+    let network: RegionNetwork
     let region: String
 
     var address: TCPAddress? { TCPAddress(host: region, port: TCPAddress.standardPort) }
     var statistics: TransportStatistics { TransportStatistics() }
     func register(_ peer: PeerID, _ receiver: any MessageReceiver) {
-      lines.state.withLock { $0.ends[peer] = (region, receiver) }
+      network.state.withLock { $0.ends[peer] = (region, receiver) }
     }
-    func unregister(_ peer: PeerID) { _ = lines.state.withLock { $0.ends.removeValue(forKey: peer) } }
-    func isListening(_ peer: PeerID) -> Bool { lines.state.withLock { $0.connects(region, peer) } }
+    func unregister(_ peer: PeerID) { _ = network.state.withLock { $0.ends.removeValue(forKey: peer) } }
+    func isListening(_ peer: PeerID) -> Bool { network.state.withLock { $0.connects(region, peer) } }
     func peers(at address: TCPAddress?) -> [PeerID] {
-      lines.state.withLock { state in
+      network.state.withLock { state in
         state.ends.filter { state.connects(region, $0.key) && $0.value.region == address?.host ?? $0.value.region }.map(
           \.key)
       }
@@ -98,12 +98,12 @@ final class RegionNetwork: Sendable {
       _ = send(bytes, to: peer, isBulk: false, mayReachApplications: false)
     }
     func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool, mayReachApplications: Bool) -> Bool {
-      lines.send(bytes, on: Lane(from: region, to: peer, isBulk: isBulk))
+      network.send(bytes, on: Lane(from: region, to: peer, isBulk: isBulk))
     }
     // All channels are connected from the start, and none carries log records to storage nodes.
     func dial(_ other: TCPAddress) {}
     func hangUp(_ other: TCPAddress) {}
-    func trouble(with address: TCPAddress) -> TCPError? { nil }
+    func connectionError(with address: TCPAddress) -> TCPError? { nil }
     func adopt(cluster: String) {}
     // There are no certificates within one process.
     func acceptApplications(through filter: @escaping ApplicationFilter) {}

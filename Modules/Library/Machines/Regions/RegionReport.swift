@@ -83,29 +83,29 @@ final class RegionWatch: Sendable {
   private static let peersMax = 256
 
   private let rpc: RPCEndpoint
-  private let heard = Guarded<[PeerID: Received]>([:])
+  private let reports = Guarded<[PeerID: Received]>([:])
 
   /// - Parameter onReport: Called with each report and whether it concerns roles or routing; it must not block.
   init(_ rpc: RPCEndpoint, onReport: @escaping @Sendable (PeerID, RegionReport, Bool) -> Void = { _, _, _ in }) {
     self.rpc = rpc
-    rpc.listen(to: .regionReport) { [heard] (sender, report: RegionReport) in
-      let isNews = heard.withLock { heard in
-        let old = heard[sender]?.report
+    rpc.listen(to: .regionReport) { [reports] (sender, report: RegionReport) in
+      let hasChanged = reports.withLock { reports in
+        let old = reports[sender]?.report
         guard old.map({ $0.number < report.number }) ?? true else { return false }
-        heard[sender] = Received(peer: sender, report: report, at: SystemClock.now)
-        if heard.count > Self.peersMax, let oldest = heard.values.min(by: { $0.at < $1.at }) {
-          heard[oldest.peer] = nil
+        reports[sender] = Received(peer: sender, report: report, at: SystemClock.now)
+        if reports.count > Self.peersMax, let oldest = reports.values.min(by: { $0.at < $1.at }) {
+          reports[oldest.peer] = nil
         }
         return old.map(report.changesRoles) ?? true
       }
-      onReport(sender, report, isNews)
+      onReport(sender, report, hasChanged)
     }
   }
 
   /// The last reports of the reachable processes, sorted by Region name.
   var present: [Received] {
     let now = SystemClock.now
-    return heard.withLock { Array($0.values) }
+    return reports.withLock { Array($0.values) }
       .filter { now < $0.at.advanced(byNanoseconds: Self.silence) && rpc.transport.isListening($0.peer) }
       .sorted { ($0.report.name, $0.peer.value) < ($1.report.name, $1.peer.value) }
   }
@@ -116,8 +116,8 @@ final class RegionWatch: Sendable {
   }
   /// Returns the last report of a member Region, regardless of its age.
   func last(_ name: String, of record: GlobalRecord) -> Received? {
-    heard.withLock { $0.values.filter { $0.report.name == name && $0.report.record?.identity == record.identity } }
+    reports.withLock { $0.values.filter { $0.report.name == name && $0.report.record?.identity == record.identity } }
       .max { $0.at < $1.at }
   }
-  func report(of peer: PeerID) -> RegionReport? { heard.withLock { $0[peer]?.report } }
+  func report(of peer: PeerID) -> RegionReport? { reports.withLock { $0[peer]?.report } }
 }

@@ -22,7 +22,7 @@ final class Replicator: Sendable {
     var secondaries: [String: Machine.Secondary] = [:]
     /// The last time at which each secondary had replicated everything up to the VDL, in nanoseconds since 1970.
     var caughtUpAt: [String: UInt64] = [:]
-    var trouble: String?
+    var problem: String?
     /// Changes whenever a secondary's pages are about to diverge from those that readers have cached.
     fileprivate var interruptions = UInt64.random(in: 0...UInt64.max)
 
@@ -31,7 +31,7 @@ final class Replicator: Sendable {
   }
   /// A change to the state machine, which receives nil if none is running, and returns its error if it fails.
   private typealias Job = @Sendable (inout Machine?) -> VolumeError?
-  private struct Mail: Sendable {
+  private struct Inbox: Sendable {
     var messages: [(sender: PeerID, bytes: [UInt8])] = []
     var jobs: [Job] = []
     var (isOver, forgets) = (false, false)
@@ -47,7 +47,7 @@ final class Replicator: Sendable {
   private let gate: CommitGate
   private let rpc: RPCEndpoint
   private let watch: RegionWatch
-  private let mail = Guarded(Mail())
+  private let inbox = Guarded(Inbox())
   private let published = Guarded(View())
   private let changed = ThreadSignal()
   private let driver: RoleDriver
@@ -62,8 +62,8 @@ final class Replicator: Sendable {
   ) {
     (self.name, cluster, self.gate, self.rpc, self.watch) = (name, driver.cluster, gate, rpc, watch)
     (self.driver, self.hasOtherHosts) = (driver, hasOtherHosts)
-    rpc.listen(to: .replication) { [mail, changed] sender, bytes in
-      mail.withLock { if $0.messages.count < Self.messagesMax { $0.messages.append((sender, bytes)) } }
+    rpc.listen(to: .replication) { [inbox, changed] sender, bytes in
+      inbox.withLock { if $0.messages.count < Self.messagesMax { $0.messages.append((sender, bytes)) } }
       changed.raise()
     }
     _ = WorkerThread("replication") { [self] in run() }
@@ -75,7 +75,7 @@ final class Replicator: Sendable {
   func wake() { changed.raise() }
   /// Discards what was read from the volume, after it has been closed.
   func forget() {
-    mail.withLock { $0.forgets = true }
+    inbox.withLock { $0.forgets = true }
     published.withLock { $0 = View() }
     changed.raise()
   }
@@ -104,9 +104,9 @@ final class Replicator: Sendable {
         end.resume(returning: failure)
         return failure
       }
-      let isTaken = mail.withLock { mail in
-        if !mail.isOver { mail.jobs.append(job) }
-        return !mail.isOver
+      let isTaken = inbox.withLock { inbox in
+        if !inbox.isOver { inbox.jobs.append(job) }
+        return !inbox.isOver
       }
       var none: Machine?
       if isTaken { changed.raise() } else { _ = job(&none) }
@@ -122,7 +122,7 @@ final class Replicator: Sendable {
     while !rpc.isClosed {
       if pause > 0 { changed.wait(milliseconds: pause) }
       pause = Self.idleInterval
-      if mail.withLock({ exchange(&$0.forgets, with: false) }) {
+      if inbox.withLock({ exchange(&$0.forgets, with: false) }) {
         (opened, replicated, machine, retryAt) = (nil, nil, nil, .zero)
         published.withLock { $0 = View() }
       }
@@ -135,7 +135,7 @@ final class Replicator: Sendable {
         }
         try runJobs(&machine)
         guard let replicated, machine != nil else {
-          mail.withLock { $0.messages = [] }
+          inbox.withLock { $0.messages = [] }
           if current == nil { pause = Self.failureDelay }
           continue
         }
@@ -144,12 +144,12 @@ final class Replicator: Sendable {
         (replicated, machine, retryAt) = (nil, nil, SystemClock.now.advanced(byMilliseconds: Self.failureDelay))
         // Fencing is expected, because each new writer of this Region reopens the volume.
         let isEnd = opened?.hasEnded != false || error.code == .fenced || error.code == .closed
-        let trouble = !isEnd ? "replication failed and is restarting: \(error)" : nil
-        published.withLock { ($0.epoch, $0.trouble) = (nil, trouble) }
+        let problem = !isEnd ? "replication failed and is restarting: \(error)" : nil
+        published.withLock { ($0.epoch, $0.problem) = (nil, problem) }
       }
     }
     machine = nil
-    mail.withLock { $0.isOver = true }
+    inbox.withLock { $0.isOver = true }
     try? runJobs(&machine)
   }
   private func begin(on volume: Volume) throws(VolumeError) -> (ReplicatedVolume, Machine) {
@@ -165,7 +165,7 @@ final class Replicator: Sendable {
       defer { reopening.withLock { $0 = false } }
       // The state machine finishes its step on the reopened volume, and `run` then creates a new state machine.
       return try blocking { () async throws(VolumeError) in
-        do throws(ClusterError) { return try await cluster.openAnew() } catch {
+        do throws(ClusterError) { return try await cluster.reopenVolume() } catch {
           throw VolumeError(.unavailable, operation: "open", detail: "\(error)")
         }
       }
@@ -173,7 +173,7 @@ final class Replicator: Sendable {
     let machine = try Machine(name, on: replicated, seed: .random(in: 0...UInt64.max))
     gate.hidesCommits = machine.state?.isWhole == false
     let isEmpty = machine.state == nil && replicated.span(from: PageID(object: ObjectID(1), index: 0)) == nil
-    published.withLock { ($0.isEmpty, $0.vdl, $0.trouble) = (isEmpty && !replicated.inherits, volume.vdl, nil) }
+    published.withLock { ($0.isEmpty, $0.vdl, $0.problem) = (isEmpty && !replicated.inherits, volume.vdl, nil) }
     let extentPages = [replicated.extent(of: MirrorMark.page).count, volume.metadata.extentPages]
     published.withLock { $0.extentPages = extentPages }
     publish(machine, volume.epoch)
@@ -183,7 +183,7 @@ final class Replicator: Sendable {
   ///
   /// After any error other than an invalid argument, the volume may contain changes that the state machine lacks.
   private func runJobs(_ machine: inout Machine?) throws(VolumeError) {
-    while let job = mail.withLock({ $0.jobs.isEmpty ? nil : $0.jobs.removeFirst() }) {
+    while let job = inbox.withLock({ $0.jobs.isEmpty ? nil : $0.jobs.removeFirst() }) {
       if let failure = job(&machine), machine != nil, failure.code != .invalidArgument { throw failure }
     }
   }
@@ -193,9 +193,9 @@ final class Replicator: Sendable {
   /// - Returns: The time for which the thread may sleep, in milliseconds.
   private func step(_ machine: inout Machine, _ volume: ReplicatedVolume) throws(VolumeError) -> UInt64 {
     var out: [Machine.Outgoing] = []
-    var messages = mail.withLock { mail in
-      defer { mail.messages = [] }
-      return mail.messages[...]
+    var messages = inbox.withLock { inbox in
+      defer { inbox.messages = [] }
+      return inbox.messages[...]
     }
     while !machine.isFull, let (peer, bytes) = messages.popFirst() {
       // A host that has lost its Region's volume may keep sending for some seconds.
@@ -208,29 +208,29 @@ final class Replicator: Sendable {
       }
       machine.receive(message, from: report.name, now: SystemClock.now, into: &out)
     }
-    if !messages.isEmpty { mail.withLock { $0.messages.insert(contentsOf: messages, at: 0) } }
+    if !messages.isEmpty { inbox.withLock { $0.messages.insert(contentsOf: messages, at: 0) } }
     volume.tick()
     let isBusy = try machine.step(now: SystemClock.now, into: &out)
-    if let interruption = machine.interruption.take() { tell(interruption, at: machine.state?.position) }
-    let trouble =
+    if let interruption = machine.interruption.take() { logInterruption(interruption, at: machine.state?.position) }
+    let problem =
       volume.inherits ? "replication is paused while the volume reads pages from a backup, as a clone does" : nil
-    published.withLock { ($0.vdl, $0.trouble) = (volume.vdl, trouble) }
+    published.withLock { ($0.vdl, $0.problem) = (volume.vdl, problem) }
     publish(machine)
     for (other, message) in out {
       guard let record = machine.state?.record, let peer = watch.member(other, of: record)?.peer else { continue }
-      rpc.tell(peer, .replication, bytes: message.encoded)
+      rpc.notify(peer, .replication, bytes: message.encoded)
     }
     if isBusy || !messages.isEmpty { return 0 }
     return machine.isPrimary && machine.state?.record.members.count != 1 ? Self.sendInterval : Self.idleInterval
   }
 
-  private func tell(_ interruption: Machine.Interruption, at position: GlobalPosition?) {
+  private func logInterruption(_ interruption: Machine.Interruption, at position: GlobalPosition?) {
     let reason =
       switch interruption {
       case .logIsGone: "the primary no longer retains that log, so pages are compared instead"
       case .logDoesNotFit: "the next commits cannot be applied individually, so they are applied as one batch"
       }
-    cluster.tell("Region \(name) skips part of the log after LSN \(position?.lsn ?? 0): \(reason)", .warning)
+    cluster.logEvent("Region \(name) skips part of the log after LSN \(position?.lsn ?? 0): \(reason)", .warning)
   }
   private func publish(_ machine: Machine, _ epoch: VolumeEpoch? = nil) {
     var next = view

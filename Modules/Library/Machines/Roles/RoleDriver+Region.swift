@@ -9,7 +9,7 @@ struct RegionMembership: Sendable {
   /// Whether the Region has its role, and nothing has to be tried again.
   var isSettled = true
   /// The state that was last reported in events, so that no event is repeated.
-  var told = (role: "", problem: String?.none, isHolding: false)
+  var logged = (role: "", problem: String?.none, isHolding: false)
   fileprivate var (isChanging, isSwitchingOver) = (false, false)
   fileprivate var retryAt = Instant.zero
   /// Until when a Region that may create the global database waits for the Regions that it follows.
@@ -63,7 +63,7 @@ extension RoleDriver {
     let isCurrent = view.epoch != nil && view.epoch == cluster.openedVolume?.epoch
     membership.problem = isFenced ? "another process has opened this Region's volume; restart the Region" : nil
     membership.isSettled = controller.state == .following || isCurrent && view.state != nil && !membership.isRetrying
-    if !isCurrent, view.state == nil, let problem = view.trouble { region.state.withLock { $0.refusal = problem } }
+    if !isCurrent, view.state == nil, let problem = view.problem { region.state.withLock { $0.refusal = problem } }
     if let report = region.primary?.report, let term = report.record?.term, report.isPrimary, report.epoch > 0,
       membership.primaryOpening.map({ $0 != (term, report.epoch) }) ?? true
     {
@@ -152,7 +152,7 @@ extension RoleDriver {
         }
         return nil
       }
-      return addresses.compactMap(region.rpc.transport.trouble).first.map { "the Region cannot join: \($0)" }
+      return addresses.compactMap(region.rpc.transport.connectionError).first.map { "the Region cannot join: \($0)" }
     }
     if let refusal = joinRefusal(own, view, joining: first, others) {
       region.state.withLock { $0.refusal = refusal }
@@ -224,41 +224,41 @@ extension RoleDriver {
     let writer = cluster.offered.first { $0.member.role == .writer && ($0.member.isAvailable || $0.isDraining) }
     let problem = membership.problem ?? (isUnconfirmed ? region.unconfirmedMessage : nil)
     let isWaiting = isUnconfirmed && region.options.waitsForSecondary
-    let isNews = region.state.withLock { [failure] state in
+    let hasChanged = region.state.withLock { [failure] state in
       defer { state.report.writer = writer.map(HostReport.Instance.init) }
       (state.report.trouble, state.isWaiting) = (membership.problem ?? failure ?? problem, isWaiting)
       return state.report.writer?.isAvailable != writer?.member.isAvailable
     }
-    if let problem, problem != membership.told.problem {
+    if let problem, problem != membership.logged.problem {
       if membership.problem == nil {
         cluster.post("primaryUnconfirmed", problem, level: .warning)
       } else if host != nil {
         // A Region in one process reports this by failing to start.
-        cluster.tell("Region \(region.name): \(problem)", .warning)
+        cluster.logEvent("Region \(region.name): \(problem)", .warning)
       }
     }
-    membership.told.problem = problem ?? (membership.isChanging ? membership.told.problem : nil)
-    if isNews { region.changed.raise() }
+    membership.logged.problem = problem ?? (membership.isChanging ? membership.logged.problem : nil)
+    if hasChanged { region.changed.raise() }
     guard let state = view.state, writer != nil || !state.isPrimary else { return }
     let (primary, others) = (state.record.primary, state.record.members.map(\.name).filter { $0 != region.name })
     let role =
       state.isPrimary
       ? "is the primary"
       : state.position == nil ? "is making its initial copy from \(primary)" : "replicates from \(primary)"
-    if role != membership.told.role {
+    if role != membership.logged.role {
       region.changed.raise()
-      cluster.tell("Region \(region.name) \(role)", .info)
+      cluster.logEvent("Region \(region.name) \(role)", .info)
     }
-    membership.told.role = role
+    membership.logged.role = role
     for other in others where region.watch.last(other, of: state.record) != nil {
-      tell("Region \(other)", isReachable: region.watch.member(other, of: state.record) != nil)
+      logReachability("Region \(other)", isReachable: region.watch.member(other, of: state.record) != nil)
     }
     let isHolding = region.gate.isHolding && !others.contains { region.watch.member($0, of: state.record) != nil }
-    if isHolding, !membership.told.isHolding {
-      cluster.tell(
+    if isHolding, !membership.logged.isHolding {
+      cluster.logEvent(
         "commits are waiting for a secondary; to release them, run `borealis global recovery-point DIRECTORY none`",
         .warning)
     }
-    membership.told.isHolding = isHolding
+    membership.logged.isHolding = isHolding
   }
 }

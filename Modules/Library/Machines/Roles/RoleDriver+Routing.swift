@@ -6,7 +6,7 @@ import BorealisSystem
 /// The role driver's state for routing to the instances of other hosts and Regions.
 struct Routing: Sendable {
   /// The writer of another host as it last reported, for the report of a failover.
-  var lastWriter: (name: String, epoch: UInt32, heardAt: UInt64, peer: PeerID)?
+  var lastWriter: (name: String, epoch: UInt32, reportedAt: UInt64, peer: PeerID)?
   /// The history of the pages that the readers have cached; see `Replicator.View.history`.
   var history: UInt64?
   /// The stream that the readers of other hosts may follow while this host has a secondary Region's volume open.
@@ -15,7 +15,7 @@ struct Routing: Sendable {
   fileprivate var copied: (source: UInt64, until: Instant)?
   fileprivate var (isCopying, hasSoughtSecrets) = (false, false)
   /// The remote writer and the unreachable hosts and Regions that were last reported in events.
-  fileprivate var told: (writer: InstanceIdentifier?, silent: Set<String>) = (nil, [])
+  fileprivate var logged: (writer: InstanceIdentifier?, silent: Set<String>) = (nil, [])
 }
 
 // Updates the targets of the endpoints, and the writer that the readers follow.
@@ -40,7 +40,7 @@ extension RoleDriver {
             && ($0.role == .reader || $0.address == instance.address?.value)
         } ?? RemoteInstance(instance, of: peer, rpc, onPosition: onPosition)
       if remote.note(address: instance.address?.value), let address = remote.address {
-        cluster.tell("reader \(name) now listens on \(address)", .info)
+        cluster.logEvent("reader \(name) now listens on \(address)", .info)
       }
       remote.note(connections: instance.connections)
       let member = EndpointMember(
@@ -73,12 +73,12 @@ extension RoleDriver {
       }
       region.state.withLock { [remote] in $0.remote = remote }
     }
-    cluster.setElsewhere(offered)
+    cluster.setRemoteInstances(offered)
     for old in known where !offered.contains(where: { $0.engine === old }) { old.terminate() }
-    if let writer, writer != routing.told.writer { cluster.tell("the endpoints route to writer \(writer)", .info) }
-    routing.told.writer = writer
+    if let writer, writer != routing.logged.writer { cluster.logEvent("the endpoints route to writer \(writer)", .info) }
+    routing.logged.writer = writer
     for other in others where other.report.state.isCandidate {
-      tell("host \(other.report.state.name)", isReachable: now.nanoseconds(since: other.at) < Self.readerTimeout)
+      logReachability("host \(other.report.state.name)", isReachable: now.nanoseconds(since: other.at) < Self.readerTimeout)
     }
     guard let host, isCutOff != cluster.isCutOff else { return }
     cluster.setCutOff(isCutOff)
@@ -99,9 +99,9 @@ extension RoleDriver {
     }
   }
   /// Posts an event when another host or Region becomes unreachable, or reachable again.
-  func tell(_ peer: String, isReachable: Bool) {
-    if !isReachable, routing.told.silent.insert(peer).inserted { cluster.tell("\(peer) is unreachable", .warning) }
-    if isReachable, routing.told.silent.remove(peer) != nil { cluster.tell("\(peer) is reachable again", .info) }
+  func logReachability(_ peer: String, isReachable: Bool) {
+    if !isReachable, routing.logged.silent.insert(peer).inserted { cluster.logEvent("\(peer) is unreachable", .warning) }
+    if isReachable, routing.logged.silent.remove(peer) != nil { cluster.logEvent("\(peer) is reachable again", .info) }
   }
 
   // MARK: Readers
@@ -114,8 +114,8 @@ extension RoleDriver {
     await adopt(history: holder.report.history)
     guard let source = holder.report.writer ?? holder.report.replica else { return await cluster.follow(nil) }
     let name = holder.report.instances.first { $0.role == .writer }?.name
-    let heardAt = SystemClock.wallClock - now.nanoseconds(since: holder.at)
-    routing.lastWriter = name.map { ($0, source.epoch, heardAt, holder.peer) }
+    let reportedAt = SystemClock.wallClock - now.nanoseconds(since: holder.at)
+    routing.lastWriter = name.map { ($0, source.epoch, reportedAt, holder.peer) }
     note(failure: nil)
     let key = UInt64(source.epoch) &+ (source.revision ?? 0)
     let hasSecrets = copySecrets(key, from: holder.peer, host.link.rpc, .host, writer: source.address?.value)
@@ -184,7 +184,7 @@ extension RoleDriver {
     async -> SecretsOutcome
   {
     // `RegionRequest` encodes this case in the same way.
-    let reply: HostReply? = await rpc.call(peer, topic, HostRequest.secrets, patience: topic == .host ? 1000 : 5000)
+    let reply: HostReply? = await rpc.call(peer, topic, HostRequest.secrets, timeoutMilliseconds: topic == .host ? 1000 : 5000)
     if case .failed(let error)? = reply { return .unreadable(error) }
     guard case .secrets(let texts)? = reply, !texts.isEmpty else { return .unavailable }
     await (host?.secrets ?? region?.secrets)?.adopt(texts, writer: writer) { [region] password in
@@ -222,6 +222,6 @@ extension RoleDriver {
       try? await Task.sleep(for: .milliseconds(500))
     }
     routing.hasSoughtSecrets = true
-    cluster.tell("no other host has the database credentials, so a new superuser password is generated", .warning)
+    cluster.logEvent("no other host has the database credentials, so a new superuser password is generated", .warning)
   }
 }

@@ -51,13 +51,13 @@ actor RoleDriver {
     var inputs = RoleController.Inputs(region.map { WriterAssignment(term: 1, host: $0.name) })
     var isCutOff = false
     if let host {
-      let (roll, isExpired) = host.state.withLock { state in
-        host.watch.feed(&state.roll, except: host.name, now: now)
-        return (state.roll, state.lease.isExpired)
+      let (detector, isExpired) = host.state.withLock { state in
+        host.watch.feed(&state.detector, except: host.name, now: now)
+        return (state.detector, state.lease.isExpired)
       }
-      (inputs.assignment, isCutOff) = (roll.appointment, isExpired)
+      (inputs.assignment, isCutOff) = (detector.appointment, isExpired)
       (inputs.mayBegin, inputs.isExcluded) = (
-        roll.isToWrite(host.name, now: now), isCutOff || hasOlderDuplicate || host.keys == nil
+        detector.isToWrite(host.name, now: now), isCutOff || hasOlderDuplicate || host.keys == nil
       )
     }
     let others = host.map { host in host.watch.hosts.filter { $0.report.state.name != host.name } } ?? []
@@ -74,7 +74,7 @@ actor RoleDriver {
       if controller.state == .holding, !region.replicator.isReopening {
         let (volume, view) = (cluster.openedVolume, region.replicator.view)
         isFenced = volume?.isFenced == true && !region.replicator.isReopening && volume === cluster.openedVolume
-        inputs.hasFailed = isFenced || view.epoch == nil && view.trouble != nil
+        inputs.hasFailed = isFenced || view.epoch == nil && view.problem != nil
         inputs.isOpen = volume?.hasEnded == false || isFenced
       }
     }
@@ -90,10 +90,10 @@ actor RoleDriver {
 
   private func begin(_ action: RoleController.Action) async {
     switch action {
-    case .cancel: await cluster.dismiss(isOrderly: false)
+    case .cancel: await cluster.beginDemotion(isOrderly: false)
     case .demote(let isGraceful):
       // Another change to the cluster may delay the demotion, but the endpoints must stop routing to the writer now.
-      await cluster.dismiss(isOrderly: isGraceful)
+      await cluster.beginDemotion(isOrderly: isGraceful)
       Task { await close(isGraceful: isGraceful, after: nil) }
     case .open, .promote:
       Task {
@@ -126,8 +126,8 @@ actor RoleDriver {
     await cluster.note(
       FailoverReport(
         cause: cause, oldWriter: last.name, newWriter: writer.name, oldEpoch: UInt64(last.epoch),
-        newEpoch: UInt64(epoch.value), failedAt: last.heardAt,
-        detectedAt: cause == .planned ? last.heardAt : detectedAt,
+        newEpoch: UInt64(epoch.value), failedAt: last.reportedAt,
+        detectedAt: cause == .planned ? last.reportedAt : detectedAt,
         fencedAt: fencedAt, promotedAt: now, endpointMovedAt: now))
   }
   /// Stops the writer and closes the volume, for a demotion or after an action has failed.
@@ -137,7 +137,7 @@ actor RoleDriver {
       if case .engine = error { kind = .engine } else { kind = lacksStore ? .store : .other }
       if controller.mayHold(under: controller.served) { note(failure: "\(error)") }
     }
-    await cluster.standDown(isOrderly: isGraceful)
+    await cluster.demote(isOrderly: isGraceful)
     region?.gate.reset()
     // Another host may change the Region's role before this one opens the volume again.
     if host != nil { region?.replicator.forget() }
@@ -149,12 +149,12 @@ actor RoleDriver {
   /// Records why the last action or change has failed, or that none has, and reports a new reason as an event.
   func note(failure new: String?) {
     if let new, new != failure, region?.rpc.isClosed != true {
-      cluster.tell(
+      cluster.logEvent(
         region.map { "Region \($0.name): \(new)" } ?? "this host cannot start the writer yet: \(new)", .error)
     }
     failure = new
     host?.state.withLock { $0.writerFailure = new }
-    if membership.told.role.isEmpty, let new { region?.state.withLock { $0.refusal = new } }
+    if membership.logged.role.isEmpty, let new { region?.state.withLock { $0.refusal = new } }
   }
 
   /// Returns why the cluster must not open the volume, or start a writer on the volume that it has just opened.
@@ -176,7 +176,7 @@ actor RoleDriver {
       }
       region.replicator.wake()
       guard SystemClock.now < deadline, (try? await Task.sleep(for: .milliseconds(1))) != nil else {
-        return view.trouble ?? "the Region's role could not be read from the volume"
+        return view.problem ?? "the Region's role could not be read from the volume"
       }
     }
     return host == nil ? "another Region is the primary" : "the writer is assigned to another host"
@@ -191,7 +191,7 @@ actor RoleDriver {
     let (duty, instances) = (controller.duty, cluster.offered.map(HostReport.Instance.init))
     let (engineFailed, replica) = (controller.hasEngineFailed, routing.replica)
     let history = controller.state == .following ? nil : routing.history
-    let isNews = host.state.withLock { state in
+    let hasChanged = host.state.withLock { state in
       let before = state.report
       (state.report.state.duty, state.report.state.tier) = (duty, tier)
       state.report.state.engineFailed = engineFailed ? true : nil
@@ -199,6 +199,6 @@ actor RoleDriver {
       (state.report.replica, state.report.history) = (replica.map(HostReport.Writer.init), history)
       return state.report.changesRoles(since: before)
     }
-    if isNews { host.changed.raise() }
+    if hasChanged { host.changed.raise() }
   }
 }

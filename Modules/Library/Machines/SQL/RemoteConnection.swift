@@ -37,8 +37,8 @@ final class RemoteConnection: SQLBatchConnection {
     let bytes = SQLCall(step: .progress, session: session).encoded
     Task { [self] in
       let answer = try? await remote.rpc.call(remote.host, .sql, bytes: bytes)
-      let said: String? = try? answer.flatMap { SQLReply($0, of: instance, to: nil) }?.rows.first?.get(0)
-      state.withLock { ($0.progress, $0.isAsking) = (turns.isBusy ? said : nil, false) }
+      let message: String? = try? answer.flatMap { SQLReply($0, of: instance, to: nil) }?.rows.first?.get(0)
+      state.withLock { ($0.progress, $0.isAsking) = (turns.isBusy ? message : nil, false) }
     }
     return text
   }

@@ -73,12 +73,12 @@ final class RemoteInstance: EngineInstance {
     return true
   }
 
-  func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError) { if hasEnded { throw elsewhere } }
+  func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError) { if hasEnded { throw notLocalError } }
   func attach(_ storage: EngineStorage) async throws(EngineError) {
     storage.close()
-    throw elsewhere
+    throw notLocalError
   }
-  private var elsewhere: EngineError { EngineError(.terminated, name, "the instance is not on this host") }
+  private var notLocalError: EngineError { EngineError(.terminated, name, "the instance is not on this host") }
   func resize(to capacity: InstanceCapacity) async {}
   func drain(timeoutMilliseconds: UInt64) async -> Bool { true }
   func stop() async { terminate() }

@@ -141,12 +141,12 @@ private final class ServedSession: Sendable {
   }
   func answer(_ call: SQLCall) async -> SQLReply {
     var reply: SQLReply
-    do throws(SQLError) { reply = try await carryOut(call) } catch { reply = SQLReply(failure: error) }
+    do throws(SQLError) { reply = try await performLocally(call) } catch { reply = SQLReply(failure: error) }
     (reply.isInTransaction, reply.position) = (connection.isInTransaction, engine.position ?? .zero)
     return reply
   }
 
-  private func carryOut(_ call: SQLCall) async throws(SQLError) -> SQLReply {
+  private func performLocally(_ call: SQLCall) async throws(SQLError) -> SQLReply {
     let (sql, transaction) = (call.texts.first ?? "", state.withLock { $0.transaction })
     switch call.step {
     case .interrupt:

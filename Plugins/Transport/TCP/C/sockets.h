@@ -74,7 +74,7 @@ static inline int borealis_tcp_open(const char *host, const char *port, int list
 
 /// Writes the loopback address to which a host name resolves, as /etc/hosts does for a machine's own name on many
 /// systems. Returns 0 for any other name, for a numeric address, and for names such as "localhost".
-static inline int borealis_tcp_own_loopback(const char *host, char *text, socklen_t room) {
+static inline int borealis_tcp_own_loopback(const char *host, char *text, socklen_t capacity) {
   struct addrinfo wanted = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST}, *found;
   if (getaddrinfo(host, 0, &wanted, &found) == 0) return freeaddrinfo(found), 0;
   wanted.ai_flags = 0;
@@ -82,14 +82,14 @@ static inline int borealis_tcp_own_loopback(const char *host, char *text, sockle
   const struct addrinfo *own = 0;
   for (const struct addrinfo *one = found; one; one = one->ai_next)
     if (borealis_tcp_is_loopback(one->ai_addr) && (!own || own->ai_family != AF_INET)) own = one;
-  int is_own = own && getnameinfo(own->ai_addr, own->ai_addrlen, text, room, 0, 0, NI_NUMERICHOST) == 0;
+  int is_own = own && getnameinfo(own->ai_addr, own->ai_addrlen, text, capacity, 0, 0, NI_NUMERICHOST) == 0;
   freeaddrinfo(found);
   return is_own;
 }
 
 /// Writes the address from which this machine would talk to a host; 0 where that is the loopback, or there is no route.
 /// Nothing is sent: connecting a datagram socket only asks the routing table.
-static inline int borealis_tcp_source(const char *host, char *text, socklen_t room) {
+static inline int borealis_tcp_source(const char *host, char *text, socklen_t capacity) {
   struct addrinfo wanted = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICSERV}, *found;
   if (getaddrinfo(host, "9", &wanted, &found) != 0) return 0;
   int is_found = 0;
@@ -100,7 +100,7 @@ static inline int borealis_tcp_source(const char *host, char *text, socklen_t ro
     if (made < 0) continue;
     is_found = connect(made, one->ai_addr, one->ai_addrlen) == 0 && getsockname(made, (struct sockaddr *)&own, &size) == 0 &&
                !borealis_tcp_is_loopback((struct sockaddr *)&own) &&
-               getnameinfo((struct sockaddr *)&own, size, text, room, 0, 0, NI_NUMERICHOST) == 0;
+               getnameinfo((struct sockaddr *)&own, size, text, capacity, 0, 0, NI_NUMERICHOST) == 0;
     close(made);
   }
   freeaddrinfo(found);
