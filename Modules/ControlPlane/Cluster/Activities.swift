@@ -17,7 +17,7 @@ final class Activities: Sendable {
   }
   private let state = Mutex(State())
 
-  /// The description of the serialized change that is in progress, or nil if there is none.
+  /// The description of the change that is in progress, such as a failover; a cluster runs one change at a time.
   var change: String? {
     get { state.withLock { $0.change?.text } }
     set { state.withLock { $0.change = newValue.map { Entry(text: $0, since: SystemClock.now) } } }

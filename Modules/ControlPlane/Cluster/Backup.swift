@@ -31,11 +31,14 @@ public struct Backup: ClusterPart {
   public var interval = Duration.seconds(5)
   /// The destinations of backups from which the volume was cloned or restored.
   ///
-  /// List a destination here if its kind differs from that of `place`, or if the backup has moved to it.
+  /// List a destination here if it uses another type of backup sink than `place`, or if the source's backup has been
+  /// moved there.
   public var sources: [BackupDestination] = []
   /// Whether the backup is turned on.
   public var isOn = true
-  /// Receives the identifier of the history, if known, and the volume's last LSN if the writer has stopped; may block.
+  /// Called when a writer starts and when the cluster stops; it may block.
+  ///
+  /// It receives the identifier of the backup history, if that is known, and after a stop the volume's last LSN.
   package var onPosition: (@Sendable (_ history: String?, _ end: LSN?) -> Void)?
   /// Lets tests change settings of the archiver that have no public option.
   package var adjust: @Sendable (inout ArchiverSettings) -> Void = { _ in }

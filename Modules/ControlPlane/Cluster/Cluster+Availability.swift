@@ -14,7 +14,9 @@ package struct WriterProgress: Hashable, Sendable {
   package var isReady: Bool
   /// Whether any commit waits for the storage nodes.
   package var hasWaitingCommits: Bool
-  /// Whether the cluster is pausing, paused or resuming, during which it opens the volume with a new epoch.
+  /// Whether the cluster is pausing, paused or resuming.
+  ///
+  /// A pause reopens the volume, so a new `epoch` in this state does not indicate a failover.
   package var isPaused = false
 
   package init(epoch: UInt64, vdl: UInt64, isReady: Bool, hasWaitingCommits: Bool) {

@@ -15,9 +15,10 @@ import BorealisVolume
 extension Cluster {
   /// The time between two measurements of a cluster that is in use, in nanoseconds.
   private static let measuringInterval: UInt64 = 250_000_000
-  /// The number of intervals over which CPU use is averaged, so that scalers do not mistake a checkpoint for more load.
+  /// The number of intervals over which CPU use is averaged, so that scalers do not mistake a short burst, such as a
+  /// checkpoint, for more load.
   private static let scalerIntervals = 2
-  /// The intervals between samples of the load trace and between measurements of the storage nodes, in nanoseconds.
+  /// The intervals between the values of `loads` and between measurements of the storage nodes, in nanoseconds.
   private static let (momentInterval, storageInterval): (UInt64, UInt64) = (1_000_000_000, 5_000_000_000)
 
   /// The billable resources that the cluster has used since it started.
@@ -46,7 +47,7 @@ extension Cluster {
     return Task { [weak self, measuringAlarm] in
       var (last, interval, nextStorage) = (SystemClock.now, Self.measuringInterval, Instant.zero)
       while !Task.isCancelled {
-        // Rates over a very short time would be mostly noise.
+        // Wait at least half an interval, because rates over a shorter time would be mostly noise.
         let due = last.advanced(byNanoseconds: Self.measuringInterval / 2).next(multipleOf: interval)
         await measuringAlarm.sleep(until: due)
         let now = SystemClock.now
@@ -62,7 +63,10 @@ extension Cluster {
       }
     }
   }
-  /// An idle cluster is measured once per second, unless a scaler may have to react to a client.
+  /// The time until the next measurement, in nanoseconds.
+  ///
+  /// An idle cluster is measured only once per second, unless an instance could still grow and so has to notice new
+  /// load quickly.
   private var nextMeasuringInterval: UInt64 {
     guard idleness.isIdle, members.allSatisfy({ $0.state == .paused || $0.meter.processors() < 0.02 }) else {
       return Self.measuringInterval
@@ -105,7 +109,7 @@ extension Cluster {
     let reports = await onThread { fleet.reports(on: groups) }
     let pages = reports.compactMap(\.statistics?.pageBytes).max() ?? 0
     nodeMonitor.observe(reports, of: groups, now: SystemClock.now)
-    // The nodes coalesce the log into pages with a delay, so the engine's size can be more recent.
+    // The nodes coalesce the log into pages with a delay, so use the engine's size of the data if that is larger.
     let writer = ordered.first.map { report(of: $0).statistics }
     if let bytes = writer?.dataBytes { meter.dataBytes = bytes - min(bytes, writer?.freeDataBytes ?? 0) }
     meter.storageBytes = max(pages, meter.dataBytes)
@@ -124,7 +128,7 @@ extension Cluster {
     for member in members { meter.usage.addInstance(member.scaler, member.capacity, seconds: seconds) }
   }
 
-  /// The members, the writer first.
+  /// The instances, the writer first.
   var ordered: [Member] { members.filter { $0.role == .writer } + members.filter { $0.role == .reader } }
 
   func load(of member: Member, at now: Instant) -> InstanceLoad {
@@ -140,12 +144,12 @@ extension Cluster {
     load.capacityMax = member.scaler.bounds.upperBound
     guard member.state == .available, let measured = member.meter.last else { return load }
     let (own, pages) = (measured.engine.memoryBytes, measured.cache.workingSetBytes)
-    // A scaler has to see the demand, which a CPU limit hides.
+    // Add the time for which the CPU limit has throttled the instance, or a scaler would never see demand above it.
     let throttled = member.meter.rate(over: Self.scalerIntervals, \.throttledNanoseconds) / 1e9
     load.processorsUsed = member.meter.processors(over: Self.scalerIntervals) + throttled
     load.memoryUsed = ByteCount(own + measured.cache.cachedBytes)
     load.workingSet = ByteCount(pages)
-    // The cache is three quarters of the memory.
+    // The page cache gets three quarters of an instance's memory, so the working set needs 4/3 of its size.
     load.memoryWanted = ByteCount(max(own + pages, pages / 3 * 4))
     return load
   }
@@ -192,7 +196,7 @@ extension Cluster {
     }
     for name in changed { await resize(name) }
   }
-  /// Applies a member's current capacity to its running instance.
+  /// Applies the capacity that the cluster has recorded for an instance to its running engine.
   func resize(_ name: InstanceIdentifier) async {
     guard let member = members.first(where: { $0.identifier == name }) else { return }
     await perform(.resize(member.capacity, within: member.scaler.bounds), on: member)

@@ -16,7 +16,7 @@ extension ClusterConfiguration {
   mutating func inheritKeys(of source: BackupDestination) throws(BackupError) {
     guard let keys = source.keys else { return }
     if let encryption { return encryption.adoptKeys(of: keys) }
-    // A later start of a volume on disk would have no key.
+    // The inherited keys exist only in this process. A volume that outlives it needs a key in its own configuration.
     guard storage.place.isPassing else {
       throw BackupError(.refused, "the backup is encrypted, so the new cluster needs a key; add `Encryption(key:)`")
     }
@@ -25,7 +25,9 @@ extension ClusterConfiguration {
 }
 
 extension Storage {
-  /// Opens the storage, and only then encrypts the secrets, so that a wrong key changes nothing; blocks.
+  /// Opens the storage nodes, and then encrypts the secrets that are still plaintext; blocks.
+  ///
+  /// Opening fails with a wrong key, so this order never encrypts the secrets with one.
   func open(protecting secrets: ServerSecrets?) throws(StorageBackendError) -> StorageFleet {
     let fleet = try open()
     do {
@@ -43,7 +45,7 @@ extension Storage {
 extension Cluster {
   /// The backup destination with the cluster's keys, or nil if the backup is turned off.
   package nonisolated var backupDestination: BackupDestination? { archiving.isOn ? archiving.place : nil }
-  /// The format level that `raiseFormatLevel()` has stored.
+  /// The format level that `raiseFormatLevel()` has stored, which the open volume's metadata does not show yet.
   nonisolated var raisedFormatLevel: Int { archiving.raisedFormatLevel.withLock { $0 } }
 
   /// Raises the format level of a volume whose storage nodes run in this process; blocks.

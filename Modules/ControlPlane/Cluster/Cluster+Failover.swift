@@ -27,7 +27,8 @@ extension Cluster {
     let old = members.first { $0.role == .writer }
     if old?.state == .available {
       try checkSuccessor(target)
-      // This step is not serialized, so other changes can run meanwhile, including the replacement of a failed writer.
+      // The checkpoint can take long, so it runs outside `serialized`, and other changes can run meanwhile, including
+      // the replacement of a failed writer.
       if let old {
         _ = activities.begin(old.identifier, "its last changes to be written before the failover")
         await perform(.prepareHandover, on: old)
@@ -79,7 +80,8 @@ extension Cluster {
       guard member.role == .reader, !member.isHeld else { return false }
       return member.state == .available || member.state == .changing && member.run != nil
     }
-    // A reader that needs a start or is being attached ranks last, because its engine has to be restarted.
+    // A reader that has no running engine, or whose attachment to the writer must be interrupted, ranks last, because
+    // its promotion needs a start of the engine.
     func distance(_ member: Member) -> Int {
       if member.state == .available { return 0 }
       return member.needsStart || joins[member.identifier] != nil ? 2 : 1
@@ -96,7 +98,8 @@ extension Cluster {
     let oldEpoch = lastEpoch
     // Update the endpoints before posting the event, so that subscribers such as routers see the change.
     if cause == .planned { directory.drain(old.identifier) } else { directory.setAvailable(old.identifier, false) }
-    // Aurora's drivers connect to every instance when they lose the writer; the promotion would end that connection.
+    // Keep new clients away from the successor too. AWS's database drivers connect to every instance when they lose the
+    // writer, and the promotion would close that new connection.
     let successor = cause == .planned ? target ?? candidates.first : nil
     if let successor { directory.drain(successor) }
     log.add(.failoverBegan(cause, from: old.identifier))
@@ -142,7 +145,7 @@ extension Cluster {
     }
   }
 
-  /// Drains the transactions of a writer that has been removed from the endpoints, and detaches it from the volume.
+  /// Lets the open transactions of a writer finish, and detaches it from the volume; it must get no new connections.
   func handOver(_ old: Member) async {
     change(old.identifier) { $0.state = .changing }
     // There is no point in attaching readers to the outgoing writer.
@@ -164,9 +167,10 @@ extension Cluster {
     }
     let i = try index(of: name)
     let member = members[i]
-    // Terminate a writer before restarting it in place, unless it was abandoned as unreachable.
+    // Terminate a writer before restarting it. An unresponsive one is in `abandoned`, and is terminated later.
     if isRestart, !abandoned.contains(where: { $0.run == member.run }) { terminate(member) }
-    // Opening the volume also fences the readers, so health checks of this one must be ignored meanwhile.
+    // The new volume epoch makes storage reject this reader's requests. In the state `changing`, the health checks that
+    // fail because of that are ignored.
     if !isRestart { change(name) { $0.state = .changing } }
     let epoch = try await openVolume(for: member, isRestart: isRestart)
     let fencedAt = SystemClock.wallClock
@@ -211,7 +215,7 @@ extension Cluster {
     }
   }
 
-  /// Modifies a member, unless it has been removed.
+  /// Modifies the cluster's record of an instance, unless the instance has been removed.
   func change(_ name: InstanceIdentifier, _ body: (inout Member) -> Void) {
     if let i = members.firstIndex(where: { $0.identifier == name }) { body(&members[i]) }
   }

@@ -4,7 +4,8 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-// Prevents a host from serving reads from a writer that may have been replaced. `WriterLease` makes the decisions.
+// Prevents a host from serving stale reads from a writer that may have been replaced. The writer starts statements only
+// until a deadline, which the host keeps extending while its writer lease is valid.
 extension Cluster {
   /// Lets this host's writer start statements until `instant`; later ones wait for the next extension.
   package nonisolated func extendLease(until instant: Instant) {
@@ -12,7 +13,7 @@ extension Cluster {
   }
   /// Whether this host cannot tell where the writer is, so that clients should connect to another host.
   package nonisolated var isCutOff: Bool { directory.isCutOff.load(ordering: .acquiring) }
-  /// Sets `isCutOff`; routers follow the change with the next event.
+  /// Sets `isCutOff`; the caller must then post a cluster event, which makes the routers read the new value.
   package nonisolated func setCutOff(_ isCutOff: Bool) { directory.isCutOff.store(isCutOff, ordering: .releasing) }
 
   /// Whether a statement on an instance has to call `awaitLease` first.
@@ -45,7 +46,7 @@ extension EndpointDirectory {
 extension ClusterEndpoint {
   /// Whether new clients should be refused at once, because the host is cut off and has no instance for them.
   package var refusesClients: Bool { directory.isCutOff.load(ordering: .acquiring) && targets.isEmpty }
-  /// Whether the requests of a connection to `target` must wait, until this is false or the connection is closed.
+  /// Whether a router must delay the requests of a connection to `target`, because the writer's deadline has passed.
   package func isHeld(_ target: EndpointTarget) -> Bool {
     target.role == .writer && directory.hasLapsed && (directory.isHeld(target.instance) || !isCurrent(target))
   }

@@ -7,8 +7,11 @@ import BorealisSystem
 import BorealisVolume
 
 // Checks the health of the instances, and restarts those that have failed.
+//
+// A *tick* is one round of checks. Each missed check adds a weight to the instance's *failure score*, and a successful
+// one resets it. The instance has failed when the score reaches `HealthChecks.failuresMax` full weights.
 extension Cluster {
-  /// The number of ticks after which an unresponsive former writer is terminated, even if it was not seen to be fenced.
+  /// The number of ticks after which a writer that was replaced for being unresponsive is terminated.
   static let abandonedTicksMax = 50
   /// The full weight that one missed health check adds to an instance's failure score.
   static let missedCheckWeight = 1 << halvingsMax
@@ -26,7 +29,7 @@ extension Cluster {
       guard let run = members[i].run else { continue }
       members[i].isBeingChecked = true
       let (generation, timeout) = (members[i].generation, configuration.healthChecks.timeoutMilliseconds)
-      // The check returns within its timeout (contract 5 of `ComputeEngine`).
+      // `ComputeEngine` requires a check to return within its timeout, so this task needs no timeout of its own.
       Task { [weak self, host] in
         let begin = SystemClock.now
         let failure = await host.checkHealth(of: run, timeoutMilliseconds: timeout)
@@ -55,7 +58,8 @@ extension Cluster {
     }
     switch failure.code {
     case .fenced:
-      // Another process has fenced the writer, because one that this cluster replaces is not in the state `available`.
+      // Another process has fenced the writer. If this cluster had done so, it would have changed the writer's state
+      // first, and the guard above would have returned.
       isFenced = true
       directory.setAvailable(name, false)
       fail(name, failure.detail)
@@ -123,7 +127,7 @@ extension Cluster {
     joinReaders(isRestarting: true)
   }
 
-  /// Terminates the unreachable former writers that were abandoned more than `abandonedTicksMax` ticks ago.
+  /// Terminates the unreachable former writers that were replaced more than `abandonedTicksMax` ticks ago.
   private func endAbandoned() {
     for i in abandoned.indices { abandoned[i].ticks += 1 }
     for entry in abandoned where entry.ticks > Cluster.abandonedTicksMax { host.terminate(entry.run) }

@@ -11,7 +11,9 @@ package struct FollowedWriter: Hashable, Sendable {
   package let epoch: VolumeEpoch
   package let vdl: LSN
   package let address: EngineAddress?
-  /// Distinguishes successive writer engines within one local epoch, such as those of the primary Region.
+  /// A number that changes when the readers must reattach although `epoch` is the same.
+  ///
+  /// In a secondary Region, that happens when the primary Region's writer is replaced.
   package let revision: UInt64
 
   package init(epoch: VolumeEpoch, vdl: LSN, address: EngineAddress?, revision: UInt64 = 0) {
@@ -26,7 +28,7 @@ package struct OfferedInstance: Sendable {
   package let isDraining: Bool
   /// Whether it is a reader that lags too much for the reader endpoint.
   package let isStale: Bool
-  /// The number of the instance's `InstanceRun`, which changes at each restart.
+  /// A number that changes whenever the instance's engine is restarted.
   package let run: UInt64
   package let engine: any EngineInstance
 
@@ -57,7 +59,7 @@ extension Cluster {
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart
   ) async throws(ClusterError) -> Cluster {
     var configuration = configuration
-    // The configuration assigns no roles here, but without a writer in it one more instance would be added.
+    // `resolvedInstances` adds an instance if none is listed as the writer, so mark one. It still starts as a reader.
     if !configuration.instances.isEmpty, !configuration.instances.contains(where: { $0.role == .writer }) {
       configuration.instances[0].role = .writer
     }
@@ -80,7 +82,8 @@ extension Cluster {
     }
     return FollowedWriter(epoch: volume.epoch, vdl: volume.vdl, address: report(of: writer).address)
   }
-  /// The state for this host's reports: its writer, whether that was fenced or failed to start, and its best tier.
+  /// The state for this host's reports: its writer, whether that was fenced or failed to start, and its lowest
+  /// promotion tier.
   package var standing: (writer: FollowedWriter?, hasFailed: Bool, tier: Int) {
     (ownWriter, isFenced || hosts?.hasFailed == true, members.map(\.tier.value).min() ?? PromotionTier.range.upperBound)
   }
@@ -114,7 +117,9 @@ extension Cluster {
     joinReaders(isRestarting: true)
   }
 
-  /// Sets the check that runs before and after each opening of the volume, including those of local failovers.
+  /// Sets the check that runs before and after each opening of the volume, including in a failover within this host.
+  ///
+  /// The check returns the reason why this host must not continue, or nil if it may.
   package func setRoleCheck(_ objection: @escaping @Sendable (_ isOpen: Bool) async -> String?) {
     hosts?.objection = objection
   }
@@ -157,7 +162,7 @@ extension Cluster {
   package func prepareHandover() async {
     if let writer = members.first(where: { $0.role == .writer }) { await perform(.prepareHandover, on: writer) }
   }
-  /// Removes this host's writer from the endpoints and cancels any promotion; `standDown` must follow.
+  /// Removes this host's writer from the endpoints and cancels any promotion; `demote` must follow.
   ///
   /// - Parameter isOrderly: Whether open transactions may finish.
   package func beginDemotion(isOrderly: Bool) {

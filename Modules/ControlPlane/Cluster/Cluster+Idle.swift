@@ -11,7 +11,7 @@ struct Idleness: Sendable {
 
   fileprivate var idleRounds = 0
   fileprivate var vdl: LSN?
-  /// Whether a check has failed while the cluster was idle, and has not succeeded since.
+  /// Whether a health check was pending or had failed when the idle period ended, and none has succeeded since.
   fileprivate var hasFailedCheck = false
 
   var isIdle: Bool { idleRounds >= Self.idleRoundsMin }
@@ -19,8 +19,8 @@ struct Idleness: Sendable {
 
 // An idle cluster checks its instances up to five times less often, without taking longer to detect a failure.
 //
-// An instance that terminates triggers a callback. The first check of a hung instance comes later, but the following
-// checks make up for that by skipping the usual interval.
+// An instance that terminates triggers a callback. A hung instance is declared failed after several missed checks. The
+// first of them starts later in an idle cluster, so the following ones run without the usual wait between them.
 extension Cluster {
   /// Runs one round of health checks, and returns the time of the next one, or nil if the cluster has stopped.
   func checkAndSchedule() -> Instant? {
@@ -47,7 +47,9 @@ extension Cluster {
     engine.whenEnded { [weak self] in Task { [self] in await self?.endIdleness() } }
     return true
   }
-  /// Excludes the idle time since the last check from the lag of the readers that were up to date before this commit.
+  /// Marks the readers that had reached `vdl`, the VDL of the idle period, as up to date now.
+  ///
+  /// Otherwise, the long interval since the last check would count as replica lag after the first new commit.
   private func noteFirstCommit(after vdl: LSN) {
     for i in members.indices {
       guard let position = members[i].run.flatMap(host.position), position.applied >= vdl else { continue }
@@ -68,9 +70,9 @@ extension Cluster {
     }
     idleness.idleRounds = 0
   }
-  /// Starts the next check at once if idleness has delayed the first one that failed.
+  /// Schedules the next check early after a failed one, if the cluster was idle when the failures began.
   ///
-  /// A check that fails quickly is not repeated before the configured interval has passed.
+  /// The next check starts one configured interval after `begin`, which is immediately if the failed one timed out.
   func noteFailedCheck(begunAt begin: Instant) {
     leaveIdleness()
     guard idleness.hasFailedCheck else { return }

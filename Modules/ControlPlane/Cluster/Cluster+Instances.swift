@@ -12,8 +12,8 @@ extension Cluster {
   /// Adds a reader and returns its name once it accepts connections.
   ///
   /// The reader shares the volume, so no data is copied. Other changes can run in the meantime; after a failover the
-  /// reader starts again with the new writer. A PostgreSQL reader waits for open transactions of the writer that have
-  /// more than 64 savepoints, which `underWay` reports.
+  /// reader starts again with the new writer. A PostgreSQL reader cannot take its first snapshot while a transaction on
+  /// the writer has more than 64 subtransactions, and `underWay` reports that wait.
   ///
   /// - Parameters:
   ///   - capacity: The instance class, or the scaler of a serverless instance.
@@ -75,8 +75,8 @@ extension Cluster {
   ///
   /// Removing the writer causes a planned failover first.
   ///
-  /// - Throws: `.refused` for the last instance and for the only static member of a custom endpoint, and `.notFound` if
-  ///   the instance does not exist.
+  /// - Throws: `.refused` for the last instance and for the only instance that a custom endpoint lists, and `.notFound`
+  ///   if the instance does not exist.
   public func remove(_ name: InstanceIdentifier) async throws(ClusterError) {
     let i = try index(of: name)
     guard members.count > 1 else { throw .refused("'\(name)' is the last instance; stop the cluster instead") }

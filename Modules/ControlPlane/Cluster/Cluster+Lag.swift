@@ -4,7 +4,7 @@ import BorealisEndpointResolver
 import BorealisInstanceHost
 import BorealisSystem
 
-// Readers that are behind their writer.
+// Measures replica lag, steers the reader endpoint away from readers that lag, and restarts readers on request.
 extension Cluster {
   /// The length of the time slot in which one reader may begin a restart, in nanoseconds.
   private static let restartTurn: UInt64 = 2_000_000_000
@@ -30,9 +30,10 @@ extension Cluster {
       post(members[i].isStale ? "readerStale" : "readerCurrent", text, fields: ["instance": name.name])
     }
   }
-  /// Restarts a reader that has requested it, during its time slot and only if all readers are available.
+  /// Restarts a reader whose engine has asked for that in order to move to a newer read point.
   ///
-  /// The slots are derived from the wall clock, so readers on different hosts do not restart at the same moment.
+  /// To keep the reader endpoint available, the readers take turns in time slots, and restart only while all are
+  /// available. The slots are derived from the wall clock, so that hosts agree on them without communicating.
   func restartReadersInTurn() {
     for member in members where member.role == .reader && member.state == .available {
       guard let reason = report(of: member).restartReason, writerToFollow != nil else { continue }

@@ -5,16 +5,17 @@ import BorealisInstanceHost
 import BorealisSystem
 import BorealisVolumeHost
 
-// The steps from which patches and major upgrades of a server engine are built.
+// The steps of a patch (a restart with a new minor version) and of a major upgrade of a server engine.
 extension Cluster {
-  /// The name of the temporary reader, which no other instance can have.
+  /// The name of the reader that `tryReader` starts; no other instance can have it, because it contains a dot.
   private static let trialName: InstanceIdentifier = "patch.trial"
   /// The time that the temporary reader may take to start.
   private static let trialTimeout = Duration.seconds(300)
 
-  /// Starts a temporary reader with the installed server and the current parameters, queries it, and stops it.
+  /// Tests that the installed server binaries and the current parameters work, by starting and querying a temporary
+  /// reader.
   ///
-  /// The reader is not a member of the cluster, so no endpoint routes to it and no file records it.
+  /// The reader is not listed among the cluster's instances, so no endpoint routes to it and it is not saved.
   package func tryReader() async throws(ClusterError) {
     guard let writer = writerToFollow, let model = ordered.first else {
       throw .refused("the cluster currently has no writer; try again after the failover")
@@ -43,7 +44,7 @@ extension Cluster {
 
   /// Shuts all servers down, calls `body` with the volume, and starts the servers again even if `body` throws.
   ///
-  /// `onStop` is called when clients begin to wait.
+  /// `onStop` is called just before the servers stop, which is when the downtime begins.
   package func withStoppedServers(
     for what: String, onStop: @Sendable () -> Void, body: @Sendable (Volume) async throws -> Void
   ) async throws {

@@ -12,7 +12,10 @@ import BorealisVolume
 import BorealisVolumeHost
 import BorealisWire
 
-// The commands that the cluster sends to its `InstanceHost`, and the notifications that it receives from it.
+// The cluster's use of its `InstanceHost`, the object that opens the volume and runs the engines.
+//
+// An *order* (`InstanceOrder`) tells it to run an instance as the writer or as a reader. A *run* (`InstanceRun`)
+// identifies a started engine, and a `Member` is the cluster's record of an instance.
 extension Cluster {
   /// The state of the volume as the current writer sees it, or nil if there is no writer.
   var volume: VolumeReport? { hasVolume ? host.volume : nil }
@@ -75,7 +78,8 @@ extension Cluster {
     defer { writerOrder = nil }
     return try await give(order, to: run)
   }
-  /// Performs a step on a member's engine, if it has one, and returns false if the step timed out.
+  /// Performs an operation, such as a resize or a stop, on a member's engine, if it has one, and returns false if the
+  /// step timed out.
   @discardableResult
   func perform(_ step: InstanceStep, on member: Member) async -> Bool {
     guard let run = member.run else { return true }
@@ -97,7 +101,7 @@ extension Cluster {
       case .waits(let name, ""):
         guard let reason = activities.reason(of: name) else { return }
         activities.end(name)
-        // The text after a colon has details of the wait, which are now out of date.
+        // A reason has the form "what: details". The details are out of date when the wait ends, so omit them.
         log.add(.waitEnded(name, for: String(reason.prefix { $0 != ":" })))
       case .waits(let name, let reason):
         beginning.enter("\(name) waits for \(reason)")
@@ -119,7 +123,7 @@ extension Cluster {
     }
   }
 
-  /// Copies an instance's current state to the endpoint directory.
+  /// Copies an instance's current state to the routing table of the endpoints.
   func publish(_ name: InstanceIdentifier) {
     guard let member = members.first(where: { $0.identifier == name }) else { return directory.remove(name) }
     let (runs, isLeaving) = (member.state == .available, member.leavingSince != nil)

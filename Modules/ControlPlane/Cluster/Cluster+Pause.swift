@@ -23,7 +23,9 @@ extension Cluster {
     guard directory.isDormant else { return }
     try await serialized("the resumption of the cluster") {}
   }
-  /// Records a client that the cluster cannot observe itself, such as one that the kernel has forwarded.
+  /// Records a use of the cluster, which delays a pause.
+  ///
+  /// A router calls this for connections that the kernel forwards directly to a server, which the cluster cannot see.
   package nonisolated func noteClient() { directory.noteWanted() }
   /// Registers a callback that runs when instances leave the endpoints, for example before an idle instance is stopped.
   ///
@@ -35,10 +37,11 @@ extension Cluster {
   /// Stops all engines, unless the cluster has clients or has been used since `moment`.
   func pause(unusedSince moment: Instant) async throws(ClusterError) {
     try await serialized("the pausing of the cluster", waking: false) {
-      // An idle cluster that cannot pause just keeps running.
+      // The error only says that this kind of deployment cannot pause, in which case the cluster keeps running.
       guard (try? Feature.pause.check(engine: engine.name, layout)) != nil else { return }
       guard members.allSatisfy({ $0.state == .available }), volume?.hasWriteQuorum == true else { return }
-      // This check avoids closing the endpoints needlessly. Only the second check below is free of races.
+      // A client can still connect after this check, so `hasClients` is called again once routing has stopped. Checking
+      // first avoids stopping the routing for a cluster that is in use.
       guard await !hasClients(members) else { return directory.noteWanted() }
       guard await prepareEngines() else { return directory.noteWanted() }
       await readMeters()
@@ -56,7 +59,7 @@ extension Cluster {
     }
     return false
   }
-  /// Has the engines write their changes while clients can still connect, so that the shutdown itself is short.
+  /// Makes the engines run a checkpoint while clients can still connect, so that the shutdown itself is short.
   private func prepareEngines() async -> Bool {
     for member in members {
       guard let engine = member.run.flatMap(host.engine)?.pausable, await !engine.preparePause() else { continue }
@@ -77,7 +80,8 @@ extension Cluster {
     await withTaskGroup(of: Void.self) { [host] group in
       for run in members.compactMap(\.run) {
         group.addTask {
-          // A pause is optional, so it is never the reason to kill a server.
+          // `.stop` kills a server whose shutdown takes too long. A pause is not urgent, so first let it shut down
+          // cleanly.
           await host.engine(of: run)?.pausable?.pause { await self.hasWaitingChanges }
           await host.perform(.stop, on: run)
         }
@@ -90,7 +94,8 @@ extension Cluster {
       publish(members[i].identifier)
     }
     hasVolume = false
-    // If this fails, resuming opens the volume instead.
+    // The writer's engine has closed the volume, so reopen it for repair and backup. If that fails, resuming opens the
+    // volume, and reports the error if it persists.
     if !isStopped { _ = try? await openVolume(for: InstanceCapacity(acu: 0)) }
     await onThread { HeapMemory.giveBack() }
     log.add(.paused)
@@ -121,7 +126,7 @@ extension Cluster {
       let run = try await makeWriter(writer, at: epoch, from: nil)
       change(writer.identifier) { $0.begin(run, as: .writer) }
     } catch {
-      // A failover finds another writer, or tries this one again.
+      // Marking the writer as failed starts a failover, which promotes a reader or restarts this instance.
       hasVolume = false
       fail(writer.identifier, "it could not be resumed: \(error)")
       throw error

@@ -5,7 +5,7 @@ import BorealisSystem
 package protocol ProxyFrontend: AnyObject, Sendable {
   /// Makes new transactions wait, and returns when the pools have closed their server connections or a timeout expires.
   ///
-  /// - Returns: The identifier with which `release` ends the hold.
+  /// - Returns: The identifier to pass to `release`, which lets the waiting transactions continue.
   func hold(readersOnly: Bool) async -> String
   func release(_ hold: String) async
   func stop() async
@@ -14,10 +14,12 @@ package protocol ProxyFrontend: AnyObject, Sendable {
 
 /// Starts the proxy of a configuration once its cluster runs.
 package struct ProxyStarter: Sendable {
-  /// `hasWriter` is false on a host or in a Region, which may have to wait for the cluster's secrets.
+  /// Starts the proxy.
+  ///
+  /// `hasWriter` is false for a host or a Region, which starts without a writer and may not have the secrets yet.
   package typealias Start = @Sendable (Cluster, _ hasWriter: Bool) async throws(ClusterError) -> Void
   let start: Start
-  /// The part that describes the proxy.
+  /// The part of the `ClusterConfiguration` that describes the proxy.
   package let part: any ClusterPart
 
   package init(_ part: any ClusterPart, _ start: @escaping Start) {
@@ -31,9 +33,10 @@ extension ClusterStatus {
   public struct Proxy: Sendable, Codable, Hashable {
     /// The name and the version of the pooler; nil if it has not started.
     public var pooler: String?
-    /// The pooling mode: `transaction`, `shared` or `session`.
+    /// The pooling mode, which decides when a client gives up its server connection: `transaction`, `shared` or
+    /// `session`.
     public var mode: String
-    /// The roles that get session pooling.
+    /// The database roles whose clients keep one server connection for their whole session.
     public var sessionRoles: [String] = []
     /// The `host:port` address that routes to the writer; nil if the pooler has not started.
     public var address: String?
@@ -49,7 +52,9 @@ extension ClusterStatus {
     public var serverConnections = 0
     /// The maximum number of server connections.
     public var serverConnectionsMax = 0
-    /// The session state that a custom pooler has discarded in the last hour, by the role that had set it.
+    /// Descriptions of the session state, such as settings, that was lost in the last hour, by database role.
+    ///
+    /// Only a pooler plugin that does not pin clients loses such state.
     public var discardedState: [String: String] = [:]
     /// Why the proxy does not work; nil if it has responded recently.
     public var problem: String?

@@ -15,9 +15,9 @@ struct ReaderScalingState: Sendable {
   var refusal: String?
   /// The machine's idle and total CPU ticks for each of the last few seconds, oldest first.
   var ticks: [(idle: UInt64, all: UInt64)] = []
-  /// The CPU time that has counted against the limit of the container or unit in those seconds, if it has one.
+  /// Readings of the total CPU time of this process's cgroup over the same seconds; empty if it has no CPU limit.
   var limitedTimes: [(at: Instant, nanoseconds: UInt64)] = []
-  /// The processors that were idle and within that limit; nil if the system does not report them.
+  /// The mean number of processors that were idle and that the cgroup's limit allows; nil if that is unknown.
   var processorsFree: Double? {
     guard let old = ticks.first, let new = ticks.last, old.all < new.all else { return nil }
     let idle = max(0, Double(new.idle) - Double(old.idle)) / Double(new.all - old.all) * Double(SystemInfo.processors)

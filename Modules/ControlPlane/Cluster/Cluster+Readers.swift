@@ -29,7 +29,7 @@ extension Cluster {
       guard member.role == .reader, !member.isHeld, joins[member.identifier] == nil else { return false }
       return member.state == .changing || isRestarting && member.state == .failed && now >= member.retryAt
     }
-    // Join in the order of promotion, because the next failover needs a candidate.
+    // Join in the order of the promotion tiers, so that the reader that a failover would prefer is ready first.
     for name in FailoverChoice.order(waiting.map(\.candidate)).map(\.instance) {
       guard joins.keys.count(where: { activities.reason(of: $0) == nil }) < Cluster.joinsMax else { return }
       joins[name] = ReaderJoin(task: Task { await self.join(name) })
@@ -64,7 +64,7 @@ extension Cluster {
   private func hasJoined(_ run: InstanceRun, insteadOf former: InstanceRun?) {
     let name = run.instance
     guard members.contains(where: { $0.identifier == name }) else {
-      // The reader was removed meanwhile, and the removal stops only its former engine.
+      // The reader was removed during the join. The removal stops only the engine that it knew, so stop a new one here.
       if run != former { host.terminate(run) }
       return
     }
@@ -85,8 +85,8 @@ extension Cluster {
     guard joins[name]?.isCancelled == false, let member = members.first(where: { $0.identifier == name }) else {
       return
     }
-    // Losing the writer is not a failure of the reader, which joins the next one. During the cluster's start, however,
-    // there will be no next writer.
+    // Losing the writer is not a failure of the reader, which joins the next writer. The exception is a reader of the
+    // cluster's start (`isKept`): no failover runs until the start ends, so the start must get the error.
     if member.arrival?.isKept != true, writerToFollow == nil { return }
     if let arrival = member.arrival {
       if arrival.isKept, case .engine = error {
@@ -117,7 +117,7 @@ extension Cluster {
 
   // MARK: New readers
 
-  /// Adds a reader to the members, and starts attaching it to the writer.
+  /// Adds a reader to the cluster, and starts attaching it to the writer.
   ///
   /// If its engine cannot start, a reader with `isKept` is marked as failed and retried, and any other is removed.
   ///
@@ -140,7 +140,9 @@ extension Cluster {
     joins[name]?.isCancelled = true
     if let order = joins[name]?.order { host.withdraw(order: order) }
   }
-  /// Cancels a reader's join and waits for it to end, which contract 1 of `ComputeEngine` guarantees to happen soon.
+  /// Cancels a reader's join and waits for it to end.
+  ///
+  /// The wait is short, because canceling closes the reader's storage, after which an engine must fail promptly.
   func endJoin(_ name: InstanceIdentifier) async {
     cancelJoin(name)
     await joins[name]?.task.value
@@ -160,7 +162,7 @@ extension Cluster {
 /// A cancelable attempt to attach one reader to the writer.
 struct ReaderJoin: Sendable {
   let task: Task<Void, Never>
-  /// The number of the join's `InstanceOrder`, once that has been issued.
+  /// The number with which the request to start or attach the engine can be canceled; nil until it has been made.
   var order: UInt64?
   var isCancelled = false
 }
@@ -168,7 +170,7 @@ struct ReaderJoin: Sendable {
 /// Delivers the result of a new reader's first start to the task that waits for it.
 final class ReaderArrival: Sendable {
   typealias Outcome = Result<InstanceRun, ClusterError>
-  /// Whether the reader remains a member if its engine cannot start.
+  /// Whether the reader stays in the cluster if its engine cannot start.
   let isKept: Bool
   private let state = Mutex<(outcome: Outcome?, waiting: CheckedContinuation<Outcome, Never>?)>((nil, nil))
 

@@ -12,20 +12,20 @@ import BorealisWire
 struct NodeMonitor: Sendable {
   /// The age in milliseconds at which a measurement of the disks is no longer reported.
   private static let diskValidity: UInt64 = 60_000
-  /// The lag in records that a node makes up for without a noticeable delay of commits.
+  /// The largest lag, in log records, from which a node catches up without noticeably delaying commits.
   static let negligibleLag: UInt64 = 1000
 
-  /// The SCLs that a node lacked when it was found behind, and the time of that observation.
+  /// For each lagging node, the highest SCL of each group at the time when its lag was first seen, and that time.
   private var lags: [NodeID: (targets: [ProtectionGroupID: LSN], since: Instant)] = [:]
   /// The nodes that have caught up with the other copies since they last became reachable.
   private var caughtUp: Set<NodeID> = []
   fileprivate var disks: (space: [NodeID: DiskSpace], measuredAt: Instant) = ([:], .zero)
   fileprivate var isMeasuringDisks = false
-  /// The alerts of the last measurement, and all that have been posted as events.
+  /// The storage nodes' current alerts, such as a rolled-back disk; `postedAlerts` has those already posted as events.
   fileprivate(set) var alerts: [StorageAlert] = []
   fileprivate var postedAlerts: Set<StorageAlert> = []
 
-  /// The VDL behind which commits are waiting, since when they have, and whether that has been posted.
+  /// While commits wait and the VDL does not advance: that VDL, the start of the wait, and whether an event was posted.
   fileprivate var stall: (vdl: LSN, since: Instant, isPosted: Bool)?
 
   /// Records the progress of the nodes.
@@ -55,7 +55,7 @@ struct NodeMonitor: Sendable {
     for (node, targets) in missing where lags[node] == nil { lags[node] = (targets, now) }
   }
 
-  /// Whether a node could acknowledge a new commit promptly, which it does only after all earlier records.
+  /// Whether a node could acknowledge a new commit promptly, which requires that it has nearly all earlier records.
   func isCurrent(_ node: NodeID, now: Instant) -> Bool {
     caughtUp.contains(node) && (lagMilliseconds(of: node, now: now) ?? 0) <= 3000
   }

@@ -26,7 +26,8 @@ extension Cluster {
   /// Reopens the volume for replication in a new epoch; after a failure, the volume is closed.
   package func reopenVolume() async throws(ClusterError) -> Volume {
     do throws(ClusterError) { try await openForFollowing() } catch {
-      // The attempt may have fenced the previous epoch, which would look as if another process had opened the volume.
+      // The failed attempt may have fenced the volume that is still open here. Close it, or the role driver would
+      // conclude that another process has taken the volume over.
       await demote(isOrderly: false)
       throw error
     }
@@ -84,6 +85,8 @@ extension Cluster {
 }
 
 /// A writer endpoint that belongs to no cluster, and routes to the instances that its owner sets.
+///
+/// `GlobalDatabase` uses it for the endpoint that follows the primary Region.
 package struct FloatingEndpoint: Sendable {
   package let endpoint: ClusterEndpoint
 

@@ -9,9 +9,10 @@ import Synchronization
 
 // Describes problems of the storage nodes for operators.
 extension Cluster {
-  /// Posts an event for each node that was left out when the storage was opened, because redundancy hides it.
+  /// Posts an event for each storage node that could not be opened at the start.
   ///
-  /// A node on another machine joins as soon as it starts, so there is one event for each such machine instead.
+  /// The cluster works without such a node, so the operator would not notice otherwise. Nodes on another machine may
+  /// just not have started yet, so they get one event per machine, which says that the cluster is waiting for them.
   func reportUnopenedNodes() {
     let reports = fleet.remote == nil ? [] : fleet.reports(on: [])
     var awaited: Set<String> = []
@@ -30,7 +31,7 @@ extension Cluster {
   }
   /// Describes a node's problem, or returns nil if none is known; `statistics` is nil for a node that is down.
   func problem(of node: NodeID, _ statistics: StorageNodeStatistics?) -> String? {
-    // This includes a node that is still running although its files are lost.
+    // Check this before `statistics`, because a node whose files were lost may still be running.
     if let reason = openFailure(node) { return reason }
     if let alert = nodeMonitor.alerts.first(where: { $0.node == node.value }) { return alert.message }
     guard let statistics else { return nil }

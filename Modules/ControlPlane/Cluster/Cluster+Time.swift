@@ -14,7 +14,7 @@ public struct BackupEnd: Hashable, Sendable, Codable {
   package let history: UInt64
   let lsn: UInt64
   let run: UInt32
-  /// Nothing more had been committed at this time, in nanoseconds since 1970.
+  /// A time such that the backup contains every commit acknowledged before it, in nanoseconds since 1970.
   package let time: UInt64
   package var head: ArchivePosition { ArchivePosition(LSN(lsn), run: run) }
 }
@@ -202,7 +202,7 @@ extension Cluster {
   }
   package func setAtEnd(_ body: @escaping @Sendable () async -> Void) { atEnd = body }
 
-  /// Rewinds the cluster to `point` in place, or moves it forward to a state that an earlier backtrack left.
+  /// Rewinds the cluster to `point` in place, or moves it forward to a state that an earlier backtrack undid.
   ///
   /// Connections are lost as in a failover, and the endpoints remain. The previous state stays in the backup for the
   /// retention period. After a crash during the call, the cluster is either in its previous state or at `point`.
@@ -232,7 +232,8 @@ extension Cluster {
         }
       }
     } catch {
-      // After other failures, the backtrack may have taken effect, so the volume may need the hold.
+      // Release the hold only if the backtrack was refused before it changed the volume. After any other failure, the
+      // volume may already inherit pages from the commit that the hold keeps.
       if case .refused = error, !isApplied.withLock({ $0 }),
         let problem = await Self.releaseHold(of: origin, in: history, archiving.places)
       {
@@ -247,7 +248,8 @@ extension Cluster {
   }
   /// Terminates all engines, backtracks the volume to `origin`, and restarts the engines.
   ///
-  /// It sets `isApplied` once the volume inherits from `origin`, after which the new writer can still be refused.
+  /// It sets `isApplied` once the volume inherits from `origin`. The call can still throw `.refused` after that, if
+  /// this host loses the writer assignment.
   ///
   /// - Returns: The position in the backup at which the volume was before.
   private func restart(on origin: VolumeOrigin, after step: BacktrackStep?, isApplied: Guarded<Bool>)

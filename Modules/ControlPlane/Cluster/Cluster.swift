@@ -56,7 +56,7 @@ public actor Cluster {
   var members: [Member] = []
   /// Whether the volume that was opened last has a writer, or is about to get one.
   var hasVolume = false
-  /// The number of the last `InstanceOrder`.
+  /// The number of the last *order* (`InstanceOrder`), a request to `host` to run an instance as writer or reader.
   var lastOrder: UInt64 = 0
   var lastEpoch: UInt64 = 0
   var monitor: Task<Void, Never>?
@@ -74,7 +74,7 @@ public actor Cluster {
   ///
   /// Failover is then disabled, because the two processes would keep fencing each other.
   var isFenced = false
-  /// Unresponsive former writers that may still be running, with the ticks since they were replaced.
+  /// Unresponsive former writers that may still be running, with the rounds of health checks since they were replaced.
   var abandoned: [(run: InstanceRun, ticks: Int)] = []
   var failovers: [FailoverReport] = []
   /// The earliest time at which a stalled failover is retried.
@@ -138,7 +138,7 @@ public actor Cluster {
   ) async throws(ClusterError) -> Cluster {
     try await self.start(configuration, defaultEngine: engine, observedBy: start, .openOrCreate)
   }
-  /// Starts the cluster; if `taking` is nil, it starts without a writer, as one of several hosts.
+  /// Starts the cluster; if `mode` is nil, it starts without a writer, as one of several hosts.
   static func start(
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart,
     _ mode: VolumeOpenMode?
@@ -234,7 +234,7 @@ public actor Cluster {
     publish(member.identifier)
     log.add(.instanceStarted(member.identifier, .writer))
   }
-  /// Creates the member for an instance whose engine has not started yet.
+  /// Creates the cluster's record of an instance whose engine has not started yet.
   func newMember(_ described: InstanceConfiguration, as role: InstanceRole) -> Member {
     let now = SystemClock.wallClock
     return Member(
@@ -330,7 +330,9 @@ public actor Cluster {
   /// The reports of the failovers since the cluster was started, oldest first.
   public var failoverReports: [FailoverReport] { failovers }
 
-  /// Adopts the backup retention period, the storage tier, the limit of the replica lag and perhaps the reader scaler.
+  /// Applies the backup retention period, the storage tier and the replica lag limit of a changed configuration.
+  ///
+  /// The reader scaler is replaced only if `replacingScaler` is set, because that resets its state.
   package func update(from new: ClusterConfiguration, replacingScaler: Bool) {
     archiving.changeWindow(to: new.backup.window)
     storageTier = new.storage.tier
@@ -338,7 +340,7 @@ public actor Cluster {
     guard replacingScaler else { return }
     readerScaling = ReaderScalingState(settings: new.readerScaling, scaler: new.readerScaling?.scaler)
   }
-  /// The kind of deployment, as far as it can be derived from the cluster's own state.
+  /// The kind of deployment, for checking features; a cluster with only its storage elsewhere counts as `.machine`.
   var layout: Feature.Layout { configuration.storage.volume.gate != nil ? .regions : hosts != nil ? .hosts : .machine }
 
   // MARK: One change at a time

@@ -38,7 +38,7 @@ extension CustomEndpoint: ClusterPart {
   public func add(to configuration: inout ClusterConfiguration) { configuration.customEndpoints.append(self) }
 }
 extension LoadHistory: ClusterPart {
-  /// Sets the load history with which the cluster starts.
+  /// Sets the previously recorded load from which predictive scalers forecast.
   public func add(to configuration: inout ClusterConfiguration) { configuration.loadHistory = self }
 }
 extension HealthChecks: ClusterPart {
@@ -130,7 +130,7 @@ public struct Readers: ClusterPart {
     self.count = count
     reader = Reader(capacity, tier: tier)
   }
-  /// Describes readers that are added and removed to hold a CPU utilization.
+  /// Describes readers that are added and removed to keep their CPU utilization near a target.
   ///
   /// `ReaderScaling` accepts other scalers and has more settings.
   ///

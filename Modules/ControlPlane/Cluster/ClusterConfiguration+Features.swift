@@ -7,7 +7,7 @@ extension InferenceModel: ClusterPart {
 }
 
 extension ClusterConfiguration {
-  /// Checks that the engine has the optional features that are enabled, and that the models are valid.
+  /// Checks that the engine has the optional features that are enabled, and that the machine learning models are valid.
   func checkFeatures(of name: String, _ note: (_ setting: String, _ reason: String, _ remedy: String) -> Void) {
     let uses: [(String, Feature, Bool)] = [
       ("multipleWriters", .multipleWriters, multipleWriters != nil),

@@ -36,7 +36,7 @@ public struct ClusterConfiguration: Sendable {
 
   /// The name of the cluster, which consists of lowercase letters, digits and hyphens and prefixes instance names.
   public var identifier: String
-  /// The names of the Availability Zones, of which the first ones hold the copies of the volume.
+  /// The names of the Availability Zones; a replication policy that needs n zones uses the first n.
   public var zones: [String] = ["a", "b", "c"]
   /// The cluster volume.
   public var storage = Storage(.inMemory, replication: .aurora)
@@ -68,13 +68,13 @@ public struct ClusterConfiguration: Sendable {
   package var encryption: (any DataEncryption)?
   /// The name of the host or Region, which becomes part of the instances' names; nil for a standalone cluster.
   package var hostName: String?
-  /// Whether the list of a custom endpoint's static members may be empty, in which case it routes nowhere.
+  /// Whether a custom endpoint may have an empty list of instances, in which case it routes nowhere.
   package var allowsEmptyEndpoints = false
   /// The connection proxy, which `Proxy` from `BorealisRouter` sets.
   package var proxy: ProxyStarter?
   /// The engine features that `ParallelQuery` and `InferenceModel` enable.
   package var features = EngineFeatures()
-  /// Whether transactions run on the nearest instance, which `MultipleWriters` sets.
+  /// The settings with which write transactions run tentatively on a local reader; nil if they all run on the writer.
   package var multipleWriters: MultipleWriters?
   /// The parts that only `Deployment.start` can apply.
   package var deploymentParts: [any ClusterPart] = []
@@ -168,10 +168,11 @@ public struct Storage: Sendable {
   package var encryption: (any DataEncryption)?
   /// Receives the storage nodes when they have been opened.
   package var onOpen: @Sendable (StorageFleet) -> Void = { _ in }
-  /// The default node limits, with 48 MiB of index memory.
+  /// The default node limits, with 48 MiB of memory for the index of the log records that are not coalesced yet.
   ///
-  /// That indexes about 150 MB of log, which is a minute or two of a busy database. Within that span no page has to be
-  /// coalesced twice, and a recovering server finds the records of its pages immediately.
+  /// That covers about 150 MB of log, which is a minute or two of a busy database. A page that changes repeatedly in
+  /// that time is coalesced only once, and the page reads of an engine's crash recovery find their records in the
+  /// index.
   public static let defaultNodes: StorageNodeConfiguration = {
     var nodes = StorageNodeConfiguration()
     nodes.indexMemory = 48 << 20
@@ -248,8 +249,8 @@ public struct HealthChecks: Hashable, Sendable {
   public var drainMilliseconds: UInt64 = 1000
   /// Creates the defaults.
   ///
-  /// They detect an exited instance within 0.1 s and an unresponsive one within 2 s, or within 8 s if it is the only
-  /// instance.
+  /// They detect an exited instance within 0.1 s and an unresponsive one within 2 s, or within 8 s if there is no other
+  /// instance, whose responses would rule out an overloaded machine.
   public init() {}
 
   /// `intervalMilliseconds` as a duration, rounded down to whole milliseconds.

@@ -19,8 +19,8 @@ public final class ClusterEndpoint: Sendable {
   public enum Consistency: Sendable {
     /// All commits that were acknowledged through the endpoints of this `Cluster` value (read-your-writes).
     ///
-    /// A statement waits for a lagging reader for one second at a time, and fails with `.unavailable` after the connect
-    /// timeout. Connections from `connect()` do not wait.
+    /// A statement waits up to one second for a lagging reader, and then chooses an instance again. It fails with
+    /// `.unavailable` after the connect timeout. Connections from `connect()` do not wait.
     case session
     /// The commits that the reader has applied so far, without waiting.
     case eventual
@@ -42,7 +42,7 @@ public final class ClusterEndpoint: Sendable {
   let directory: EndpointDirectory
   let zone: ZoneID?
   private let consistency: Consistency
-  /// The writer endpoint that is asked for its position before each statement; set only for global consistency.
+  /// The writer endpoint that is asked for its current LSN before each statement; set only for global consistency.
   private let latest: ClusterEndpoint?
   private let statementTimeout: Duration?
   /// A pooled connection and its engine, which distinguishes a restarted instance from its predecessor of the same
@@ -194,7 +194,7 @@ public final class ClusterEndpoint: Sendable {
   /// Runs `body` as one transaction, and returns its result once the commit is durable.
   ///
   /// `body` runs on the connection's thread, where it may block. It runs at most once, unless the cluster has
-  /// `MultipleWriters`.
+  /// `MultipleWriters`, which repeats a transaction after a conflict.
   ///
   /// - Throws: The error of `body`, after a rollback, or `SQLError`. If `isOutcomeUnknown` is true, the transaction may
   ///   have been committed as a whole.
@@ -205,7 +205,9 @@ public final class ClusterEndpoint: Sendable {
     guard kind == .write else { return try await OptimisticWriter.repeating { try await transactionOnce(kind, body) } }
     return try await limited { try await optimistic.transaction(body) }
   }
-  /// Runs a statement that changes rows as an optimistic transaction, or returns nil if it has to run as usual.
+  /// Runs an INSERT, UPDATE or similar statement as a tentative transaction.
+  ///
+  /// It returns nil for any other statement and without `MultipleWriters`, in which case the caller runs the statement.
   private func exactlyOnce<T: Sendable>(_ sql: String, _ body: @escaping @Sendable (any SQLSession) throws -> T)
     async throws(SQLError) -> T?
   {
@@ -232,7 +234,7 @@ public final class ClusterEndpoint: Sendable {
     }
     return try result.get()
   }
-  /// Records the writer's current position, which covers all commits so far, so that later reads can wait for it.
+  /// Records the writer's current LSN, which covers all commits so far, so that later reads can wait for it.
   private func noteAcknowledged(by engine: any EngineInstance) {
     guard engine.role == .writer, let position = engine.position else { return }
     directory.noteAcknowledged(position)
@@ -241,7 +243,8 @@ public final class ClusterEndpoint: Sendable {
   // MARK: Connections
 
   private func acquire(reuse: Bool) async throws(SQLError) -> PooledConnection {
-    // Like a commit, this query records the writer's position, for which the reader then waits.
+    // For global consistency, query the writer first. That records its current LSN through `noteAcknowledged`, and
+    // `isFresh` then waits until the reader has applied that LSN.
     if reuse, endpoint != .cluster { _ = try await latest?.rows("SELECT 1") }
     directory.connecting.add(1, ordering: .sequentiallyConsistent)
     defer { directory.connecting.subtract(1, ordering: .sequentiallyConsistent) }
@@ -284,7 +287,7 @@ public final class ClusterEndpoint: Sendable {
       }
     }
   }
-  /// Returns a tentative connection to a reader of this process, or nil if there is none.
+  /// Returns a connection for tentative transactions to a reader of this process, or nil if none can be made.
   func lendTentative() async -> PooledConnection? {
     guard let entry = directory.tentativeReader(for: endpoint),
       let engine = entry.engine as? any TentativeEngineInstance,
@@ -302,7 +305,8 @@ public final class ClusterEndpoint: Sendable {
     if let forwarded = directory.forwarded {
       guard let here = await forwarded(Self.visibleMilliseconds) else { return false }
       lsn = max(lsn, here)
-      // Skip the wait, in which a server engine would query the primary, which may be distant or unreachable.
+      // This process has committed nothing, so skip `waitUntilVisible`. A server engine would query the primary Region
+      // in that call, which may be distant or unreachable.
       if lsn == .zero { return true }
     }
     return await entry.engine.waitUntilVisible(lsn, timeoutMilliseconds: Self.visibleMilliseconds)

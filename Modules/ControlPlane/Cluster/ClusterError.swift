@@ -5,7 +5,8 @@ public import BorealisVolume
 
 /// The reason why a cluster could not start or could not make a change.
 ///
-/// This enum gains no more cases. Errors that need a new code are a `ManagementError` with a `reason`.
+/// No cases will be added, so that exhaustive switches keep compiling. New kinds of errors are reported as a
+/// `ManagementError` with a `reason`.
 public enum ClusterError: Error, Sendable, CustomStringConvertible {
   /// The configuration is invalid.
   case configuration(ClusterConfigurationError)

@@ -22,8 +22,8 @@ extension Cluster {
   /// Adds an event to the events of this cluster.
   ///
   /// The event reaches `events`, `recentEvents`, `borealis events` and `log(to:)`. Its `kind` is
-  /// `.hosts(message, level)`, so a program that does not know the name can still display it. This method does not
-  /// block. In a multi-host deployment, the event is visible on this host only.
+  /// `.hosts(message, level)`, the general case for any message, so a program that does not know the name can still
+  /// display it. This method does not block. In a multi-host deployment, the event is visible on this host only.
   ///
   /// - Parameters:
   ///   - name: The type of the event, by which subscribers recognize it.

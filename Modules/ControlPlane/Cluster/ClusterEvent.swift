@@ -13,7 +13,8 @@ public import BorealisVolume
 public struct ClusterEvent: Sendable, CustomStringConvertible {
   /// The type of an event, with its values.
   ///
-  /// This enum gains no more cases. A newer event has the kind `hosts` and is identified by its `name`.
+  /// No cases will be added, so that exhaustive switches keep compiling. An event of a newer type uses the general case
+  /// `hosts`, and is identified by its `name`.
   public enum Kind: Sendable {
     /// The cluster accepts connections.
     case clusterStarted
@@ -45,13 +46,13 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     case resumed(milliseconds: UInt64)
     /// A failover has begun.
     case failoverBegan(FailoverReport.Cause, from: InstanceIdentifier)
-    /// An instance that is being replaced was drained; if `isEmpty` is false, its remaining transactions are aborted.
+    /// The time for a replaced instance's transactions to finish is over; if `isEmpty` is false, some are aborted.
     case instanceDrained(InstanceIdentifier, isEmpty: Bool)
     /// A failover has completed.
     case failoverCompleted(FailoverReport)
     /// A failover could not be completed; the cluster keeps retrying.
     case failoverStalled(reason: String)
-    /// Instances or a change of the cluster are waiting; both texts are meant for operators.
+    /// Instances or a change of the cluster are waiting; the texts tell an operator what is waiting, and for what.
     case waiting(String, for: String)
     /// A running instance is no longer waiting for a resource, such as free space.
     case waitEnded(InstanceIdentifier, for: String)

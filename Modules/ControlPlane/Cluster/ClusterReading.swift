@@ -31,7 +31,7 @@ package struct ClusterReading: Sendable {
     package let capacityMax: InstanceCapacity
     /// The use of resources; nil before the first measurement.
     package let usage: InstanceUsage?
-    /// The engine, if it runs and its sessions can be sampled.
+    /// The engine, if it is running and supports Performance Insights.
     package let engine: (any ActivityReportingEngineInstance)?
   }
   /// The last measurement of an instance.

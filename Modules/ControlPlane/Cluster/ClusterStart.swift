@@ -32,7 +32,7 @@ public final class ClusterStart: Sendable {
   public var stepMilliseconds: UInt64 { SystemClock.now.nanoseconds(since: state.withLock { $0.stepAt }) / 1_000_000 }
   /// The duration of the whole start so far, in milliseconds.
   public var milliseconds: UInt64 { SystemClock.now.nanoseconds(since: begin) / 1_000_000 }
-  /// Whether any instance has begun to start; until then, ending the process leaves nothing behind.
+  /// Whether any instance has begun to start; until then, ending the process leaves no database server or mount behind.
   public var hasInstances: Bool { state.withLock { $0.hasInstances } }
   /// Whether `giveUp()` was called.
   public var isGivenUp: Bool { state.withLock { $0.isGivenUp } }

@@ -1,6 +1,6 @@
 import BorealisCore
 
-// What an operator has to do about the storage nodes, in the words that `status` and `check` share.
+// What an operator has to do about the storage nodes, as both `borealis status` and `borealis check` print it.
 extension ClusterStatus {
   /// The reason why commits are waiting, with the remedy; nil if they are not.
   package var writeQuorumProblem: String? {
@@ -31,6 +31,8 @@ extension ClusterStatus {
   }
 
   /// A sentence for each process whose storage nodes need more than half of its memory for their page indexes.
+  ///
+  /// A node keeps an index of its stored pages in memory, which grows with the volume.
   package var indexMemoryProblems: [(nodes: String, message: String)] {
     Dictionary(grouping: nodes, by: \.address).values.compactMap { nodes in
       let (bytes, names) = (nodes.reduce(0) { $0 + ($1.indexBytes ?? 0) }, nodes.map(\.identifier))

@@ -8,7 +8,7 @@ extension ClusterStatus {
   public struct Copy: Sendable, Codable, Hashable, CustomStringConvertible {
     /// The bytes that the node has received.
     public var copiedBytes: UInt64
-    /// An estimate of the bytes that remain; of these, only the pages that differ are transferred.
+    /// An upper estimate of the bytes that remain; pages that the node already has unchanged are not transferred.
     public var remainingBytes: UInt64
     /// The recent transfer rate.
     public var bytesPerSecond: UInt64

@@ -24,7 +24,8 @@ extension ClusterStatus {
     return FleetStatus.Verdict(reasons.compactMap(\.self))
   }
 
-  /// Sets `fleet` to these hosts, controllers and etcd members, and derives its machines and verdicts.
+  /// Sets `fleet` to these hosts, controllers and etcd members, and derives its machines and whether the loss of each
+  /// would be survived.
   package mutating func describeFleet(_ probed: FleetStatus, localHost: String? = nil) {
     var described = probed
     fleet = probed
@@ -73,9 +74,10 @@ extension ClusterStatus {
       component: "storage", isCertain: true,
       message: "too few complete, current copies would remain for a quorum, so commits would stop")
   }
-  /// Derives the answer from the list of nodes, because a writer of release 0.2.0 does not count the copies.
+  /// Returns whether the loss of a machine would cost a quorum, judging only by the list of nodes.
   ///
-  /// The result is nil unless there is a writer and each node is meant to hold one copy of every protection group.
+  /// This is the fallback for a writer of release 0.2.0, which does not report `criticalMachines`. The result is nil
+  /// unless there is a writer and each node is meant to hold one copy of every protection group.
   private func isCriticalByNodes(_ machine: String) -> Bool? {
     guard groups > 0, instances.contains(where: { $0.role == "writer" && $0.state == "available" }),
       let policy = BuiltInPolicies.named(replication), nodes.count == policy.copies
@@ -115,7 +117,8 @@ extension ClusterStatus {
   private func controllerReason(_ fleet: FleetStatus, without machine: String) -> Reason? {
     let others = fleet.controllers?.filter { $0.machine != machine && $0.reachesEtcd != false }
     if let others {
-      // Controllers that report different host names cannot all be on one machine.
+      // A controller remains if one is known to be on another machine. One also remains if the controllers report
+      // different operating system host names, because they cannot all be on the lost machine then.
       if others.contains(where: { $0.machine != nil }) || Set(others.compactMap(\.hostName)).count > 1 { return nil }
     }
     let isCertain = others?.isEmpty == true
@@ -144,7 +147,8 @@ extension ClusterStatus {
         "etcd would have only \(healthy.count) of its \(voters.count) members, so a failed writer would not be replaced"
       )
     }
-    // A member at an address that no other service uses may be on this machine under another name.
+    // If no etcd member is known to be on the lost machine, one with an unrecognized address may be there under another
+    // name, so assume that it is lost too.
     let known = Set(nodes.compactMap(\.machine) + fleet.hosts.map(\.machine))
     let mayLoseOne = others.count == voters.count && healthy.contains { !known.contains($0.machine) }
     guard healthy.count - (mayLoseOne ? 1 : 0) < majority else { return nil }

@@ -6,7 +6,7 @@ import BorealisInstanceHost
 import BorealisSystem
 
 extension ClusterStatus {
-  /// The CPU and the memory of one process and its servers, and whether instance sizes limit them.
+  /// The CPU and the memory that are available to a Borealis process together with its database servers.
   public struct Resources: Sendable, Codable, Hashable {
     /// The number of processors: the machine's, or the limit of the container or systemd unit.
     public var processors: Double
@@ -14,7 +14,7 @@ extension ClusterStatus {
     public var memoryBytes: UInt64
     /// The memory in bytes that the instances have together at their largest sizes.
     public var instanceMemoryBytes: UInt64
-    /// Why instance sizes do not limit CPU and memory; nil if they do.
+    /// Why the servers are not confined to the CPU and memory of their instance classes; nil if they are.
     public var notEnforcedBecause: String?
   }
 }

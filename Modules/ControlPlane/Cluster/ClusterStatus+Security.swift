@@ -13,11 +13,12 @@ extension ClusterStatus {
     public var isOpenToAllNetworks = false
     /// Whether IAM database authentication is enabled.
     public var acceptsIAMTokens = false
-    /// The time of the next scheduled rotation of the password, in nanoseconds since 1970.
+    /// The time of the next scheduled rotation of the master user's password, in nanoseconds since 1970.
     public var nextPasswordRotation: UInt64?
     /// The time until which the previous password is still accepted, in nanoseconds since 1970.
     public var previousPasswordExpires: UInt64?
-    /// Settings that are not in effect, failed rotations, and audit records that are not stored; nil if there are none.
+    /// Descriptions of settings that could not be applied, and of failures to rotate a secret or to store audit
+    /// records; nil if there are none.
     public var problems: [String]?
 
     package init() {}

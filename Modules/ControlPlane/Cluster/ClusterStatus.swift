@@ -95,7 +95,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var zone: String
     /// Whether it runs.
     public var isRunning: Bool
-    /// Segments that it holds, by the volume's configuration.
+    /// The number of segments that the group configurations place on it.
     public var segments: Int
     /// The size of the pages and the log of its segments, in bytes.
     public var usedBytes: UInt64
@@ -132,7 +132,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     /// The memory that the node's process may use, which its other nodes share; nil if the node does not report it.
     public var memoryLimitBytes: UInt64?
   }
-  /// The copies of the protection group that has the fewest.
+  /// The number of available copies, for the protection group that has the fewest.
   public struct Redundancy: Sendable, Codable, Hashable {
     /// The number of copies that the replication policy requires.
     public var requiredCopies: Int
@@ -159,7 +159,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var address: String?
     /// The number of connections accepted since the listener started; nil if they are not counted.
     public var accepted: UInt64?
-    /// The number of open connections; nil if they are not counted, as with kernel forwarding.
+    /// The number of open connections; nil if they are not counted, as when the kernel forwards them directly to a
+    /// server.
     public var open: Int?
     /// The type of a custom endpoint, `reader` or `any`; nil for other endpoints.
     public var kind: CustomEndpoint.Kind?
@@ -200,7 +201,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var certificateAuthority: String?
   /// Failovers since the cluster was started.
   public var failovers: [FailoverReport]
-  /// The operations in progress and the instances that are waiting, with their start times; nil if there are none.
+  /// The operations in progress and the instances that are waiting, with their durations so far; nil if there are none.
   public var underWay: [String]?
   /// The backup; nil before the first writer.
   public var backup: BackupStatus?
@@ -208,7 +209,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var dataBytes: UInt64?
   /// The part of `dataBytes` that consists of free pages.
   ///
-  /// Once there are many free pages, the nodes no longer store them.
+  /// When many pages are free, the engine discards them from the volume, so they may take no space on the nodes.
   public var freeDataBytes: UInt64?
   /// How storage and I/O would be billed.
   public var storageTier: Storage.Tier?
@@ -281,7 +282,7 @@ extension Cluster {
       status.security = ClusterStatus.Security()
       status.security?.key = key
     }
-    // A host describes the fleet itself, because the verdicts also depend on the other hosts.
+    // `ClusterHost` fills in `fleet` itself, because surviving the loss of a machine also depends on the other hosts.
     if remote != nil, configuration.hostName == nil { status.describeFleet(FleetStatus()) }
     return status
   }

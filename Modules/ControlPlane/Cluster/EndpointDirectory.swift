@@ -34,9 +34,9 @@ final class EndpointDirectory: Sendable {
     /// The listening address of each endpoint, by name.
     var addresses: [String: EngineAddress] = [:]
     var isOver = false
-    /// The writer's position when the last commit of this process was acknowledged.
+    /// The writer's LSN when the last commit of this process was acknowledged.
     var acknowledged = LSN.zero
-    /// Set in a Region of a global database, where changes may have been made on another volume.
+    /// Waits for the commits that write forwarding has made in the primary Region; nil outside a global database.
     var forwarded: ForwardedCommits?
     /// The time of the last connection attempt or change to the cluster.
     var wantedAt = Instant.zero
@@ -46,7 +46,7 @@ final class EndpointDirectory: Sendable {
     var wakingSince: Instant?
     /// After a resume, the time until which the reader endpoint waits for a reader instead of routing to the writer.
     var readersDueAt = Instant.zero
-    /// The time until which instance endpoints wait for the failover from a terminated writer.
+    /// A terminated writer, and the time until which the endpoints of single instances wait for its replacement.
     var failoverDue: (run: InstanceRun?, at: Instant)?
     var wake: (@Sendable () -> Void)?
     var routers: [@Sendable () async -> Void] = []
@@ -77,7 +77,7 @@ final class EndpointDirectory: Sendable {
   let servesUntil = Atomic(UInt64.max)
   let isCutOff = Atomic(false)
   let multipleWriters: MultipleWriters?
-  /// The tickets that no transaction is using.
+  /// The unused `CommitTicket`s, which identify attempts to commit tentative transactions and are reused.
   let tickets = Guarded<[CommitTicket]>([])
   private let state: Mutex<State>
   private let balancing: any EndpointResolver
@@ -102,7 +102,7 @@ final class EndpointDirectory: Sendable {
       }
     }
   }
-  /// Sets whether an instance accepts new connections, and ends any drain.
+  /// Sets whether an instance accepts new connections, and clears `isDraining`.
   func setAvailable(_ instance: InstanceIdentifier, _ isAvailable: Bool) {
     state.withLock { state in
       if let i = state.entries.firstIndex(where: { $0.instance == instance }) {
@@ -226,16 +226,18 @@ final class EndpointDirectory: Sendable {
     let names = endpoint.eligible(entries.map(\.member)).map(\.instance)
     return entries.filter { names.contains($0.instance) }
   }
-  /// Returns the reader of this process that runs an endpoint's optimistic transactions, or nil if the writer does.
+  /// Returns the reader of this process that runs an endpoint's tentative transactions, or nil if the writer does.
   func tentativeReader(for endpoint: Endpoint) -> Entry? {
     let available = entries.filter(\.isAvailable)
     let readers = available.filter { $0.role == .reader && $0.engine is any TentativeEngineInstance }
     guard endpoint == .cluster else { return readers.first { endpoint == .instance($0.instance) } }
     return available.contains { $0.role == .writer } ? nil : readers.randomElement()
   }
-  /// Whether a failover is about to close all connections to the readers, which AWS's drivers do not recover from.
+  /// Whether a new connection to a single instance should wait, because the writer has terminated.
   ///
-  /// The wait is limited, because the readers keep serving if no writer can start.
+  /// The coming failover closes all connections to the readers, and AWS's database drivers do not recover if that
+  /// happens while they look for the new writer. The wait ends after 3 s, because the readers keep serving if no writer
+  /// can start.
   private func awaitsFailover(among entries: [Entry], at now: Instant) -> Bool {
     guard let writer = entries.first(where: { $0.role == .writer }),
       (writer.engine as? any ProcessEngineInstance)?.hasEnded == true

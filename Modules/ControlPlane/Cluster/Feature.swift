@@ -36,7 +36,9 @@ package enum Feature: String, CaseIterable, Sendable {
   case parallelQuery = "Parallel Query"
   case models = "models"
 
-  /// The kinds of deployment; a Region counts as `regions` and a host as `hosts`, wherever their volumes are.
+  /// The kinds of deployment.
+  ///
+  /// The first three differ in where a single process stores its volume. `hosts` and `regions` apply with any storage.
   package enum Layout: String, CaseIterable, Sendable {
     case machine = "a cluster on one machine"
     case nodes = "a cluster with remote storage"

@@ -44,7 +44,7 @@ public struct FleetStatus: Sendable, Codable, Hashable {
   }
   /// A failover controller that is connected to the host that was asked.
   public struct Controller: Sendable, Codable, Hashable {
-    /// The address of its machine; nil unless it has the certificate of exactly one machine.
+    /// The address of its machine, which is inferred from its certificate; nil unless exactly one machine uses that.
     public var machine: String?
     /// The host name of its operating system; nil from release 0.2.0.
     public var hostName: String?
@@ -165,7 +165,8 @@ extension ClusterStatus {
   ///
   /// The three durations add up to the time from `since` until now.
   public struct Availability: Sendable, Codable, Hashable {
-    /// The start of the period in nanoseconds since 1970: 30 days ago, or the start of the record if that is later.
+    /// The start of the period in nanoseconds since 1970: 30 days ago, or the time at which measurements began if that
+    /// is later.
     public var since: UInt64
     /// The seconds in which the writer endpoint could commit.
     public var availableSeconds = 0.0

@@ -5,7 +5,7 @@ import BorealisVolume
 
 /// Derives rates from the counters of one instance.
 struct LoadMeter: Sendable {
-  /// The maximum number of readings, which covers one second.
+  /// The maximum number of readings, which covers one second at the usual interval of 250 ms.
   private static let kept = 5
   /// The readings since the engine was last attached to storage, oldest first.
   private var readings: [(at: Instant, measured: InstanceMeasurement)] = []
@@ -15,12 +15,13 @@ struct LoadMeter: Sendable {
 
   /// Adds a reading, and returns the I/Os since the previous one.
   mutating func add(_ new: InstanceMeasurement, at now: Instant) -> (writes: UInt64, reads: UInt64) {
-    // Ignore a late reading from before the instance was last attached to storage.
+    // `order` increases, and the counters restart, whenever the engine is attached to storage. Ignore a late reading
+    // from before that.
     if let last, new.order < last.order { return (0, 0) }
     if last?.order != new.order { readings = [] }
     let (writes, reads) = (last?.cache.writeIOs ?? 0, last?.cache.readIOs ?? 0)
     readings = readings.suffix(Self.kept - 1) + [(now, new)]
-    // An idle cluster is measured less often.
+    // An idle cluster is measured less often, so drop old readings to keep the covered time near one second.
     while readings.count > 2, now.nanoseconds(since: readings[1].at) >= 900_000_000 { readings.removeFirst() }
     return (new.cache.writeIOs - min(writes, new.cache.writeIOs), new.cache.readIOs - min(reads, new.cache.readIOs))
   }

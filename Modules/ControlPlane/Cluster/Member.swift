@@ -24,13 +24,15 @@ struct Member: Sendable {
   var scaler: any CapacityScaler
   var capacity: InstanceCapacity
   var state = State.changing
-  /// The current run of the engine, the last one if the instance has failed, or nil before the first start.
+  /// Identifies the running engine, or the last one if the instance has failed; nil before the first start.
   var run: InstanceRun?
   /// Increases with each call of `become`, so that the results of earlier health checks can be ignored.
   var generation: UInt64 = 0
   /// The time of the start or the last successful health check, in nanoseconds since 1970.
   var lastSeen: UInt64
-  /// The total weight of the health checks missed since the last successful one; a check with full weight adds 16.
+  /// A measure of the health checks missed since the last successful one, which decides when the instance has failed.
+  ///
+  /// A missed check adds 16, or less if the machine seems to be overloaded.
   var failureScore = 0
   /// The last few times at which the instance was declared unresponsive, in nanoseconds since 1970.
   var unresponsiveAt: [UInt64] = []
@@ -40,7 +42,7 @@ struct Member: Sendable {
   var retries: UInt64 = 0
   /// The last time at which the reader was seen at the VDL, in nanoseconds since 1970.
   var caughtUpAt: UInt64
-  /// Whether its lag has exceeded the limit of the reader endpoint, and has not fallen to half of that since.
+  /// Whether its lag has exceeded `maxReaderLag`, and has not fallen to half of that since.
   var isStale = false
   /// Whether the instance must not be started, because its zone is down or it is being stopped for a reboot.
   var isHeld = false
@@ -53,7 +55,8 @@ struct Member: Sendable {
   var usedAt = Instant.zero
   /// Whether the reader scaler has added it, and may remove it.
   var isScaled = false
-  /// The time at which scale-in removed the reader from the endpoints; it stops when its last client disconnects.
+  /// The time at which the reader scaler removed the reader from the endpoints; it stops when its last client
+  /// disconnects.
   var leavingSince: Instant?
 
   /// Changes the state, and invalidates any health check in progress.

@@ -28,6 +28,6 @@ public struct ProcessStatus: Sendable, Codable, Hashable {
 
 /// Storage nodes on other machines, which report the processes that run them.
 package protocol ProcessReporting {
-  /// The active format level, the reachable processes, and one sentence for each peer whose messages are dropped.
+  /// The active format level, the reachable processes, and one sentence for each problem, such as unreadable messages.
   var processSummary: (formatLevel: Int, processes: [ProcessStatus], problems: [String]) { get }
 }

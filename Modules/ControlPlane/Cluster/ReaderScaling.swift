@@ -4,8 +4,8 @@ public import BorealisCapacityScaler
 ///
 ///     ReaderScaling(.predictive(1...8, target: .cpu(0.6)))
 ///
-/// The scaler's result counts all readers. The cluster adds the missing ones as `NAME-auto-1` and so on, in promotion
-/// tier 15, and removes only those.
+/// The scaler returns the total number of readers, including the configured ones. The cluster adds the missing ones as
+/// `NAME-auto-1` and so on, in promotion tier 15, and removes only those.
 public struct ReaderScaling: ClusterPart {
   /// The scaler that decides the number of readers.
   public var scaler: any ReaderScaler

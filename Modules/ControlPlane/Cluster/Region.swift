@@ -10,10 +10,10 @@ import BorealisCapacityScaler
 ///     }
 ///     let deployment = try await Deployment.start(orders)    // import BorealisMachines
 ///
-/// The first Region is the primary of a new database, which has at most 11 Regions. Parts outside all Regions apply to
-/// each of them, except that the storage location, instances, reader scaling, load history and custom endpoints apply
-/// only to the first. If instances are listed outside the Regions, or only one Region is listed, the outer parts form
-/// an additional first Region named `primary`.
+/// The first Region is the primary of a new database, which has at most 11 Regions. Configuration parts that are listed
+/// outside the `Region` blocks apply to each of them, except that the storage location, instances, reader scaling, load
+/// history and custom endpoints apply only to the first. If instances are listed outside the Regions, or only one
+/// Region is listed, the outer parts form an additional first Region named `primary`.
 public struct Region: ClusterPart {
   /// The name of the Region, which consists of lowercase letters, digits and hyphens.
   public let name: String
@@ -56,8 +56,8 @@ public struct Link: ClusterPart, Hashable {
 
 /// The recovery point objective (RPO), which limits the data that is lost with the primary Region.
 ///
-/// Commits wait rather than exceed it: all acknowledged commits that no secondary has were acknowledged within this
-/// time. It applies once a secondary has copied all pages. With zero, every commit waits for a secondary.
+/// The primary delays new commits while its oldest acknowledged commit that no secondary has is older than the bound.
+/// It applies once a secondary has copied all pages. With zero, every commit waits for a secondary.
 public struct RecoveryPoint: ClusterPart, Hashable {
   /// The maximum replication lag, which is zero or more.
   public var bound: Duration

@@ -2,7 +2,8 @@ import BorealisComputeEngine
 
 /// Runs `body`, and cancels it after `limit` unless that is nil.
 ///
-/// - Throws: `.engine` after a timeout. The statement has changed nothing, but a retry may take just as long.
+/// - Throws: `.engine` after a timeout. The statement has changed nothing, but the error is not marked as retryable,
+///   because a retry would probably time out too.
 func withStatementTimeout<T: Sendable>(
   _ limit: Duration?, _ body: @escaping @Sendable () async throws(SQLError) -> T
 ) async throws(SQLError) -> T {

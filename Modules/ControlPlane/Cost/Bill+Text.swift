@@ -1,7 +1,7 @@
 extension Bill: CustomStringConvertible {
-  /// Both bills side by side, and which tier is cheaper if the usage covers at least a day.
+  /// A table of the costs in both storage tiers, which also names the cheaper tier if the usage covers at least a day.
   public var description: String {
-    // A minute of a small cluster costs less than a cent.
+    // Show small totals with four decimal places, because a minute of a small cluster costs less than a cent.
     let digits = max(standard.total, ioOptimized.total) < 1 ? 4 : 2
     func row(_ name: String, _ what: String, _ amount: KeyPath<Amounts, Double>) -> [String] {
       [name, what, fixed(standard[keyPath: amount], digits), fixed(ioOptimized[keyPath: amount], digits)]

@@ -7,6 +7,8 @@ import BorealisCore
 ///     let forecast = Forecast(trace, capacity: .serverless(0.5...16))
 ///     print(forecast.picture())
 ///     print(Bill(forecast.usage.month))
+///
+/// A `LoadTrace` is a series of *moments*, each with the load of all instances from its time until the next moment.
 public struct Forecast: Sendable {
   /// The state of the cluster during one moment of the trace.
   public struct Point: Hashable, Sendable, Codable {

@@ -3,10 +3,10 @@ import BorealisClusterModel
 import BorealisCore
 
 extension LoadHistory {
-  /// Creates the history that a cluster would have after running under the load of a trace.
+  /// Creates the load history that a cluster would have after running under the load of a trace.
   ///
-  /// List it in a `ClusterConfiguration`, so that predictive scalers do not have to learn for a day after each start.
-  /// Only the two weeks before the time at which the cluster runs have an effect.
+  /// List it in a `ClusterConfiguration`, so that predictive scalers can forecast immediately, instead of first
+  /// recording a day of load. The cluster ignores load that is more than two weeks old.
   public init(_ trace: LoadTrace) {
     self.init()
     for (i, moment) in trace.moments.enumerated() {
@@ -29,7 +29,7 @@ extension LoadHistory {
 }
 
 extension LoadTrace {
-  /// Creates a trace with one moment for each five-minute interval of a history, so that it can be saved as `text`.
+  /// Creates a trace with one entry for each five-minute interval of a load history, so that it can be saved as `text`.
   ///
   /// All readers appear as one instance. Connections are rounded to whole numbers.
   public init(_ history: LoadHistory) {

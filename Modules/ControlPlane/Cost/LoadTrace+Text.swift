@@ -11,7 +11,8 @@ public struct LoadTraceError: Error, Hashable, Sendable, CustomStringConvertible
   public var description: String { "line \(line): \(reason)" }
 }
 
-// The CSV format of a trace, which has one line for each instance and moment and can be edited in a spreadsheet.
+// The CSV format of a load trace, which can be edited in a spreadsheet. A trace is a cluster's load over time: each
+// *moment* has a time and one sample for each instance, and each sample is one line.
 extension LoadTrace {
   static let mark = "# borealis load trace, format "
   static let columns = [
@@ -28,8 +29,8 @@ extension LoadTrace {
   ///
   /// The columns `time` and `processors` are required. Columns and lines may be in any order, separated by commas,
   /// semicolons or tabs, and unknown columns are ignored. A time is a date and time, or the seconds, milliseconds,
-  /// microseconds or nanoseconds since 1970. If the samples are more than `gapSecondsMax` apart as a rule, each one is
-  /// repeated until the next.
+  /// microseconds or nanoseconds since 1970. A gap of more than `gapSecondsMax` normally means that the cluster was
+  /// stopped. If most samples are that far apart, each one is instead repeated until the next.
   public init(text: String) throws(LoadTraceError) {
     var notes: [String] = []
     try self.init(text: text, notes: &notes)

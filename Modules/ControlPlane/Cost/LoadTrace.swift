@@ -3,7 +3,7 @@ public import BorealisCore
 
 /// The recorded or expected load of a cluster over time, on which scalers can be evaluated.
 public struct LoadTrace: Hashable, Sendable {
-  /// The load of one instance, from a moment to the next.
+  /// The load of one instance, from the time of its `Moment` until the next one.
   public struct Sample: Hashable, Sendable {
     /// The instance.
     public var instance: InstanceIdentifier

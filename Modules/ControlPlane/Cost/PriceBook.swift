@@ -28,7 +28,7 @@ public struct PriceBook: Hashable, Sendable, Codable {
   }
   static let secondsOfMonth = 730.0 * 3600
 
-  /// The version of this format.
+  /// The version of the price book's JSON format.
   public var format = 1
   /// The name of the provider or offering.
   public var name: String

@@ -2,11 +2,15 @@ import BorealisClusterModel
 import BorealisCore
 import BorealisParsing
 
-/// Collects the moments of a load trace from the lines of its text.
+/// Parses the CSV text of a `LoadTrace`, which is a cluster's load over time.
+///
+/// Each line is a *sample* of one instance. The samples with the same time form a *moment*.
 struct TraceReader {
-  /// The number of lines above the header, such as a title, that are skipped.
+  /// The maximum number of lines, such as a title, that may precede the header.
   private static let titleLinesMax = 10
-  /// The maximum median interval between samples, which allows for the 25-hour day at the end of daylight saving time.
+  /// The largest accepted median interval between samples, in seconds.
+  ///
+  /// It is one day, which has 25 hours at the end of daylight saving time.
   private static let intervalMax: UInt64 = 25 * 3600
 
   private var table: TraceTable?
@@ -36,7 +40,7 @@ struct TraceReader {
     }
     samples += 1
     guard var known = byTime.removeValue(forKey: moment.time) else { return byTime[moment.time] = moment }
-    // A clock that was set back repeats a second, and the later line counts.
+    // An instance can have two lines with the same time if the clock was set back; the later line is used.
     let others = known.samples.filter { $0.instance != moment.samples[0].instance }
     repeated += known.samples.count - others.count
     known.samples = others + moment.samples
@@ -93,7 +97,10 @@ struct TraceReader {
       reason: "the column 'time' or 'processors' is missing; start with a header line such as 'time,processors'")
   }
 
-  /// Repeats each moment until the next one, so that only a real gap is longer than `LoadTrace.gapSecondsMax`.
+  /// Repeats each moment of a sparse trace until the next one.
+  ///
+  /// A forecast treats an interval above `LoadTrace.gapSecondsMax` as a stop of the cluster. After this call, only the
+  /// intervals above `longest` are treated so.
   private static func filled(_ moments: [LoadTrace.Moment], usual: UInt64, longest: UInt64) -> [LoadTrace.Moment] {
     moments.indices.flatMap { index -> [LoadTrace.Moment] in
       let gap = index + 1 < moments.count ? moments[index + 1].time - moments[index].time : .max

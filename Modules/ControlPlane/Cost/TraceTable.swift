@@ -2,19 +2,19 @@ import BorealisClusterModel
 import BorealisCore
 import BorealisParsing
 
-/// The columns of a load trace's text, with which each line is converted into a moment.
+/// The column layout of a `LoadTrace` in CSV, which converts each line into the load of one instance at one time.
 struct TraceTable {
-  /// The column of each header name, which is compared in lower case and without punctuation.
+  /// The known column names, keyed by their letters alone, because headers are matched without case and punctuation.
   private static let columns = Dictionary(
     uniqueKeysWithValues: LoadTrace.columns.map { ($0.filter(\.isLetter), $0) })
 
   private let separator: UInt8
   private var places: [String: Int] = [:]
   private var names: [String] = []
-  /// The last time of each instance, which tells the two passes through a repeated local hour apart.
+  /// The last time of each instance, which resolves the local times that occur twice when daylight saving time ends.
   private var lastTimes: [InstanceIdentifier: UInt64] = [:]
   private var localOffset: Int?
-  /// The first line whose time is a number with a fraction.
+  /// The first line whose time is a number with a fraction, which may be a spreadsheet's count of days.
   private(set) var firstFractionalTime: Int?
 
   /// Reads a header line, and fails if it lacks a required column.
@@ -39,7 +39,7 @@ struct TraceTable {
     return notes
   }
 
-  /// Splits a line outside of quotation marks, and removes those and the spaces around each field.
+  /// Splits a line at the separators outside quotation marks, and removes the marks and the spaces around each field.
   private func fields(of line: String) -> [String] {
     var (fields, field, isQuoted) = ([String](), [UInt8](), false)
     func finish() {
@@ -78,7 +78,7 @@ struct TraceTable {
     }
     func value(_ name: String, most: Double = 1e18, isWhole: Bool = false) throws(LoadTraceError) -> Double? {
       guard let text = text(name) else { return nil }
-      // In a count, "1.234" and "1,234" are more likely to have a thousands separator than a fraction.
+      // In a column of whole numbers, "1.234" and "1,234" probably mean 1234, so reject them instead of reading 1.
       if isWhole, text.utf8.dropLast(3).last == 44 || text.utf8.dropLast(3).last == 46,
         (5...7).contains(text.utf8.count), text.first != "0", text.last?.isNumber == true
       {
@@ -122,7 +122,8 @@ struct TraceTable {
     if let value = number(text) {
       if value != value.rounded() { firstFractionalTime = firstFractionalTime ?? line }
       if (0...1e10).contains(value) { return UInt64(value) }
-      // The finer units are recognized by their magnitude, for the years from 2001 to 2286.
+      // A larger number is in milliseconds, microseconds or nanoseconds. Use the unit that gives a year from 2001 to
+      // 2286.
       let scaled: [Double] = [value / 1e3, value / 1e6, value / 1e9]
       guard let seconds = scaled.first(where: { (1e9...1e10).contains($0) }) else { throw invalid(forms) }
       return UInt64(seconds)

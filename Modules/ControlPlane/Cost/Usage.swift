@@ -47,7 +47,7 @@ public struct Usage: Hashable, Sendable, Codable {
   }
   /// Whether less than a day was measured, so that start-up work and the time of day would distort an extrapolation.
   ///
-  /// A few minutes may be missing, as they are from a calendar day on which the cluster was restarted.
+  /// The threshold is ten minutes below a day, so that a day with a restart of the cluster still counts.
   package var isTooShortToExtrapolate: Bool { seconds > 0 && seconds < 86_400 - 600 }
   /// The usage extrapolated to a month of 730 hours.
   public var month: Usage {

@@ -7,12 +7,14 @@ import BorealisVolumeHost
 
 /// Opens the volume and runs the engines of one cluster's instances, as the cluster directs.
 ///
-/// The cluster makes the decisions, but owns neither the volume nor the engines. Its commands (`InstanceOrder`) and the
-/// host's reports are plain values, so that a host can be a process on another machine. Only `engine(of:)` and
-/// `openedVolume` are limited to this process.
+/// The cluster makes the decisions, but owns neither the volume nor the engines. It sends *orders* (`InstanceOrder`) to
+/// run an instance as the writer or as a reader, and refers to a started engine as a *run* (`InstanceRun`). In this
+/// file, "host" means an implementation of this protocol. Orders and results are plain values, so that an
+/// implementation could forward them to another process. Only `engine(of:)` and `openedVolume` are limited to this
+/// process.
 ///
 /// Contract:
-/// 1. A call that is not `async` never blocks. A report contains the host's current information.
+/// 1. A call that is not `async` never blocks. It returns the latest information that the host has.
 /// 2. If `start` or `reassign` throws, the storage that was opened for the order is closed.
 /// 3. An order that is withdrawn while it is in progress ends promptly.
 /// 4. A run that the host does not know is treated as terminated.
@@ -23,7 +25,7 @@ package protocol InstanceHost: Sendable {
   func openVolume(for capacity: InstanceCapacity, _ mode: VolumeOpenMode) async throws(InstanceError) -> VolumeOpenResult
   /// Closes the volume so that another host can write; if `isOrderly` is set, the remaining log is archived first.
   func releaseVolume(isOrderly: Bool) async
-  /// Waits until all durable commits can be restored, and returns the number and the end of the backup history.
+  /// Waits until all durable commits can be restored, and returns the identifier and the head of the backup history.
   func archive() async throws(BackupError) -> (history: UInt64, head: ArchivePosition)
   /// Makes a clone copy the pages that it inherits, and returns whether it inherits any.
   func detach() async throws(BackupError) -> Bool
@@ -33,14 +35,15 @@ package protocol InstanceHost: Sendable {
   func reassign(_ run: InstanceRun, _ order: InstanceOrder) async throws(InstanceError)
   /// Cancels an order if it is in progress.
   func withdraw(order number: UInt64)
-  /// Performs a step on an engine, and returns false if the step timed out.
+  /// Performs an operation, such as a resize or a stop, on an engine, and returns false if the step timed out.
   @discardableResult
   func perform(_ step: InstanceStep, on run: InstanceRun) async -> Bool
   /// Checks an engine's health, and returns the error, or nil if it is healthy.
   func checkHealth(of run: InstanceRun, timeoutMilliseconds: UInt64) async -> EngineError?
   /// Measures an instance, or returns nil if the run is unknown.
   func measure(_ run: InstanceRun) async -> InstanceMeasurement?
-  /// Returns whether stopping an engine would disconnect clients that its report does not count.
+  /// Returns whether stopping an engine would disconnect clients that are not counted in the statistics of
+  /// `report(of:)`.
   func hasOtherClients(_ run: InstanceRun) async -> Bool
   /// Terminates an engine as `kill -9` would.
   func terminate(_ run: InstanceRun)

@@ -6,13 +6,16 @@ import BorealisCore
 import BorealisVolume
 
 /// A command from the cluster to its `InstanceHost` to run an instance with a given role and capacity.
+///
+/// The `InstanceHost` is the object that opens the volume and runs the engines.
 package struct InstanceOrder: Hashable, Sendable {
   /// How the instance uses the volume.
   package enum Duty: Hashable, Sendable {
     /// The instance writes to the volume that its host has opened in this epoch.
     case write(VolumeEpoch)
-    /// The instance follows this epoch's writer, which listens at `writer`, and applies the log to `upTo` before
-    /// serving.
+    /// The instance is a reader of the writer that has this epoch and listens at `writer`.
+    ///
+    /// It accepts connections once it has applied the stream up to `upTo`.
     case follow(VolumeEpoch, upTo: LSN, writer: EngineAddress?)
   }
   /// A sequence number with which the cluster can withdraw the order.
@@ -32,7 +35,7 @@ package struct InstanceOrder: Hashable, Sendable {
   }
 }
 
-/// How a host opens or creates the volume for a writer.
+/// How an `InstanceHost` opens or creates the volume for a writer.
 package enum VolumeOpenMode: Sendable {
   case open
   case openOrCreate
@@ -59,7 +62,7 @@ package struct InstanceRun: Hashable, Sendable {
 }
 
 extension InstanceRun {
-  /// Creates a placeholder that matches no run of any host.
+  /// Creates a placeholder for an instance that has never started, which matches no real run.
   package init(unstarted instance: InstanceIdentifier) { self.init(instance: instance, number: 0) }
 }
 

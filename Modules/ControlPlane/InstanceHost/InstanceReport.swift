@@ -5,7 +5,7 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// A notification from an `InstanceHost` to its cluster.
+/// A notification to a cluster from its `InstanceHost`, the object that opens the volume and runs the engines.
 package enum InstanceNotice: Sendable {
   /// An engine is being started.
   case starting(InstanceIdentifier, InstanceRole)
@@ -19,7 +19,7 @@ package enum InstanceNotice: Sendable {
   case volume(VolumeEvent)
   /// An event of the archiver.
   case backup(BackupEvent)
-  /// The archiver reports what it has found in the backup destination.
+  /// A finding of the archiver about the contents of the backup destination, which becomes a cluster event.
   case backupNotice(BackupNotice)
 }
 
@@ -27,7 +27,8 @@ package enum InstanceNotice: Sendable {
 package struct InstanceReport: Sendable {
   package var address: EngineAddress?
   package var statistics = EngineStatistics()
-  /// The replica lag that the engine reports, in milliseconds; nil if it equals the lag of its volume reader.
+  /// The replica lag that the engine reports, in milliseconds; nil if the engine has no lag beyond that of
+  /// `ReaderPosition`.
   package var lagMilliseconds: Double?
   /// The reason why a reader requests a restart, or nil if it does not.
   package var restartReason: String?
@@ -40,11 +41,11 @@ package struct InstanceReport: Sendable {
 
 /// An instance's use of CPU, memory and storage I/O.
 package struct InstanceMeasurement: Sendable {
-  /// The number of the order that attached the instance to storage; the counters restart with each order.
+  /// A number that increases whenever the instance is attached to storage, which restarts the counters.
   package let order: UInt64
   package let engine: EngineUsage
   package let cache: CacheUse
-  /// The CPU time that the server would have used without its limit, in addition to the time that it has used.
+  /// The total time for which the server was ready to run but was stopped by its CPU limit.
   package var throttledNanoseconds: UInt64 = 0
 }
 

@@ -40,7 +40,7 @@ struct InstanceStorage: Sendable {
 
   /// Attaches a reader and waits until it has applied `lsn`, or fails if the writer stops first.
   ///
-  /// It also fails when `isWanted` returns false, because a role change may be waiting for this call to end.
+  /// It polls `isWanted` and fails as soon as that returns false, so that a failover need not wait for the timeout.
   func openReader(
     _ capacity: InstanceCapacity, following epoch: VolumeEpoch, upTo lsn: LSN, isWanted: @escaping @Sendable () -> Bool
   ) async throws(InstanceError) -> VolumeReaderHost {

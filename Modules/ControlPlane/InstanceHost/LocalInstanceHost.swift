@@ -9,6 +9,9 @@ import BorealisVolumeHost
 import Synchronization
 
 /// Runs instances in this process, or as child processes if the engine is a server.
+///
+/// An *order* (`InstanceOrder`) is the cluster's request to run an instance as the writer or as a reader. A *run*
+/// (`InstanceRun`) identifies a started engine.
 package final class LocalInstanceHost: InstanceHost {
   private struct Running: Sendable {
     let run: InstanceRun
@@ -120,7 +123,8 @@ package final class LocalInstanceHost: InstanceHost {
         let (history, head) = try await archiver.flush()
         return (history.number, head)
       } catch {
-        // A pause or a failover opens the volume again, and the next archiver continues the same log.
+        // If a pause or a failover has replaced the archiver meanwhile, retry with the new one, which continues its
+        // log.
         guard let next = state.withLock({ $0.archiver }), next !== archiver, !Task.isCancelled else { throw error }
       }
     }
@@ -201,7 +205,7 @@ package final class LocalInstanceHost: InstanceHost {
   }
 
   package func withdraw(order number: UInt64) {
-    // Closing the storage makes the engine's pending call fail promptly (contract 1 of `ComputeEngine`).
+    // `ComputeEngine` requires a pending start or attachment to fail promptly when its storage is closed.
     state.withLock { $0.orders.removeValue(forKey: number) }??.close()
   }
 
@@ -231,7 +235,8 @@ package final class LocalInstanceHost: InstanceHost {
     guard let engine = engine(of: run) else { return Self.forgotten(run) }
     let resources = state.withLock { $0.resources[run.instance] }
     do throws(EngineError) { try await engine.checkHealth(timeoutMilliseconds: timeoutMilliseconds) } catch {
-      // A server must not be replaced only because its CPU limit has delayed the response.
+      // The CPU limit may have delayed the response. Lift it until a check succeeds, so that it cannot cause a
+      // failover.
       resources?.liftProcessorLimit()
       if let limit = resources?.takeMemoryKill() {
         let message =
@@ -276,7 +281,7 @@ package final class LocalInstanceHost: InstanceHost {
       defer { state = State() }
       return state
     }
-    // The writer's engine closes the volume when it stops.
+    // A new archiver begins with a commit. Wait for that first, because the writer's engine closes the volume.
     await last.archiver?.prepareToStop()
     for resources in last.resources.values { resources.liftProcessorLimit() }
     defer { for resources in last.resources.values { resources.release() } }

@@ -18,7 +18,7 @@ public struct FailoverPolicy: Sendable {
 
     /// The text for events.
     ///
-    /// The raw values are part of the simulator's digests, and so cannot change.
+    /// The raw values are released API, and enter the checksums of recorded simulator runs, so they cannot be reworded.
     package var message: String {
       switch self {
       case .first: "the cluster had no writer yet"
@@ -43,8 +43,9 @@ public struct FailoverPolicy: Sendable {
   private static let second: UInt64 = 1_000_000_000
   /// The thresholds for decisions, in nanoseconds.
   ///
-  /// In order, they limit how long the assigned host may report a problem, how long it may be unreachable from this
-  /// controller alone, and how long hosts may take to report an assignment.
+  /// `problemTimeout` is how long the assigned host may report a problem. `unreachableMax` is how long it may be
+  /// unreachable from this controller while other hosts still reach it. `settling` is how long hosts may take to learn
+  /// and report an assignment.
   private static let (problemTimeout, unreachableMax, settling) = (3 * second, 30 * second, 2 * second)
 
   /// The failure detector, which holds the hosts' reports.
@@ -58,7 +59,9 @@ public struct FailoverPolicy: Sendable {
   private var watched: WriterAssignment?
   /// Whether the assigned host has been unreachable from this controller ever since it was assigned.
   private var wasNeverReached = false
-  /// The number of recent assignments to such hosts; each one quadruples this controller's timeout.
+  /// The number of recent assignments to hosts that this controller could not reach.
+  ///
+  /// Each one quadruples the time that it waits before it replaces such a host.
   private var unreachedAssignments = 0
   /// The number of assignments in a row under which the engine did not start, and the last of them.
   private var engineFailures: (count: Int, last: WriterAssignment?) = (0, nil)
@@ -113,12 +116,14 @@ public struct FailoverPolicy: Sendable {
       problem = nil
       return nil
     }
-    // When nodes return, one host reaches them slightly before the others, which must not cause a failover.
+    // The timeout does not run while no host has a write quorum. When the storage nodes return, another host may reach
+    // them slightly before the assigned one, which must not cause a failover.
     let allLackQuorum = !writer.reachesQuorum && !hosts.contains { $0.isCandidate && $0.reachesQuorum }
     // No host can open the volume without the store, so the timeout starts only when the store is reachable again.
     let lacksStore = writer.reachesQuorum && stored == nil
     if problem?.assignment != current || allLackQuorum || lacksStore { problem = (current, now) }
-    // Once the engine has failed on every host, each further round takes four times as long, up to 48 s for a host.
+    // If the engine fails on every host, moving the writer does not help. The timeout therefore quadruples each time
+    // that all hosts have been tried, from 3 s up to 48 s.
     let rounds =
       engineFailed && writer.reachesQuorum ? engineFailures.count / max(1, hosts.count(where: \.isCandidate)) : 0
     let timeout = Self.problemTimeout << (2 * min(rounds, 2))
@@ -153,17 +158,19 @@ public struct FailoverPolicy: Sendable {
     if confirmedSilence >= FailureDetector.silence + Self.unreachableMax { return .unreachable }
     let isReachable = hosts.contains { $0.appointment == current ? $0.hearsWriter : age < Self.settling }
     guard !isReachable || roll.plantedBug == .ignoreWitnesses else { return nil }
-    // The controller that made this assignment can reach the host. Without a back-off, two controllers that reach
-    // different hosts would move the writer back and forth every second.
+    // If this controller has never reached the assigned host, another controller that does reach it has assigned it.
+    // Without a back-off, two controllers that reach different hosts would move the writer back and forth every second.
     let backOff = wasNeverReached && roll.plantedBug != .neverBackOff ? 2 * unreachedAssignments : 0
-    // A partitioned witness loses the writer slightly before it loses the nodes, so wait longer without a majority.
+    // If this controller reaches no majority of the hosts, it and its witnesses may be the partitioned side. Such a
+    // witness reports the loss of the writer slightly before the loss of its write quorum, so wait for that report.
     let margin = 2 * hosts.count > roll.count ? 0 : FailureDetector.silence / 2
     return confirmedSilence >= min((FailureDetector.silence << backOff) + margin, Self.unreachableMax) ? .silent : nil
   }
 
   /// Chooses the eligible host with the lowest promotion tier, and rotates by name among equal ones.
   ///
-  /// Tiers are ignored after a failure to start the writer. The current host is chosen only if there is no other.
+  /// Tiers are ignored after a failure to start the writer, so that every host gets a turn. The current host is chosen
+  /// only if there is no other.
   private func successor(among hosts: [HostState], _ reason: Reason) -> String? {
     let current = roll.appointment?.host ?? ""
     func rank(_ host: HostState) -> (Int, Int, Int, String) {

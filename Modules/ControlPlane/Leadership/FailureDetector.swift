@@ -4,7 +4,7 @@ public import BorealisCore
 public struct FailureDetector: Sendable {
   /// The time without a heartbeat after which a host counts as unreachable, in nanoseconds.
   public static let silence: UInt64 = 1_200_000_000
-  /// A longer gap between two ticks means that this process was suspended; the unit is nanoseconds.
+  /// The gap between two calls of `tick` above which this process is assumed to have been suspended, in nanoseconds.
   private static let pause: UInt64 = 500_000_000
 
   private struct Entry: Sendable {
@@ -12,7 +12,7 @@ public struct FailureDetector: Sendable {
     var reportedAt: Instant
     /// The last time at which the host's machine refused a connection to it; nil if a heartbeat has arrived since.
     var endedAt: Instant?
-    /// The time since which the host has been continuously reachable and has reported a write quorum.
+    /// The time since which the host has been continuously reachable and has reported that it reaches a write quorum.
     var steadySince: Instant?
   }
   /// The highest writer assignment that is known.
@@ -69,7 +69,7 @@ public struct FailureDetector: Sendable {
   private static func isReachable(_ entry: Entry, _ now: Instant) -> Bool {
     entry.endedAt == nil && now.nanoseconds(since: entry.reportedAt) < silence
   }
-  /// Returns the nanoseconds for which a host has continuously reported a write quorum while this process was running.
+  /// Returns the nanoseconds for which a host has continuously reached a write quorum while this process was running.
   func steadiness(of name: String, now: Instant) -> UInt64 {
     guard let since = entries.first(where: { $0.state.name == name && Self.isReachable($0, now) })?.steadySince else {
       return 0
@@ -90,7 +90,8 @@ public struct FailureDetector: Sendable {
 
 // The decisions that a host derives from its own failure detector.
 extension FailureDetector {
-  /// The timeout for the predecessor to stop its writer in a planned failover, in nanoseconds.
+  /// The timeout for the *predecessor*, the previously assigned host, to stop its writer in a planned failover, in
+  /// nanoseconds.
   private static let handover: UInt64 = 10_000_000_000
 
   /// Returns whether the named host may start the writer now.
@@ -105,7 +106,7 @@ extension FailureDetector {
     else { return true }
     return former.duty == .follows
   }
-  /// Returns whether the assigned host is reachable and reports a write quorum.
+  /// Returns whether the assigned host is reachable and reports that it reaches a write quorum of storage nodes.
   public func hearsWriter(now: Instant) -> Bool {
     heard(now: now).contains { $0.name == appointment?.host && $0.reachesQuorum }
   }

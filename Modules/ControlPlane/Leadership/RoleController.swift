@@ -2,8 +2,9 @@ import BorealisCore
 
 /// Decides what one process does with the volume: follow another host, hold it for replication, or run the writer.
 ///
-/// The writer assignment says which host holds the volume. In a Region of a global database, the volume then says
-/// whether that host writes or replicates. A Region in a single process is a host that is always assigned.
+/// The writer assignment says which host *holds* the volume, that is, opens it for writing. In a global database, a
+/// record in the volume says whether the Region is the primary, whose host runs the writer, or a secondary. A Region in
+/// a single process is a host that is always assigned.
 ///
 ///     following ──▶ opening ──▶ holding ──▶ promoting ──▶ writing
 ///         ▲                        │                         │
@@ -45,7 +46,7 @@ package struct RoleController: Sendable {
     package var term: UInt64?
     /// Whether another Region reports a later term.
     package var isSuperseded = false
-    /// Whether a change of the Region's record is in progress, and whether that is a switchover.
+    /// Whether a change of the Region's `GlobalRecord` is in progress, and whether that is a switchover.
     package var (isChanging, isSwitchingOver) = (false, false)
     /// Which of the other Regions are reachable.
     package var reach = Reach.allRegions
@@ -57,7 +58,7 @@ package struct RoleController: Sendable {
   package struct Inputs: Sendable {
     /// The highest writer assignment that the process knows.
     package var assignment: WriterAssignment?
-    /// Whether the predecessor in a planned failover has finished, or is no longer waited for.
+    /// Whether the old writer of a planned failover has stopped, or is no longer waited for.
     package var mayBegin = true
     /// Whether the host must not hold the volume: its lease has expired, or an older process has its name.
     package var isExcluded = false
@@ -72,7 +73,7 @@ package struct RoleController: Sendable {
 
     package init(_ assignment: WriterAssignment?) { self.assignment = assignment }
   }
-  /// The delay after a failure, which doubles up to 32 times this value while the engine fails, in milliseconds.
+  /// The delay before a failed action is retried, in milliseconds; repeated engine failures double it, up to 16 s.
   private static let retryDelay: UInt64 = 500
 
   package private(set) var state = State.following
@@ -87,8 +88,11 @@ package struct RoleController: Sendable {
   private var isCanceled = false
   private var failure: (kind: Failure, assignment: WriterAssignment?, wasPromoting: Bool, at: Instant)?
   private var engineFailures = 0
-  /// The Region's term, since when it is known, whether another Region has confirmed it, and whether it has a history
-  /// of writes or role changes that this process has witnessed.
+  /// The current term of the global database, and the time at which this process learned of it.
+  ///
+  /// `isConfirmed` means that another Region was reachable during the term, and `isWitnessed` that this process has
+  /// seen a writer run in it. Both are also true if the process saw the term begin. A primary whose term is not
+  /// witnessed may have been replaced while it was down, so it waits for the other Regions before it writes.
   private var term: (value: UInt64, since: Instant, isConfirmed: Bool, isWitnessed: Bool)?
 
   package init(host: String) { self.host = host }
@@ -101,7 +105,7 @@ package struct RoleController: Sendable {
     self.inputs = inputs
     observe(now)
     if state != .following, state != .demoting {
-      // A writer that has failed starts over under a new assignment, and a healthy one carries on.
+      // If this host is assigned again, a healthy writer continues, and a failed one is demoted so that it restarts.
       if mayHold(under: inputs.assignment), !inputs.isExcluded, served == inputs.assignment || !inputs.hasFailed {
         served = inputs.assignment
       } else {
@@ -120,7 +124,8 @@ package struct RoleController: Sendable {
       if isCanceled || !inputs.isOpen { return begin(.demote(isGraceful: false)) }
       return mayPromote(now) ? begin(.promote) : nil
     case .promoting:
-      // The start of the writer may be waiting for a secondary that will never follow this term again.
+      // Cancel if another Region has become the primary. The starting writer's commits may be waiting for a secondary
+      // because of the recovery point objective, and no secondary will follow this Region again.
       if isReplaced { isCanceled = true }
       return isCanceled ? .cancel : nil
     case .writing:
@@ -143,7 +148,9 @@ package struct RoleController: Sendable {
     state = kind != nil || state == .demoting ? .following : state == .opening ? .holding : .writing
     if state == .following { (served, isCanceled) = (nil, false) }
   }
-  /// Forgets a failure of the cluster store, so that the failover controllers do not cut the next recovery short.
+  /// Stops reporting a failure that the cluster store caused, because the store responds again.
+  ///
+  /// Otherwise, the failover controllers would replace this host while it is recovering the volume.
   package mutating func noteStoreResponded() { if failure?.kind == .store { failure = nil } }
 
   private func assertInvariants() {
@@ -184,10 +191,10 @@ package struct RoleController: Sendable {
   // MARK: Queries
 
   private var isAssigned: Bool { inputs.assignment?.host == host && !inputs.isExcluded }
-  /// Whether the process may open the volume, which would fence any other host, if this is the latest assignment.
+  /// Whether the process may open the volume or keep it open, given that `assignment` is the latest one.
   package func mayHold(under assignment: WriterAssignment?) -> Bool {
     guard let served, let assignment, !isCanceled, state != .demoting else { return false }
-    // Another host may have written in a term that this one has missed.
+    // If a term was skipped, another host may have been assigned in it and have fenced this one.
     return assignment.host == host && assignment.term <= served.term + 1
   }
   /// What the host reports to the failover controllers.

@@ -51,7 +51,7 @@ public struct HostState: Hashable, Sendable, Codable {
   public var hearsWriter = false
   /// The lowest promotion tier of the host's instances; hosts with lower tiers are preferred.
   public var tier = 1
-  /// True if it has opened the volume but its engine did not start, which is likely to happen on other hosts too.
+  /// True if the host has opened the volume but its engine did not start, which is likely to happen on other hosts too.
   package var engineFailed: Bool?
 
   /// Creates the state of a host that has just started.
@@ -59,7 +59,7 @@ public struct HostState: Hashable, Sendable, Codable {
 
   /// Decodes the state of a host of any release.
   ///
-  /// Only the name is required. Missing fields and unknown duties get values that do not cause a failover.
+  /// Only the name is required. Missing fields and unknown values of `duty` get values that do not cause a failover.
   public init(from decoder: any Decoder) throws {
     let fields = try decoder.container(keyedBy: CodingKeys.self)
     name = try fields.decode(String.self, forKey: .name)

@@ -9,21 +9,27 @@ import BorealisCore
 /// - A write quorum of storage nodes has promised no later epoch. Every successor needs a write quorum.
 /// - All other hosts that could run the writer report the same assignment.
 ///
-/// Any other host needs reports from the assigned one. Failover never waits for a lease, and no commit depends on one.
+/// For a host that is not assigned the writer, the evidence is a recent report from the assigned host. Failover never
+/// waits for a lease, and no commit depends on one.
 package struct WriterLease: Sendable {
   /// The time without evidence after which the host is cut off, in nanoseconds.
   package static let duration: UInt64 = 4_000_000_000
-  /// The longest gap between two ticks in which missed heartbeats cannot have caused a failover, in nanoseconds.
+  /// The longest gap between two calls of `tick` that is too short to have caused a failover, in nanoseconds.
+  ///
+  /// After a longer gap, the process counts as having been suspended.
   package static let pauseMax: UInt64 = 1_000_000_000
-  /// The greatest assumed age of a report that still counts, including the time for which it was queued.
+  /// The age that is assumed for evidence from reports, in nanoseconds.
+  ///
+  /// A report is used for up to `FailureDetector.silence` after it arrives, and may have been queued before that.
   private static let reportAge = FailureDetector.silence + 300_000_000
 
   /// Whether the host has run for `duration` without evidence.
   package private(set) var isExpired = false
   /// The time until which a writer on this host may start statements.
   ///
-  /// Callers compare it with the clock for each statement, so that it also holds in a process that was suspended. Such
-  /// a process delays statements until it has new evidence, and the time of the suspension does not expire the lease.
+  /// Callers compare it with the clock for each statement, so that the limit applies even if the process was suspended
+  /// and `tick` has not run since. Such a process delays statements until it has new evidence, and the time of the
+  /// suspension does not expire the lease.
   package private(set) var servesUntil = Instant.zero
   private let host: String
   private var confirmedAt: Instant
@@ -53,8 +59,8 @@ package struct WriterLease: Sendable {
     let assigned = others.first { $0.name == assignment.host }
     let hasEvidence: Bool
     if assignment.host == host {
-      // An unreachable host is forgotten after some minutes, so agreement extends a lease but cannot renew an expired
-      // one.
+      // The agreement of all other hosts cannot renew an expired lease. The detector forgets unreachable hosts after
+      // some minutes, so the hosts on one side of a long partition would eventually appear to be all hosts.
       let candidates = detector.candidates.filter { $0 != host }
       let agreeing = others.filter { $0.isCandidate && $0.appointment == assignment }
       hasEvidence = nodesAgree || !isExpired && !candidates.isEmpty && agreeing.count == candidates.count

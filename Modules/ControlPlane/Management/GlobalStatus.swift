@@ -28,7 +28,7 @@ public struct GlobalStatus: Hashable, Sendable, Codable {
       case changing
       /// It has not completed its initial copy, so it cannot serve reads or be promoted.
       case copying
-      /// It compares its pages with the primary's.
+      /// It is catching up by a page comparison with the primary.
       case comparing
       /// It applies the primary's log.
       case following
@@ -50,7 +50,7 @@ public struct GlobalStatus: Hashable, Sendable, Codable {
     public var address: String
     /// Its replication state.
     public var state: State
-    /// The durable LSN of its volume; nil if it is unreachable or incomplete.
+    /// The durable LSN of its volume; nil if it is unreachable or has not completed its initial copy.
     ///
     /// A secondary uses the primary's LSNs.
     public var lsn: UInt64?

@@ -5,7 +5,7 @@ import BorealisCost
 
 // Documentation/Operating/Monitoring.md describes each rule. The name of a released rule never changes.
 extension HealthCheck {
-  /// The rules for a cluster whose status cannot be obtained, which the caller applies.
+  /// The rules for a cluster whose status cannot be obtained; they have no condition, and the caller reports them.
   package static let notRunning = Rule("cluster-not-running", .critical)
   package static let notResponding = Rule("cluster-not-responding", .critical)
   package static let checkFailed = Rule("check-failed", .unknown)
@@ -15,7 +15,8 @@ extension HealthCheck {
     [notRunning, notResponding, checkFailed] + instanceRules + storageRules + backupRules + hostRules + fleetRules
     + regionRules
 
-  /// The free space at which a storage node is about to reject writes, which is four chunks of its log.
+  /// The free space at which a storage node is about to reject writes, because it cannot allocate more files for its
+  /// log.
   private static let fullDiskBytes: UInt64 = 64 << 20
   /// The lag in records at which the writer begins to replace a copy.
   private static let lagRecordsMax: UInt64 = 1_000_000
@@ -62,7 +63,8 @@ extension HealthCheck {
       }
     },
     Rule("endpoint-empty", .warning) { _, seen in
-      // The other rules explain an instance that is not available, and a host lists only its own members.
+      // Skip this rule if an instance is unavailable, which other rules report. Also skip it in a multi-host cluster,
+      // where the status has only one host's view of the endpoints.
       guard seen.status.instances.allSatisfy({ $0.state == "available" && $0.host == nil }) else { return [] }
       return seen.status.endpoints.filter { $0.kind != nil && $0.members.isEmpty && $0.staticMembers != [] }.map {
         ($0.name, "custom endpoint \($0.name) refuses clients, because none of its members has a role that it accepts")
@@ -149,7 +151,7 @@ extension HealthCheck {
     },
   ]
 
-  /// The rules for `ClusterStatus.hostTroubles`, with the words by which each recognizes its sentences.
+  /// The rules for the messages in `ClusterStatus.hostTroubles`, each with the text that identifies its messages.
   private static let hostProblems = [
     (reason: "etcd-unavailable", words: "but failover is unavailable"),
     (reason: "controller-unreachable", words: "no failover controller is reachable"),

@@ -2,9 +2,10 @@ import BorealisCluster
 
 /// Decides from a cluster's status whether its durability, its redundancy or its backup is degraded.
 ///
-/// The evaluation is a pure function. Whatever the status does not report is a finding of the severity `unknown`.
+/// The evaluation is a pure function. If the status lacks a value that a check needs, the result is a finding with the
+/// severity `unknown`.
 package struct HealthCheck: Sendable {
-  /// The weight of a finding, in ascending order.
+  /// The severity of a finding, in ascending order.
   package enum Severity: String, CaseIterable, Comparable, Sendable, Codable {
     case ok, unknown, warning, critical
 
@@ -55,7 +56,8 @@ package struct HealthCheck: Sendable {
     package var status: ClusterStatus
     /// The status of the global database, or nil if the cluster is not a Region.
     package var global: GlobalStatus?
-    /// The reason why `cluster.json` cannot be read, or nil if it can.
+    /// The reason why `cluster.json`, the configuration file in the cluster directory, cannot be read, or nil if it
+    /// can.
     package var clusterFileProblem: String?
     /// The current time in nanoseconds since 1970.
     package var now: UInt64

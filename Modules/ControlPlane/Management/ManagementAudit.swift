@@ -13,7 +13,7 @@ package struct ManagementAudit: Sendable {
   /// The sender of the request that the current task handles.
   @TaskLocal package static var caller: String?
 
-  /// Records that a request begins, and returns nil if it is one that only reads.
+  /// Records that a request begins, and returns the function that records its end, or nil for a read-only request.
   package var begin: @Sendable (Subject, _ caller: String) async -> Completion? = { _, _ in nil }
 
   package init() {}

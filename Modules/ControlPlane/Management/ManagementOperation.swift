@@ -2,10 +2,11 @@ import BorealisCluster
 
 /// A management request that is identified by a name, so that new ones can be added without changing an enum.
 ///
-/// `ManagementRequest` is closed. Every later request is an operation, which `ManagementService.perform(_:)` passes to
-/// the handler that is registered under its name. An operation travels over the control socket and between the hosts
-/// of a cluster; between Regions, only the steps of patches and upgrades do. It is sent once and therefore runs at most
-/// once. A process that does not know it changes nothing and fails with the reason `unsupportedOperation`.
+/// The public enum `ManagementRequest` cannot gain cases without breaking programs. Every newer request is therefore an
+/// operation, which `ManagementService.perform(_:)` passes to the handler that is registered under its name. An
+/// operation can be sent from the command line to a cluster, and between its hosts. Regions accept from each other only
+/// the operations that patch or upgrade the engine. It is sent once and therefore runs at most once. A process that
+/// does not know it changes nothing and fails with the reason `unsupportedOperation`.
 ///
 /// A handler must reject arguments that it does not know, because a newer client may rely on them.
 public struct ManagementOperation: Hashable, Sendable, Codable {
@@ -39,7 +40,7 @@ public struct ManagementOperation: Hashable, Sendable, Codable {
 extension ManagementError {
   /// A specific cause of an error, which refines its `code`.
   ///
-  /// The set of reasons is open. A process keeps a reason that it does not know, so fall back on `code` for those.
+  /// Later releases may add reasons, and unknown ones are decoded unchanged. Use `code` if you do not recognize one.
   public struct Reason: RawRepresentable, Hashable, Sendable, Codable, CustomStringConvertible {
     /// The name of the reason, in lower camel case.
     public let rawValue: String
@@ -66,7 +67,8 @@ extension ManagementError {
 extension ManagementService {
   /// Performs an operation and returns its results by name.
   ///
-  /// Unlike `handle(_:)`, this method does not call `Hooks.onChange`: a handler stores its own changes.
+  /// Unlike `handle(_:)`, this method does not call `Hooks.onChange`, which saves the cluster's configuration. A
+  /// handler must save its own changes.
   ///
   /// - Throws: The handler's error, or `.refused` with the reason `unsupportedOperation` if there is no handler.
   public func perform(_ operation: ManagementOperation) async throws(ManagementError) -> [String: String] {

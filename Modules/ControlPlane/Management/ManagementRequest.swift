@@ -4,11 +4,12 @@ import BorealisEndpointResolver
 
 /// A management request for a cluster, which `ManagementService` validates and performs.
 ///
-/// This enum gains no more cases. Newer requests are a `ManagementOperation`.
+/// No cases will be added, so that exhaustive switches keep compiling. Each newer request is a `ManagementOperation`.
 public enum ManagementRequest: Hashable, Sendable, Codable {
   /// Describes the cluster; the reply is `.status`.
   case status
-  /// Adds a reader and replies with its name; `size` is an instance class, `tier` is 0 to 15, and nil is the default.
+  /// Adds a reader and replies with its name; `size` is an instance class, `tier` is 0 to 15, and nil selects a
+  /// default.
   case addReader(name: String?, size: String?, tier: Int?, zone: String?)
   /// Removes an instance, after a failover if it is the writer.
   case removeInstance(String)
@@ -22,7 +23,7 @@ public enum ManagementRequest: Hashable, Sendable, Codable {
   case modifyEndpoint(String, EndpointRule)
   /// Removes a custom endpoint.
   case removeEndpoint(String)
-  /// Stores the usage so far, for billing.
+  /// Saves the billable usage that has accumulated so far, for cost estimates.
   case saveUsage
   /// Waits until all acknowledged commits can be restored; the reply is `.archived`.
   case archive

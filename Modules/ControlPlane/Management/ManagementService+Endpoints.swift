@@ -2,8 +2,9 @@ import BorealisCluster
 import BorealisClusterModel
 import BorealisEndpointResolver
 
-// Custom endpoints with Aurora's semantics (Source: `CreateDBClusterEndpoint`, `ModifyDBClusterEndpoint`). An addition
-// or a modification is rolled back if the endpoint's listener cannot be updated.
+// Custom endpoints, which route to a chosen set of instances, as in Aurora's `CreateDBClusterEndpoint` and
+// `ModifyDBClusterEndpoint`. `hooks.onEndpoints` opens and closes their listening ports. An addition or a modification
+// is rolled back if that fails.
 extension ManagementService {
   func addEndpoint(_ name: String, _ rule: ManagementRequest.EndpointRule, port: UInt16?) async throws {
     if cluster.customEndpoints.contains(where: { $0.name == name }) {
@@ -29,7 +30,9 @@ extension ManagementService {
     try await cluster.removeEndpoint(try endpoint(name).name)
     try await updateListenersAfterRemoval()
   }
-  /// Updates the listeners, and stores the removal even if that fails, because a closed port may not open again.
+  /// Updates the listening ports after an endpoint or an instance was removed.
+  ///
+  /// If that fails, the removal is saved instead of rolled back, because a port that was closed may be in use by now.
   func updateListenersAfterRemoval() async throws {
     do { try await hooks.onEndpoints([:]) } catch {
       try await hooks.onChange()

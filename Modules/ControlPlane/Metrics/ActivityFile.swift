@@ -2,22 +2,25 @@ import BorealisComputeEngine
 import BorealisSystem
 import BorealisVolume
 
-/// The samples of one instance in one second or one minute.
+/// The active sessions of one instance during one second or one minute, for Performance Insights.
+///
+/// A *sample* is the list of the sessions that were active at one moment. `timings` has the latencies of commits.
 struct ActivityRecord {
   /// The start in seconds since the Unix epoch.
   var time: Int
   var samples = 0
-  /// In how many samples each session was seen, counting equal sessions separately.
+  /// How often each kind of session was seen; two sessions with equal attributes in one sample count twice.
   var sessions: [ActiveSession: Int] = [:]
   var timings: [String: Timing] = [:]
 }
 
-/// A text file with the records of one instance, one period and one hour, which only its creator appends to.
+/// A text file with one hour of an instance's per-second or per-minute records, to which only its creator appends.
 ///
-/// The first line is `borealis-activity 1`. A line that begins with a tab defines the next session number, from 0, by
-/// seven fields: the wait type, the wait event, the statement, the user, the database, the application and the client.
-/// A tab precedes each field, in which `\t`, `\n` and `\\` are escapes. Any other line is a record: `TIME SAMPLES`,
-/// then `SESSION:COUNT` and `TIMING:COUNT:NANOSECONDS` fields. An incomplete last line is ignored.
+/// The first line is `borealis-activity 1`. A line that begins with a tab defines a kind of session. The definitions
+/// are numbered from 0, and have seven fields: the wait type, the wait event, the statement, the user, the database,
+/// the application and the client. A tab precedes each field, in which `\t`, `\n` and `\\` are escapes. Any other line
+/// is a record: `TIME SAMPLES`, then `SESSION:COUNT` and `TIMING:COUNT:NANOSECONDS` fields. An incomplete last line is
+/// ignored.
 struct ActivityFile {
   private static let header = "borealis-activity 1\n"
   private static let readBytesMax = 64 << 20
@@ -27,7 +30,7 @@ struct ActivityFile {
   /// The seconds that a record covers, 1 or 60.
   let period: Int
   let instance: String
-  /// Tells apart the files that several runs of a cluster have written in the same hour.
+  /// A random number that gives each `Writer` its own file, for example after a restart within the same hour.
   private var serial = UInt32.random(in: 0...(.max))
 
   init(hour: Int, period: Int, instance: String) { (self.hour, self.period, self.instance) = (hour, period, instance) }
@@ -137,7 +140,7 @@ struct ActivityFile {
 
   /// Appends records to a new file.
   struct Writer {
-    /// Beyond this size of its definitions, a file keeps only the wait events of further sessions.
+    /// The total size of session definitions above which new sessions are stored with only their wait type and event.
     private static let definitionBytesMax = 4 << 20
 
     let file: ActivityFile

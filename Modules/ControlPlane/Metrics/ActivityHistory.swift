@@ -14,14 +14,16 @@ package struct ActivityHistory: Sendable {
 
   private let folder: String
   private var writers: [String: ActivityFile.Writer] = [:]
-  /// The minute of each instance that has not been written yet.
+  /// For each instance, the sum of the samples of the current minute, which is written when the minute ends.
   private var minutes: [String: ActivityRecord] = [:]
 
   package init(ofClusterIn directory: String) { folder = directory + "/activity" }
 
   // MARK: Writing
 
-  /// Stores one sample, whose statements must not contain literals; returns whether it was written.
+  /// Stores one sample, which lists the sessions that are active at `time`, and returns whether it was written.
+  ///
+  /// The caller must have removed the literals from the statements, because they may be confidential.
   package mutating func append(
     _ sessions: [ActiveSession], timings: [String: Timing], of instance: String, at time: Int
   )
@@ -47,7 +49,7 @@ package struct ActivityHistory: Sendable {
   }
   private mutating func write(_ record: ActivityRecord, period: Int, of instance: String) -> Bool {
     let (key, hour) = ("\(period).\(instance)", record.time / 3600)
-    // A file that was removed or changed is replaced by a new one.
+    // Appending fails if another process has removed or changed the file, in which case a new file is started.
     if writers[key]?.file.hour == hour, writers[key]?.append(record, in: folder) == true { return true }
     removeExpiredFiles(at: record.time)
     var writer = ActivityFile.Writer(ActivityFile(hour: hour, period: period, instance: instance))
@@ -71,13 +73,13 @@ package struct ActivityHistory: Sendable {
   /// The instances that have samples.
   package var instances: [String] { Set(ActivityFile.all(in: folder).map(\.instance)).sorted() }
 
-  /// Returns the samples of an instance in periods that begin at the start of `times`.
+  /// Returns the samples of an instance during `times`, grouped into intervals of `period` seconds.
   ///
   /// A range or a period that does not consist of whole minutes is exact only within `secondsRetention`.
   package func profile(of instance: String, during times: Range<Int>, period: Int, now: Int) -> LoadProfile {
     var profile = LoadProfile(times: times, period: max(1, period))
     let isInMinutes = times.lowerBound % 60 == 0 && (period % 60 == 0 || period >= times.count)
-    // The records of the last two minutes may not have been written yet.
+    // Use the per-second files for the last two minutes, whose per-minute records may not have been written yet.
     let recent = isInMinutes ? min(now / 60 - 2, times.upperBound / 60) * 60 : .min
     let boundary = min(times.upperBound, max(times.lowerBound, recent, (now - Self.secondsRetention) / 60 * 60))
     for file in ActivityFile.all(in: folder) where file.instance == instance {

@@ -1,6 +1,6 @@
-/// A metric that the history records.
+/// A metric of a cluster or an instance, with its names in CloudWatch and Prometheus.
 ///
-/// The raw values are stored in the history, so they must never be changed or reused.
+/// `MetricHistory` stores the raw values in its files, so they must never be changed or reused.
 package enum ClusterMetric: UInt8, CaseIterable, Sendable {
   case cpuUtilization = 1
   case capacity, capacityUtilization, freeableMemory, connections, uptime

@@ -2,22 +2,23 @@ import BorealisVolume
 
 /// The mean latency of a writer's commits in milliseconds, divided among the layers that they pass through.
 ///
-/// Each layer is timed as a whole, and the layer below it is subtracted.
+/// From top to bottom, the layers are the engine, the mount, the network and a storage node's disk. The measured time
+/// of each includes the layers below it, so those are subtracted.
 package struct CommitBreakdown: Equatable, Sendable, Encodable {
-  /// The means of one storage node.
+  /// The mean latencies of one storage node.
   package struct Node: Equatable, Sendable, Encodable {
     package let name: String
-    /// From sending a write to the node's acknowledgement.
+    /// The time from sending a write until the node's acknowledgement arrives.
     package let acknowledgement: Double
-    /// One flush of the node's log; nil if the node does not report it.
+    /// The duration of one flush of the node's log; nil if the node does not report it.
     package let disk: Double?
-    /// Whether the node takes at least three times as long as the median node, and a millisecond more.
+    /// Whether the node takes at least three times as long as the median node, and at least one millisecond longer.
     package let isSlow: Bool
   }
-  /// The names of the timings in the history.
+  /// The keys under which the measured times are stored, and passed to the initializer.
   package enum Name {
     package static let (commit, mount, quorum) = ("commit", "mount", "quorum")
-    /// The commits, and the time in which their log was being written to the mount before the flush.
+    /// The time per commit that the engine spends writing its log to the mount, before it calls `fsync`.
     package static let logWrite = "log-write"
     package static func acknowledgement(of node: String) -> String { "ack/" + node }
     package static func disk(of node: String) -> String { "disk/" + node }
@@ -25,7 +26,7 @@ package struct CommitBreakdown: Equatable, Sendable, Encodable {
 
   /// The engine's own work, and its wait for the flush of an earlier commit.
   package let engine: Double
-  /// The writes and the flush in the file system, beyond the quorum; nil for an engine without a mount.
+  /// The time in the mount's writes and `fsync`, excluding the wait for the write quorum; nil without a mount.
   package let mount: Double?
   /// The transport to the node that completes the quorum, and the queue in front of that node's disk.
   package let network: Double

@@ -6,7 +6,8 @@ package struct CounterRises<Key: Hashable & Sendable>: Sendable {
 
   /// Returns how much a counter has risen since its last reading, or nil for its first reading.
   ///
-  /// A different `life` means that the counter has started again. A lower value in the same life is ignored.
+  /// `life` is any number that changes when the counter restarts, in which case the whole value is the increase. If the
+  /// value falls while `life` is unchanged, the result is 0 and the higher reading is kept.
   package mutating func rise(of key: Key, to value: UInt64, life: UInt64) -> Double? {
     guard let old = last.updateValue((life, value), forKey: key) else { return nil }
     guard old.life == life else { return Double(value) }

@@ -2,8 +2,11 @@ import BorealisComputeEngine
 import BorealisVolume
 
 /// The database load of one instance over a range of time, which is the mean number of its active sessions.
+///
+/// A *sample* lists the sessions that were active at one moment. The range `times`, in seconds since 1970, is divided
+/// into *periods* of `period` seconds.
 package struct LoadProfile: Sendable {
-  /// The sessions that have the same value in one dimension.
+  /// The sessions that share one attribute, such as the user or the statement.
   package struct Group<Key: Hashable & Comparable & Sendable>: Sendable {
     package let key: Key
     /// The mean number of active sessions over the whole range.
@@ -14,9 +17,9 @@ package struct LoadProfile: Sendable {
 
   package let times: Range<Int>
   package let period: Int
-  /// The number of samples by the start of the period.
+  /// The number of samples in each period, keyed by the period's start time.
   var samples: [Int: Int] = [:]
-  /// How often each session was seen, by the start of the period.
+  /// How often each session was seen in each period, keyed by the period's start time.
   var sessions: [ActiveSession: [Int: Int]] = [:]
   var timings: [String: Timing] = [:]
 

@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisSystem
 
-/// The samples of one source on one day, in a file with a slot of 512 bytes for each minute.
+/// The metric samples of the cluster or of one instance on one day, in a file with a slot of 512 bytes for each minute.
 ///
 /// A slot holds the CRC-32C of its other bytes (`u32`), the format (`u8`), the number of entries (`u8`), the minute
 /// since the Unix epoch (`u32`), and the entries. An entry holds the metric (`u8`), the count (`u16`), and the sum, the
@@ -50,7 +50,7 @@ struct MetricFile: Hashable {
     defer { close(descriptor) }
     var bytes = [UInt8](repeating: 0, count: Self.slotBytes)
     for minute in minutes {
-      // A slot that was being written during the first attempt is read again.
+      // A concurrent write can make the checksum fail, so read an invalid slot a second time.
       for _ in 0..<2 {
         guard pread(descriptor, &bytes, Self.slotBytes, Self.offset(of: minute)) == Self.slotBytes else { return }
         if bytes[4] != Self.format || Self.decode(bytes, minute, { body(minute, $0, $1) }) { break }

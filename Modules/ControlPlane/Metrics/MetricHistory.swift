@@ -4,7 +4,7 @@ import BorealisSystem
 ///
 /// One process writes the history while any others read it. All methods block. Times are seconds since the Unix epoch.
 package struct MetricHistory: Sendable {
-  /// The samples of one moment or of several.
+  /// A batch of metric values for `append`, aggregated by minute and by *source* (the cluster or an instance).
   package struct Samples: Sendable {
     fileprivate var minutes: [Int: [MetricSource: MetricFile.Minute]] = [:]
 
@@ -18,9 +18,9 @@ package struct MetricHistory: Sendable {
   }
 
   private static let retentionDays = 15
-  /// Limits the history to 360 MiB, however many instances come and go.
+  /// The maximum number of files, each of which holds one day of one source; it limits the folder to 360 MiB.
   private static let filesMax = 512
-  /// The minutes that one value of a total covers.
+  /// The number of minutes over which a metric with `isTotal`, such as the billable I/Os, is summed into one value.
   private static let totalMinutes = 5
 
   private let folder: String
@@ -71,7 +71,8 @@ package struct MetricHistory: Sendable {
   }
   /// Returns the statistics of all sources and metrics, as a list with an entry for each period of `times`.
   ///
-  /// The start of `times` and `period` must be multiples of 60. The samples of a total are its increments.
+  /// The start of `times` and `period` must be multiples of 60. A metric with `isTotal` is returned as its individual
+  /// increments, and is not summed over five minutes.
   package func table(during times: Range<Int>, period: Int) -> [MetricSource: [ClusterMetric: [MetricStatistics?]]] {
     let (first, periods) = (times.lowerBound / 60, (times.count + period - 1) / period)
     var cells: [MetricSource: [MetricStatistics?]] = [:]

@@ -1,6 +1,7 @@
 /// The current value of a metric, in the form in which Prometheus collects it.
 package struct MetricSample: Equatable, Sendable, Codable {
-  /// The raw value of the `ClusterMetric`, so that a release skips the metrics that it does not know.
+  /// The raw value of the `ClusterMetric`, which is not stored as the enum so that an older release can skip the
+  /// metrics that it does not know.
   package let metric: UInt8
   /// The name of the instance, or nil for the cluster.
   package let instance: String?
@@ -14,7 +15,7 @@ package struct MetricSample: Equatable, Sendable, Codable {
   }
 }
 
-/// Keeps the gauges of the last sample and the totals of all samples.
+/// The values that Prometheus collects: the latest value of each gauge, and the totals of the counters and summaries.
 package struct CurrentMetrics: Sendable {
   private var values: [String?: [ClusterMetric: MetricSample]] = [:]
 
@@ -22,11 +23,16 @@ package struct CurrentMetrics: Sendable {
 
   package var samples: [MetricSample] { values.values.flatMap(\.values) }
 
-  /// Forgets all gauges, so that none outlives its measurement, and the totals of the instances that are gone.
+  /// Begins a round of measurements by dropping all gauges, and the totals of instances that no longer exist.
+  ///
+  /// A gauge that is not measured again is therefore absent instead of stale.
   package mutating func beginSample(keepingTotalsOf isKnown: (String) -> Bool) {
     values = values.filter { $0.key.map(isKnown) ?? true }.mapValues { $0.filter { $0.key.prometheus.kind != .gauge } }
   }
-  /// Adds a value in the unit of CloudWatch; `weight` is the seconds of a rate, or the operations of a mean.
+  /// Adds a value, which is in the metric's `unit` and is converted to the base unit of Prometheus.
+  ///
+  /// `weight` turns the value into an increment. It is the elapsed seconds for a rate, and the number of operations for
+  /// a mean latency.
   package mutating func add(_ value: Double, weight: Double, to metric: ClusterMetric, of source: MetricSource) {
     guard value.isFinite else { return }
     var sample = values[source.instance]?[metric] ?? MetricSample(metric, instance: source.instance)

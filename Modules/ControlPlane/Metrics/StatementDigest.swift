@@ -86,7 +86,8 @@ package struct StatementDigest {
       at += 1
       while at < bytes.count, byte() != quote { (backslashes, at) = (byte() == 92 ? backslashes + 1 : 0, at + 1) }
       at += 1
-      // Whether this quote ends the string depends on a setting of the session.
+      // After a backslash, a setting of the session decides whether this quote ends the string. The rest of the
+      // statement may be part of the literal, so omit it.
       guard syntax == .sqlite || backslashes % 2 == 0 else {
         output += [32] + Self.ellipsis
         return at = bytes.count

@@ -5,6 +5,9 @@ import BorealisTCP
 ///
 /// The listeners and servers of an `RPCEndpoint` never see an application's messages, so whatever this file does not
 /// allow is denied. A process without an `ApplicationAccess`, such as a Region, refuses the connection itself.
+///
+/// A process receives two kinds of messages: *volume messages*, which belong to the storage protocol (`Message`), and
+/// RPC messages, which are one-way notices for a listener or calls for a server.
 struct ApplicationAccess: Sendable {
   /// The size of the largest volume message that a reader sends, with a margin.
   static let volumeMessageBytesMax = 256
@@ -14,7 +17,9 @@ struct ApplicationAccess: Sendable {
   var listeners: [RPCMessage.Topic: RPCEndpoint.Listener] = [:]
   var servers: [RPCMessage.Topic: RPCEndpoint.Server] = [:]
 
-  /// Decodes a volume message unless it is too large; a filtered read counts as the read that it contains.
+  /// Decodes a volume message, or returns nil if it is too large or malformed, in which case access is denied.
+  ///
+  /// A `FilteredRead`, the page request of Parallel Query, is checked as the plain page read that it contains.
   static func volumeMessage(_ bytes: [UInt8]) -> (header: MessageHeader, message: Message)? {
     guard FilteredRead.isOne(bytes) else {
       return bytes.count <= volumeMessageBytesMax ? try? Message.decode(bytes) : nil
@@ -48,7 +53,8 @@ struct ApplicationAccess: Sendable {
       default: false
       }
     }
-    // The rest of a report is ignored: it could name a writer assignment, or offer instances to the endpoints.
+    // Only the list of open SQL sessions is taken from an application's report. With the other fields, it could forge a
+    // writer assignment, or make the endpoints route clients to its own instances.
     access.listeners[.hostReport] = { sender, body in
       if let report = HostReport(json: body) { sql.claim(report.sessions, of: sender, isApplication: true) }
     }

@@ -5,7 +5,7 @@ import BorealisSystem
 import BorealisTCP
 
 // Exchanges the cluster definition between hosts and between Regions. This module treats the definition as opaque text;
-// the server layer merges it.
+// the caller supplies the function that merges two definitions.
 
 /// Handles the requests in which peers send their cluster definition.
 package final class DefinitionReceiver: Sendable {
@@ -39,7 +39,7 @@ extension RPCEndpoint {
 extension ClusterHost {
   /// Sends a definition to the other hosts that can run the writer, and returns theirs.
   package func exchange(definition text: String) async -> [String] {
-    // Release 0.2.0 sends no process report, and has no definition.
+    // A host whose report lacks `process` runs release 0.2.0, which has no cluster definition.
     let peers = watch.hosts.filter {
       $0.report.state.name != name && $0.report.state.isCandidate && $0.report.process != nil
         && link.rpc.transport.isListening($0.peer)

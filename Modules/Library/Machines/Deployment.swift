@@ -8,7 +8,7 @@ public import Borealis
 ///
 /// The parts of the configuration decide the kind. With `Region` parts, all Regions run in this process. With
 /// `ClusterHost.Options` or `RegionHost.Options` as a part, this process is one of several. With a `Directory` from
-/// `BorealisService`, the cluster also has everything that `borealis up` gives it.
+/// `BorealisService`, the cluster runs in a cluster directory, as it does with `borealis up`.
 public struct Deployment: Sendable {
   private enum Running {
     case cluster(Cluster)
@@ -72,7 +72,8 @@ public struct Deployment: Sendable {
 
   /// The endpoint of the writer, which follows failovers, including those between Regions.
   ///
-  /// With Regions this is `GlobalDatabase.writer`, whose commits a reader waits for only with `.global` consistency.
+  /// With Regions this is `GlobalDatabase.writer`. A read is certain to see the commits made through it only if the
+  /// read uses `.global` consistency.
   public var writer: ClusterEndpoint {
     switch running {
     case .cluster(let cluster): cluster.writer

@@ -19,7 +19,7 @@ struct ProcessReport: Hashable, Sendable, Codable {
   var bundleExpiry: Int64?
 }
 
-/// A process that has reported, as a status lists it.
+/// A process whose report has been received, with the information that `borealis status` shows about it.
 struct KnownProcess {
   let peer: PeerID
   let status: ProcessStatus

@@ -5,7 +5,8 @@ package import BorealisTCP
 extension ProcessStatus {
   /// Connects to the Region at an address, and returns the release that it runs; blocks for ten seconds at most.
   ///
-  /// A Region of release 0.2.0 does not list the releases of the others, so the tool has to ask them directly.
+  /// A Region of release 0.2.0 does not list the releases of the others, so a rolling upgrade has to ask each Region
+  /// directly.
   package static func release(ofRegionAt written: String, cluster: String, security: TCPOptions.Security)
     throws(MachinesError) -> String
   {

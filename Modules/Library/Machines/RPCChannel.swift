@@ -15,10 +15,11 @@ protocol RPCChannel: Transport {
   func peers(at address: TCPAddress?) -> [PeerID]
   /// Sends a message, and returns false if it will certainly not arrive.
   ///
-  /// Messages to one peer with the same value of `isBulk` stay in order.
+  /// `isBulk` selects a second connection, on which large messages do not delay small ones. The messages of one
+  /// connection stay in order.
   @discardableResult
   func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool, mayReachApplications: Bool) -> Bool
-  /// Accepts the connections of applications from now on, which are refused by default.
+  /// Starts accepting connections from applications, whose messages must pass `filter`; until then, they are refused.
   func acceptApplications(through filter: @escaping ApplicationFilter)
   /// Whether this process has an application's bundle.
   var isApplication: Bool { get }
@@ -32,7 +33,9 @@ protocol RPCChannel: Transport {
   func raiseFormatLevel(to level: Int)
   /// The process to which each remote peer belongs.
   var remoteProcesses: [PeerID: RemoteProcess] { get }
-  /// Lets the thread that receives log records also flush them on the storage nodes.
+  /// Makes the thread that receives log records also write them to disk, which saves a thread switch.
+  ///
+  /// `nodes` is the transport of this process's storage nodes.
   func flush(through nodes: any Transport)
   /// Closes all connections.
   func stop()

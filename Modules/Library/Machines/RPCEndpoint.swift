@@ -19,8 +19,9 @@ final class RPCEndpoint: MessageReceiver {
   }
   /// A message with its encoding, so that another attempt to send it does not copy its body again.
   ///
-  /// A reply is retried for every probe, on the thread of the connection. If each attempt copied a large body, that
-  /// thread would fall behind the probes, and send neither the queued data nor its heartbeats.
+  /// A reply that does not fit in the send queue is retried for every probe, on the thread of the connection. If each
+  /// attempt copied a large body, that thread would fall behind the probes, and send neither the queued data nor its
+  /// heartbeats.
   private struct Encoded: Sendable {
     let message: RPCMessage
     let bytes: [UInt8]
@@ -32,8 +33,9 @@ final class RPCEndpoint: MessageReceiver {
     let head: RPCMessage
     let isWanted: @Sendable () -> Bool
     let end: CheckedContinuation<Result<[UInt8], Failure>, Never>
-    /// The probe rounds left until the timeout, the value to which a response resets them, and the number of
-    /// consecutive rounds without a connection.
+    /// The probe rounds left until the call times out.
+    ///
+    /// Each response resets it to `timeoutRounds`. `unconnected` counts the consecutive rounds without a connection.
     var rounds = 0
     var timeoutRounds = 0
     var unconnected = 0
@@ -61,7 +63,8 @@ final class RPCEndpoint: MessageReceiver {
     var dropped: [PeerID: UInt64] = [:]
     var isClosed = false
   }
-  /// The length of a probe round, and the time for which an unacknowledged reply is kept, in milliseconds.
+  /// The interval between a call's probes (a *probe round*), and the time for which an unacknowledged reply is kept, in
+  /// milliseconds.
   private static let (round, kept): (UInt64, UInt64) = (100, 30_000)
   /// The delay before an unacknowledged reply is sent again, and the additional delay per MiB, in milliseconds.
   private static let (resendDelay, resendDelayPerMebibyte): (UInt64, UInt64) = (1000, 250)
@@ -105,9 +108,9 @@ final class RPCEndpoint: MessageReceiver {
   /// Returns the RPC endpoints of all connected processes, or only that of the process at `address`.
   func others(at address: TCPAddress? = nil) -> [PeerID] { transport.peers(at: address).filter { $0.value >> 62 == 3 } }
 
-  // MARK: Releases
+  // MARK: Unreadable messages
 
-  /// Counts a message that this process cannot read, so that `status` shows the mismatch.
+  /// Counts a message that this process cannot read, so that `status` shows that the releases may be incompatible.
   func countDropped(from sender: PeerID) {
     guard transport.isListening(sender) else { return }
     state.withLock { $0.dropped[sender, default: 0] += 1 }
@@ -182,7 +185,7 @@ final class RPCEndpoint: MessageReceiver {
   /// Calls another process, and waits for as long as it reports that the call is in progress.
   ///
   /// - Parameters:
-  ///   - patience: The longest time without a response from the other process, in milliseconds.
+  ///   - timeoutMilliseconds: The longest time without a response from the other process, in milliseconds.
   ///   - isWanted: Polled ten times a second. If it returns false, the call is abandoned.
   func call(
     _ other: PeerID, _ topic: RPCMessage.Topic, bytes: [UInt8], timeoutMilliseconds: UInt64 = 5000,
@@ -257,7 +260,7 @@ final class RPCEndpoint: MessageReceiver {
         offer(request, to: call.peer)
       }
     }
-    // A probe must not overtake its request.
+    // Probe only after the request was sent, because the server would answer `unknown`, which fails the call.
     for (number, call) in calls where call.isSent {
       let isOver = call.rounds < 0 || call.unconnected >= Self.reconnection || !call.isWanted()
       let isSent = send(call.head.answer(call.isCancelled || isOver ? .cancel : .probe, from: peer), to: call.peer)

@@ -2,12 +2,16 @@ import Borealis
 import Foundation
 
 /// A message between two RPC endpoints; `Documentation/Internals/Network.md` describes its encoding.
+///
+/// A *notice* is a one-way message that may be lost. A *call* consists of a request and its reply.
 struct RPCMessage: Hashable, Sendable {
   enum Kind: UInt8, Sendable {
     case notice = 1
     case request, reply
     /// The caller polls a call with `probe` or cancels it with `cancel`, and receives `working`, `unknown` or the
     /// reply.
+    ///
+    /// `working` means that the call is in progress, and `unknown` that the server has no record of it.
     case probe, cancel, working, unknown
     /// The caller acknowledges the reply, so that the server can discard it.
     case taken
@@ -24,7 +28,8 @@ struct RPCMessage: Hashable, Sendable {
   }
   static let version: UInt8 = 1
   private static let headerBytes = 19
-  /// The maximum size of a body in bytes, which is the maximum size of a frame minus a margin.
+  /// The maximum size of a body in bytes, which is the maximum size of a `TCPTransport` message minus 1 MiB for
+  /// headers.
   static let bodyMax = 63 << 20
 
   var kind: Kind
@@ -38,7 +43,7 @@ struct RPCMessage: Hashable, Sendable {
   func answer(_ kind: Kind, from sender: PeerID) -> RPCMessage {
     RPCMessage(kind: kind, topic: topic, sender: sender, number: number)
   }
-  /// Whether the message, and the SQL step or replication message in its body, may be sent at a format level.
+  /// Whether the message, and the `SQLCall` or `RegionMessage` in its body, may be sent at a format level.
   func isAllowed(at level: Int) -> Bool {
     guard Format.rpcMessage.allows(Self.version, at: level), Format.rpcKind.allows(kind.rawValue, at: level),
       Format.rpcTopic.allows(topic.rawValue, at: level)
@@ -83,6 +88,9 @@ extension RPCMessage {
 
 extension Encodable {
   /// The JSON encoding with sorted keys, so that equal values have equal bytes.
+  ///
+  /// The result is empty if encoding fails, which only a non-finite floating-point number can cause. No stored type has
+  /// floating-point fields, and a receiver treats an empty message as unreadable.
   var json: [UInt8] {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

@@ -3,9 +3,10 @@ import BorealisSystem
 
 /// The copy of the servers' secrets on one host or in one Region.
 ///
-/// The writer's copy is the source of everything but the superuser's password, which an operator can change in the
-/// database and in the file of any host. If two files differ, the database decides: the password that it accepts
-/// replaces the other one, and if it accepts neither, both files stay as they are.
+/// All secrets are copied from the writer's host. The superuser's password is an exception, because an operator can
+/// change it in the database and then in the password file of any host. If two password files differ, the database
+/// decides: the password that it accepts replaces the other one, and if it accepts neither, both files stay as they
+/// are.
 final class SecretReplica: Sendable {
   /// The time before two passwords that the database rejected are tried again, in milliseconds.
   private static let retryDelay: UInt64 = 60_000
@@ -37,9 +38,9 @@ final class SecretReplica: Sendable {
   /// Stores the secrets of another host or Region, and compares the passwords in the background if they differ.
   ///
   /// - Parameters:
-  ///   - theirs: The other's secrets.
+  ///   - theirs: The secrets of the other host or Region.
   ///   - writer: The address of the writer's server, if there is one.
-  ///   - offer: Sends the password of this copy to the other.
+  ///   - offer: Sends the local password there; it is called if the database accepts only that one.
   func adopt(_ theirs: [String: String], writer: EngineAddress?, offer: @escaping @Sendable (String) async -> Void)
     async
   {
@@ -62,7 +63,7 @@ final class SecretReplica: Sendable {
       comparison.withLock { $0.isRunning = false }
     }
   }
-  /// Stores a password that another host or Region has sent, if this one's writer accepts it.
+  /// Stores a password that another host or Region has sent, if the writer in this process accepts it.
   func consider(offered password: String) async {
     guard let writer = await cluster.standing.writer?.address else { return }
     await onThread { [self] in if accepts(password, at: writer) == true { store(password) } }
@@ -71,7 +72,7 @@ final class SecretReplica: Sendable {
   /// Returns whether the database accepts `own`, after storing `other` if it accepts that instead; blocks.
   private func prefers(_ own: String, to other: String?, at writer: EngineAddress) -> Bool {
     if let other, accepts(other, at: writer) == true {
-      // An edit that was made during the check is compared next time.
+      // Do not overwrite a password that an operator has written during the check; the next `adopt` compares it.
       if ServerSecrets.password(in: files.read()) == own { store(other) }
       return false
     }

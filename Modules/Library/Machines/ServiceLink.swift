@@ -2,9 +2,10 @@ import Borealis
 import BorealisSystem
 import BorealisTCP
 
-/// The mutual TLS connections between the machines of the API service, its leader and the command-line tool.
+/// The mutual TLS connections among the processes of an API service on several machines, and from the command line.
 ///
-/// The handshake names the service, so these messages never reach a process of a cluster.
+/// The handshake uses the service's name in place of a cluster name, so the processes of clusters refuse these
+/// connections.
 package final class ServiceLink: Sendable {
   /// Why a call has no reply.
   package enum Failure: Error {
@@ -13,7 +14,9 @@ package final class ServiceLink: Sendable {
     /// The request may have been carried out.
     case outcomeUnknown
   }
-  /// Calls use the topic that has the bulk connection, so that a large catalog delays no report.
+  /// The RPC topic of all calls.
+  ///
+  /// It is chosen only because `RPCEndpoint` sends it on a separate connection, where large calls delay no heartbeats.
   private static let calls = RPCMessage.Topic.replication
 
   private let endpoint: RPCEndpoint
@@ -26,7 +29,7 @@ package final class ServiceLink: Sendable {
   package func close() { endpoint.close() }
   /// Keeps a connection to an address from now on.
   package func dial(_ address: String) {
-    // The addresses were checked when their machines were invited.
+    // Parsing does not fail, because each address was validated before its machine joined the service.
     if let parsed = try? TCPAddress(address) { endpoint.transport.dial(parsed) }
   }
   package func peer(at address: String) -> PeerID? {

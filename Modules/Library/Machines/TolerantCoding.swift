@@ -1,6 +1,7 @@
-// Processes of different releases read each other's reports. A report that does not decode is dropped, and a healthy
-// host whose reports are dropped loses the writer. Every field that does not identify the sender must therefore be
-// optional or use one of these wrappers: a default value alone leaves the field required.
+// Processes of different releases read each other's reports. A report that does not decode is dropped, so its sender
+// appears to have failed, which can cause a needless failover. Every field that does not identify the sender must
+// therefore be optional or use one of these wrappers: Swift's synthesized decoder requires a field even if it has a
+// default value.
 
 /// A type with an obvious value for a missing field.
 protocol DefaultConstructible { init() }

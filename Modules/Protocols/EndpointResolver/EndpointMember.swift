@@ -52,7 +52,7 @@ public enum Endpoint: Hashable, Sendable, CustomStringConvertible {
     case .instance(let instance): return available.filter { $0.instance == instance }
     }
   }
-  /// The name, without the cluster's.
+  /// The endpoint's name, without the cluster's name as a prefix.
   public var description: String {
     switch self {
     case .cluster: "cluster"
@@ -79,7 +79,7 @@ public struct CustomEndpoint: Hashable, Sendable {
     /// All instances except these; instances that are added later are included.
     case allExcept([InstanceIdentifier])
   }
-  /// The name, by the rules of identifiers.
+  /// The name, which consists of lowercase letters, digits and hyphens.
   public var name: String
   /// The roles.
   public var kind: Kind

@@ -16,8 +16,8 @@ public import BorealisCore
 ///    no shared state.
 /// 3. The resolver uses the `members` of each call. An instance that is no longer among them gets no connections, and a
 ///    new one gets its share from then on.
-/// 4. No member starves. If the resolver is called repeatedly with the same members, whose connection counts grow as it
-///    chooses them, and from every zone in turn, it chooses each of them.
+/// 4. Every instance is chosen eventually, provided that the instances stay the same, each choice increases the chosen
+///    instance's connection count, and clients connect from all zones.
 public protocol EndpointResolver: Sendable {
   /// Returns the instance for a new connection.
   ///

@@ -1,6 +1,8 @@
 import BorealisCore
 
-/// The changes of a volume's metadata, with the rules that all stores share; a store makes each one atomic.
+/// A change of a volume's metadata.
+///
+/// The built-in metadata stores all compute the result with `applied(to:in:)`, and each stores it atomically.
 package enum MetadataChange: Sendable {
   case create(VolumeMetadata)
   case finish(VolumeEpoch)

@@ -8,15 +8,15 @@ public struct VolumeMetadata: Sendable, Hashable {
   public var epoch: VolumeEpoch
   /// The page size in bytes.
   public var pageSize: Int
-  /// Pages of an extent, the unit in which objects are assigned to protection groups.
+  /// The number of pages in an extent, the unit in which objects are assigned to protection groups.
   public var extentPages: Int
-  /// Pages of a protection group.
+  /// The number of pages in a protection group.
   public var groupPages: Int
   /// Name of the replication policy.
   public var policy: String
   /// LSN allocation limit (LAL), in records.
   public var allocationLimit: UInt64
-  /// Whether the creation is unfinished, in which case nothing was written and the next writer starts it again.
+  /// Whether the creation is unfinished, in which case the volume has no data and the next writer creates it again.
   public var isBeingCreated = false
   /// The active format level, from 1.
   ///
@@ -38,7 +38,7 @@ public struct VolumeMetadata: Sendable, Hashable {
   }
 }
 
-/// Stores the metadata of one volume, which is used to create and open it but never on the data path (I15).
+/// Stores the metadata of one volume, which is needed to create and open it, but not for reads or commits.
 ///
 /// No acknowledged commit depends on the store. If it is restored to an older state and issues an epoch again, the
 /// storage nodes reject that epoch and recovery requests a higher one.
@@ -59,7 +59,7 @@ public protocol MetadataStore: Sendable {
   func create(_ metadata: VolumeMetadata) throws(MetadataStoreError)
   /// Clears `isBeingCreated`, and throws `.conflict` if the epoch differs or the creation is already finished.
   func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError)
-  /// Step 1 of recovery (protocol §6): epoch `from` becomes `from.next`, which is returned.
+  /// Advances the volume epoch from `from` to `from.next` and returns it, as the first step of recovery.
   func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch
   /// Advances the epoch to at least `atLeast`, for when the storage nodes know epochs that the store has lost.
   ///

@@ -8,7 +8,8 @@ package protocol ReplicatedClusterStore: ClusterStore {
 package struct StoreMemberHealth: Hashable, Sendable {
   /// The address at which clients reach the member.
   package var address: String
-  /// Whether it served a linearizable read; nil for a member that is not among the store's endpoints.
+  /// Whether it served a linearizable read; nil for a member that was not probed, because its address is not
+  /// configured.
   package var isHealthy: Bool?
   /// Whether it counts towards the majority.
   package var isVoter = true

@@ -21,7 +21,7 @@ extension MessageReceiver {
 
 /// Carries messages between instances and storage nodes, and among storage nodes.
 ///
-/// The sender never holds its locks during `send`, so a receiver may reply immediately on the same thread.
+/// Callers must not hold their own locks during `send`, so a receiver may reply immediately on the same thread.
 ///
 /// ## Contract
 ///
@@ -49,7 +49,7 @@ public protocol Transport: Sendable {
   /// Calls `body`, which sends records, on a thread that would otherwise only wait for them to become durable.
   ///
   /// If the nodes share one disk in this process and no flush is in progress, the thread writes and flushes their logs
-  /// before it returns. A single client then needs no thread switch. The default only calls `body`.
+  /// before it returns. This saves the commit a switch to the nodes' thread and back. The default only calls `body`.
   func flushingOnThisThread<T, Failure>(_ body: () throws(Failure) -> T) throws(Failure) -> T
 }
 

@@ -2,20 +2,23 @@
   import CBorealisEtcd
   import Foundation
 
-  /// A connection to each member, opened when it is needed and kept open; it serves one call of the store at a time.
+  /// A connection to each etcd member, which is opened when it is needed and then kept open.
+  ///
+  /// The object serves one call of `EtcdStore` at a time. A member is identified by its index in `access.addresses`.
   final class EtcdConnections: @unchecked Sendable {
-    // @unchecked: the store lends it to one thread at a time.
+    // The class is `@unchecked Sendable` because `EtcdStore` gives it to only one thread at a time.
     typealias Outcome = (member: Int, result: Result<EtcdAnswer, EtcdFailure>)
 
     let access: EtcdAccess
     private let multi: UnsafeMutableRawPointer
     private let transfers: [Transfer]
 
-    /// Whether a single attempt may use the timeout of the whole call.
+    /// Whether the short timeouts of each request are disabled, so that only the deadline of `nextOutcome` applies.
     var usesFullTimeout = false
     /// Whether libcurl was initialized.
     ///
-    /// This must be evaluated early, because OpenSSL registers cleanup at exit unless its first user disables that.
+    /// This must be evaluated early, because only the first user of OpenSSL can disable its cleanup at exit, which
+    /// would free state that other threads still use.
     static let isReady = borealis_etcd_begin() == CURLE_OK
 
     init?(_ access: EtcdAccess) {
@@ -63,7 +66,7 @@
   /// The handle of libcurl for one member, with what it has received.
   private final class Transfer {
     private static let (connectMilliseconds, tryMilliseconds) = (300, 700)
-    /// By default etcd takes values up to 1.5 MiB, which are 2 MiB in Base64.
+    /// The maximum size of a response, which is twice the Base64 size of etcd's largest value (1.5 MiB by default).
     private static let answerBytesMax = 4 << 20
 
     let easy: UnsafeMutableRawPointer
@@ -93,7 +96,7 @@
         borealis_etcd_number(easy, CURLOPT_HTTP_VERSION, Int(CURL_HTTP_VERSION_1_1)),
         borealis_etcd_number(easy, CURLOPT_TCP_KEEPALIVE, 1),
         borealis_etcd_number(easy, CURLOPT_FOLLOWLOCATION, 0),
-        // An empty proxy overrules the variables of the environment.
+        // An empty proxy makes libcurl ignore environment variables such as `https_proxy`.
         borealis_etcd_text(easy, CURLOPT_PROXY, ""),
         borealis_etcd_text(easy, CURLOPT_USERAGENT, "borealis"),
         borealis_etcd_close_on_exec(easy),
@@ -112,7 +115,8 @@
       func set(_ option: CURLoption, _ text: String) -> CURLcode {
         borealis_etcd_bytes(easy, option, Array(text.utf8), text.utf8.count)
       }
-      // The system's CAs are not trusted. A libcurl that rejects these options loads no CAs from such paths.
+      // Clear the default CA locations, so that only the bundle's CAs are trusted. The results are ignored, because a
+      // libcurl that does not support one of these options does not load CAs from that location either.
       for option in [CURLOPT_CAINFO, CURLOPT_CAPATH] { borealis_etcd_text(easy, option, nil) }
       return [
         set(CURLOPT_SSLKEY_BLOB, credentials.key), set(CURLOPT_SSLCERT_BLOB, credentials.certificate),

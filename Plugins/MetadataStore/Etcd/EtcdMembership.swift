@@ -1,7 +1,7 @@
 #if Etcd
   import BorealisMetadataStore
 
-  /// Lists, adds and removes the members of an etcd.
+  /// Lists, adds and removes the members of an etcd cluster.
   ///
   /// All calls block. A change whose response is lost may have been made, so list the members before you repeat it.
   package struct EtcdMembership: Sendable {
@@ -23,7 +23,8 @@
 
     /// Returns the members, including every change that was acknowledged before the call.
     package func members() throws(MetadataStoreError) -> [Member] {
-      // A member lists what it has applied, and it has applied everything once it has served a linearizable read.
+      // An etcd member answers the list request from its local state, which may be stale. A linearizable read first
+      // makes it catch up, and `store` sends the next call to the same member.
       _ = try store.call(.probe(Self.key), about: Self.key)
       return try post("list", "{}").members ?? []
     }

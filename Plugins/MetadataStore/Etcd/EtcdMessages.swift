@@ -13,7 +13,7 @@
       EtcdRequest(path: "/v3/kv/range", body: #"{"key":"\#(encoded(key))"}"#)
     }
 
-    /// A read without the value, which a member answers only while it follows a leader that has a majority.
+    /// A read without the value, which an etcd member answers only while it is part of a majority with a leader.
     static func probe(_ key: String) -> EtcdRequest {
       EtcdRequest(path: "/v3/kv/range", body: #"{"key":"\#(encoded(key))","count_only":true}"#)
     }
@@ -60,8 +60,8 @@
       let refusal = try? JSONDecoder().decode(Refusal.self, from: body)
       let message = refusal?.message ?? String(decoding: body.prefix(200), as: UTF8.self)
       let line = String(String.UnicodeScalarView(message.unicodeScalars.prefix(200).filter { $0.value >= 32 }))
-      // Every member would reject an invalid argument (3), a missing permission (7) or a missing login (16). The code 8
-      // is also that of a member which is merely overloaded.
+      // These are gRPC status codes. Every member would reject an invalid argument (3), a missing permission (7) or a
+      // missing login (16). Code 8 means either a full database or an overloaded member, so the message decides.
       let isFull = refusal?.code == 8 && message.contains("space exceeded")
       let advice = isFull ? "; free some space in etcd, and run `etcdctl alarm disarm`" : ""
       return .failure(

@@ -2,7 +2,7 @@
   import BorealisMetadataStore
   import Foundation
 
-  /// What one endpoint has answered during a probe.
+  /// The responses from one configured etcd address (an *endpoint*) during a health probe.
   private struct EndpointProbe {
     struct Status: Decodable {
       struct Header: Decodable {
@@ -25,7 +25,7 @@
           case clientURLs, peerURLs, isLearner
         }
         let id: String
-        /// etcd omits them for a member that was added and has never started.
+        /// The client URLs, which etcd omits for a member that was added and has never started.
         let clientURLs: [String]?
         let peerURLs: [String]?
         let isLearner: Bool?
@@ -83,7 +83,8 @@
     }
 
     private static func members(_ probes: [EndpointProbe], at addresses: [String]) -> [StoreMemberHealth] {
-      // A member that was started on an empty directory can have formed a healthy cluster of its own.
+      // A member that was started on an empty directory can have formed a healthy cluster of its own. The cluster ID
+      // that most endpoints report is therefore taken as the right one.
       let clusters = probes.compactMap { $0.status?.header.cluster }
       let cluster = clusters.max { one, other in clusters.count { $0 == one } < clusters.count { $0 == other } }
       let insiders = probes.filter { $0.status?.header.cluster == cluster }

@@ -8,8 +8,9 @@
   ///
   /// A call first goes to the member that responded last, with timeouts of 0.3 s to connect and 0.7 s to respond. If
   /// that fails, the store sends a read to all members concurrently and repeats the call on the first that responds; if
-  /// that is the same member, it gets all the remaining time. After 4 s the call fails with `.unavailable`, and the
-  /// next call starts by asking all members, with the full timeout for each. Calls block and are thread-safe.
+  /// that is the member that just failed, the short timeouts no longer apply. After 4 s the call fails with
+  /// `.unavailable`, and the next call starts with the read to all members, without the short timeouts. Calls block and
+  /// are thread-safe.
   public final class EtcdStore: ClusterStore {
     private static let callLimit = Duration.seconds(4)
     /// The delay before a failed member is retried, so that a member that fails immediately is not flooded.
@@ -17,7 +18,8 @@
     private static let idleMax = 8
 
     private let bundle: String?
-    /// The members and the credentials, and the version of the bundle's file from which those were read.
+    /// The members and the credentials, and the `Files.Version` that shows whether the bundle has changed since it was
+    /// read.
     private let loaded: Guarded<(access: EtcdAccess, version: Files.Version?)>
     private let lastMember = Atomic(0)
     /// The index of the endpoint that the next call tries first.

@@ -50,11 +50,12 @@ public final class FileMetadataStore: MetadataStore, UpgradableMetadataStore {
     }
   }
 
-  /// The timeout for acquiring the lock, which is normally held for two disk flushes.
+  /// The timeout for acquiring the lock, which is normally held only while the file and its directory are flushed.
   private static let lockWait = Duration.seconds(30)
 
   private func locked<T>(_ body: () throws(MetadataStoreError) -> T) throws(MetadataStoreError) -> T {
-    // The file is private, because any user who can read it could lock it and prevent the volume from being opened.
+    // Only the owner may open the lock file, because any user who can read it could lock it and so block the volume.
+    // `fchmod` restricts an existing file if possible; locking works even if that fails.
     let descriptor = open(directory + "/volume.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else { throw unavailable("could not open \(directory)/volume.lock") }
     defer { Files.closeLocked(descriptor) }

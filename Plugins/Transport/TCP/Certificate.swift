@@ -3,7 +3,7 @@ import CBorealisTCP
 
 /// The identity and the dates of an X.509 certificate.
 package struct Certificate: Hashable, Sendable {
-  /// The number of days before an expiry from which it is reported.
+  /// The number of days before a certificate expires at which warnings begin.
   package static let warningDays = 90
 
   /// The common names of the subject and of the issuer.

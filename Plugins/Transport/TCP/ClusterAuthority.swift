@@ -35,7 +35,8 @@ public struct ClusterAuthority: Sendable {
   ///   - role: The role in which the holder may act.
   ///   - name: A display name, of which the first 59 characters are kept.
   ///   - bundle: The path of the file, for `TCPOptions.Security.mutualTLS`.
-  ///   - addresses: The addresses at which other clients, such as those of etcd, reach the machine. Ports are ignored.
+  ///   - addresses: The subject alternative names, which are needed if a server such as etcd also uses the certificate.
+  ///     Ports are ignored.
   public func makeBundle(for role: Role, named name: String, at bundle: String, addresses: [TCPAddress] = [])
     throws(TCPError)
   {
@@ -82,7 +83,7 @@ public struct ClusterAuthority: Sendable {
     }
     let text = try issue(
       name, by: authority, names, usage: isApplication ? "critical," + BOREALIS_TLS_APPLICATION_USAGE : nil)
-    // This checks the authority's dates.
+    // Loading the authority's file throws if its certificate has expired or is not valid yet.
     _ = try TLSContext(bundle: path)
     do { try Files.write(text, to: bundle, mode: 0o600) } catch { throw TCPError(.certificates, bundle, error.detail) }
   }

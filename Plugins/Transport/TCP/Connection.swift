@@ -7,8 +7,8 @@ import CBorealisTCP
 
 /// Runs one connection on a dedicated thread, from the handshake until it closes.
 ///
-/// It exchanges greetings (`Hello` frames), delivers incoming messages, sends the data that other threads have left in
-/// the outbox, and monitors heartbeats.
+/// It exchanges greetings (`Hello` frames), delivers incoming messages, sends the data that other threads have queued
+/// in its `Outlet`, and monitors heartbeats.
 struct Connection {
   /// The number of consecutive heartbeats that the other end may miss.
   private static let missedPingsMax: UInt64 = 5
@@ -18,7 +18,9 @@ struct Connection {
   private let socket: Int32
   private let outlet: Outlet
   private let exchange: Exchange
-  /// The address and lane of an outgoing connection, or nil for an incoming one.
+  /// The address and the lane of an outgoing connection, or nil for an incoming one.
+  ///
+  /// Two processes have one connection for each `Lane`, so that bulk data does not delay small messages.
   private let dialled: (address: TCPAddress, lane: Lane)?
   private var reader = FrameReader()
   private var hasSentHello = false
@@ -27,7 +29,7 @@ struct Connection {
   private var isReady = false
   /// The name in the other end's certificate; nil without TLS.
   private var certificate: CertificateName?
-  /// The context against which that certificate was verified last.
+  /// The TLS context with which that certificate was last verified; reloading the bundle creates a new context.
   private var verifiedBy: TLSContext?
   private var isApplication = false
   private var handshakeBytes = 0
@@ -79,7 +81,8 @@ struct Connection {
     }
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 256 << 10, alignment: 16)
     defer { buffer.deallocate() }
-    // The timeout counts rounds instead of elapsed time, so that a stall of this process does not trigger it.
+    // The timeout counts heartbeat intervals (rounds) instead of elapsed time, so that a stall of this process does not
+    // trigger it.
     var (silentRounds, nextRound) = (UInt64(0), SystemClock.now.advanced(byMilliseconds: interval))
     var waits = [
       pollfd(fd: socket, events: 0, revents: 0), pollfd(fd: outlet.alarm, events: Int16(POLLIN), revents: 0),

@@ -5,6 +5,10 @@ import BorealisWire
 import Synchronization
 
 /// The state that the threads of one transport share: its local peers, its connections and the routes to remote peers.
+///
+/// Each connection starts with a *greeting* (`Hello`), after which both ends announce their peers. An `Outlet` is a
+/// connection's sending half. Two processes have one connection for each *lane*, so that bulk data does not delay small
+/// messages.
 final class Exchange: Sendable {
   /// The outcome of the last attempt to connect to an address.
   enum Dialling: Sendable {
@@ -17,7 +21,7 @@ final class Exchange: Sendable {
     let dialled: TCPAddress?
     /// The greeting of the other end; nil until it has arrived.
     var hello: Hello?
-    /// The number of volume messages of an unknown version or kind that have arrived.
+    /// The number of storage protocol messages of an unknown version or kind that have arrived.
     var unknownMessages: UInt64 = 0
     /// The connection's lane, or nil until the greeting has arrived.
     var lane: Lane?
@@ -30,11 +34,13 @@ final class Exchange: Sendable {
   private struct State: Sendable {
     /// The open connections, oldest first.
     var connections: [ConnectionState] = [] { didSet { routes.removeAll(keepingCapacity: true) } }
-    /// A cache of route lookups, which is cleared whenever `lines` changes.
+    /// A cache of route lookups, which is cleared whenever `connections` changes.
     var routes: [(peer: PeerID, lane: Lane, connection: Int)] = []
     var registered: [PeerID] = []
     var diallings: [TCPAddress: [Lane: Dialling]] = [:]
-    /// The generation number of the threads that dial each address; `lastDialler` is the last number assigned.
+    /// The number that identifies the current dialing threads of each address; `lastDialler` is the last one assigned.
+    ///
+    /// If an address is dropped and dialed again, the old threads see a different number and exit.
     var diallers: [TCPAddress: UInt64] = [:]
     var lastDialler: UInt64 = 0
     var cluster = ""
@@ -51,7 +57,7 @@ final class Exchange: Sendable {
       routes.append((peer, lane, connection))
       return connection
     }
-    /// Reserves a peer number, and removes it from any application that has announced it.
+    /// Reserves a peer ID for the cluster's own processes, and takes it from any application that has announced it.
     mutating func reserve(_ peer: PeerID) {
       for i in connections.indices where connections[i].application != nil { connections[i].peers.remove(peer) }
       let (connections, registered) = (self.connections, self.registered)
@@ -63,7 +69,7 @@ final class Exchange: Sendable {
   /// Beyond it, the oldest is closed, so that idle unauthenticated connections cannot lock out valid peers.
   private static let handshakesMax = 64
   private static let (connectionsMax, peersMax) = (1024, 4096)
-  /// Applications may have only some of the connections, so that they cannot keep the cluster's own processes out.
+  /// The maximum number of connections from applications, which leaves some for the cluster's own processes.
   private static let applicationConnectionsMax = 768
 
   let options: TCPOptions
@@ -160,7 +166,7 @@ final class Exchange: Sendable {
     return found
   }
   func leave(_ outlet: Outlet) { state.withLock { $0.connections.removeAll { $0.outlet === outlet } } }
-  /// Routes a peer's messages to a connection, or throws why the other end may not have that peer.
+  /// Routes a peer's messages to a connection, or throws why the other end may not use that peer ID.
   func learn(_ peer: PeerID, at outlet: Outlet) throws(FrameError) {
     try state.withLock { state throws(FrameError) in
       guard let i = state.connections.firstIndex(where: { $0.outlet === outlet }) else { return }
@@ -193,7 +199,7 @@ final class Exchange: Sendable {
       return state.lastDialler
     }
   }
-  /// Returns whether the threads with this generation number should continue to dial an address.
+  /// Returns whether the threads with this number from `beginDialling` should continue to dial an address.
   func isDialling(_ address: TCPAddress, as dialler: UInt64) -> Bool {
     state.withLock { !$0.isStopped && $0.diallers[address] == dialler }
   }
@@ -220,7 +226,8 @@ final class Exchange: Sendable {
       state.isStopped = true
       for connection in state.connections { connection.outlet.cut() }
     }
-    // The filter refers to the transport's owner, which must not be released within the lock.
+    // The filter may hold the last reference to the transport's owner, whose deinitializer could take this lock again.
+    // It is therefore returned from the closure, and released outside the lock.
     _ = state.withLock { $0.applicationFilter.take() }
   }
 

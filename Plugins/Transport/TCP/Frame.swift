@@ -43,12 +43,12 @@ struct Frame: Hashable, Sendable {
 /// The messages that are sent together on one connection.
 struct FrameBatch {
   private(set) var frames: [Frame] = []
-  /// The number of further recipients of the last message.
+  /// The number of `recipient` frames that precede the last message.
   private var recipients = 0
 
   /// Appends a message; with `mayShare`, one with the same bytes as the previous message shares that frame's body.
   mutating func add(_ bytes: [UInt8], for peer: PeerID, mayShare: Bool) {
-    // Arrays that share their storage compare in constant time.
+    // Comparing the bodies is cheap for the copies of one batch, because arrays that share storage compare in O(1).
     if mayShare, recipients < Frame.recipientsMax, let last = frames.last, last.body == bytes {
       frames[frames.count - 1] = Frame(kind: .recipient, peer: last.peer)
       recipients += 1
@@ -116,7 +116,8 @@ enum Lane: UInt8, CaseIterable, Sendable {
 
   /// Selects the bulk lane for pages, page requests and data that storage nodes copy from each other.
   ///
-  /// A page request would otherwise wait for the log flush that the thread of the express lane performs.
+  /// Page requests are small, but the receiving thread of the express lane also flushes log records to disk, which
+  /// would delay them.
   init(of message: [UInt8]) {
     switch EnvelopeKind(of: message) {
     case .readPage, .pageImage, .readPages, .pageRun, .records, .baseline, .comparedBaseline: self = .bulk
@@ -125,7 +126,9 @@ enum Lane: UInt8, CaseIterable, Sendable {
   }
 }
 
-/// The kinds of volume messages that the transport handles specially, with the values of `Message.kind`.
+/// The kinds of storage protocol messages that the transport handles specially, with the values of `Message.kind`.
+///
+/// Such a message is encoded as an *envelope*, which starts with "BRL1", a version byte and a kind byte.
 enum EnvelopeKind: UInt8 {
   case append = 1
   case readPage = 5
@@ -144,7 +147,7 @@ enum EnvelopeKind: UInt8 {
 }
 
 extension [UInt8] {
-  /// Whether these bytes are a volume message whose version or kind is unknown or needs a level above `level`.
+  /// Whether these bytes are an envelope whose version or kind is unknown or needs a format level above `level`.
   func isEnvelope(above level: Int) -> Bool {
     guard count > 5, self[0] == UInt8(ascii: "B") else { return false }
     if Format.envelope.allows(self[4], at: level), Format.messageKind.allows(self[5], at: level) { return false }
@@ -154,7 +157,7 @@ extension [UInt8] {
 
 /// The greeting, which each end sends first.
 struct Hello: Hashable, Sendable {
-  /// The active format level of the sender, up to the highest level that it supports.
+  /// The format levels that the sender accepts, from its active level to the highest one that it supports.
   var versions: ClosedRange<UInt16>
   var lane: Lane
   var cluster: String

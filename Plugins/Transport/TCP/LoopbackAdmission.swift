@@ -1,13 +1,14 @@
 import BorealisSystem
 import CBorealisTCP
 
-/// The authentication of `.loopback`: the other end of a connection must belong to this process's user or to root.
+/// Authenticates connections without TLS (`Security.loopback`): the other process must run as the same user or as root.
 ///
-/// Both ends check, before they send or read anything. A user who takes a port first therefore receives no data.
+/// Both ends check before they send or read anything, so another user who listens on the expected port receives no
+/// data.
 enum LoopbackAdmission {
   private static let pollMilliseconds: UInt64 = 50
 
-  /// Waits until a process holds the other end, and checks its user.
+  /// Checks the user of the other end's socket, which the kernel knows only once the connection has been accepted.
   ///
   /// - Returns: Nil if the peer is admitted, or the reason why the connection was lost before that.
   /// - Throws: The reason for refusing the peer.
@@ -23,7 +24,8 @@ enum LoopbackAdmission {
             + "\(name(of: client)); run both as the same user, or give both a certificate bundle (--bundle)")
       }
       switch Int32(-result) {
-      // A listener that has not accepted the connection yet cannot have sent anything.
+      // EAGAIN means that the other end is not accepted yet, or is already closed. Without any input it is the former,
+      // so wait. With input, the next case treats it as closed.
       case EAGAIN where wait.revents == 0: poll(&wait, 1, Int32(pollMilliseconds))
       case EAGAIN, ENOTCONN: return "the peer closed the connection"
       case EMFILE, ENFILE, ENOMEM, ENOBUFS: return Files.reason(Int32(-result))

@@ -42,7 +42,7 @@ final class Outlet: Sendable {
   func add(_ frame: Frame) -> Bool { add(CollectionOfOne(frame)) == 0 }
   /// Adds frames to the outbox and encrypts them together; returns how many were dropped.
   ///
-  /// A message and the frames of its further recipients are added or dropped as a whole.
+  /// A message for several peers is preceded by `recipient` frames, which are added or dropped together with it.
   func add(_ frames: some Collection<Frame>) -> Int {
     state.withLock { state in
       guard state.socket >= 0 else { return frames.count }
@@ -53,7 +53,8 @@ final class Outlet: Sendable {
       let start = bytes.count
       for i in frames.indices where frames[i].kind != .recipient {
         let (queued, size) = (waiting + bytes.count - start, frames[i].body.count)
-        // Control frames are exempt from the limit, because they are small and rare, and must not be lost.
+        // Frames other than messages, such as heartbeats, are exempt from the limit, because they are small and rare,
+        // and must not be lost.
         if size > Frame.bodyMax || frames[i].kind == .message && queued > 0 && queued + size > limit {
           dropped += frames[first...i].count
         } else {

@@ -38,18 +38,21 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
   /// `host:port`, with brackets around an IPv6 address.
   public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
-  /// The loopback address that the host stands for if it is this machine's own name; blocks while it is looked up.
+  /// The loopback address to which `host` resolves, as a machine's own name often does; blocks during the lookup.
+  ///
+  /// It is nil for any other name, for `localhost` and for a numeric address.
   package var ownLoopback: String? {
     var text = [CChar](repeating: 0, count: 128)
     return borealis_tcp_own_loopback(host, &text, 128) != 0 ? String(terminated: text) : nil
   }
-  /// Whether a process of this machine can listen on the host; blocks while it is looked up.
+  /// Whether `host` is an address of this machine; blocks during the lookup.
   package var isLocal: Bool {
     let socket = borealis_tcp_open(host, "0", 1, 0, 0)
     if socket >= 0 { close(socket) }
     return socket >= 0
   }
-  /// The host as other machines reach it, for a server that listens on one address; blocks while names are looked up.
+  /// Returns the name or address on which a server must listen so that other machines reach it; blocks while names are
+  /// looked up.
   ///
   /// If the machine's own name resolves to a loopback address, the result is the source address for reaching the first
   /// remote machine in `others`, or else that of the default route.

@@ -15,7 +15,7 @@ package struct RemoteProcess: Hashable, Sendable {
   }
   /// The release in its greeting.
   package var release: String
-  /// The number of its volume messages, on the open connections, whose version or kind is unknown here.
+  /// The number of its storage protocol messages, on the open connections, whose version or kind is unknown here.
   package var unknownMessages: UInt64 = 0
   /// Nil for a process with full access.
   package var application: Application?
@@ -25,7 +25,8 @@ package struct RemoteProcess: Hashable, Sendable {
 
 /// Decides, on the connection's thread, whether an application's message is delivered to its peer.
 ///
-/// The filter must pass the sender that the message names to `mayBeSender`.
+/// The filter must decode the message's sender, and reject the message unless `mayBeSender` returns true for it. That
+/// keeps an application from impersonating another process.
 package typealias ApplicationFilter = @Sendable (_ message: Outgoing, _ mayBeSender: (PeerID) -> Bool) -> Bool
 
 /// A transport that carries messages between processes over TCP, with mutual TLS 1.3 between machines.
@@ -75,7 +76,7 @@ public final class TCPTransport: Transport {
   public func stop() {
     exchange.stop()
     guard let (listener, thread) = acceptor.withLock({ $0.take() }) else { return }
-    // On Linux this ends the thread's `poll`; elsewhere its timeout does.
+    // On Linux, this wakes the accepting thread from `poll`. On other systems, the thread exits when `poll` times out.
     shutdown(listener, Int32(SHUT_RDWR))
     thread.join()
     close(listener)
@@ -99,7 +100,7 @@ public final class TCPTransport: Transport {
   package func adopt(cluster: String) { exchange.adopt(cluster) }
   /// The active format level.
   ///
-  /// Volume messages that need a higher level are not sent.
+  /// Storage protocol messages that need a higher level are not sent.
   package var formatLevel: Int { exchange.formatLevel }
   /// Raises the active format level, and refuses processes that do not support it from now on.
   package func raiseFormatLevel(to level: Int) { exchange.raiseFormatLevel(to: level) }
@@ -107,16 +108,16 @@ public final class TCPTransport: Transport {
   package var remoteProcesses: [PeerID: RemoteProcess] { exchange.remoteProcesses }
   /// Flushes log records on the receiving thread, if `nodes`, the transport of the local storage nodes, supports that.
   package func flush(through nodes: any Transport) { exchange.flusher.withLock { $0 = nodes } }
-  /// The peers of all processes that it is connected to, or of the one that it has dialled at an address.
+  /// Returns the peers of all connected processes, or only those of the process that was dialed at `address`.
   package func peers(at address: TCPAddress? = nil) -> [PeerID] { exchange.peers(at: address) }
-  /// Sends bytes other than a volume message to another process; returns false if they certainly will not arrive.
+  /// Sends an RPC message to another process; returns false if they certainly will not arrive.
   @discardableResult
   package func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool, mayReachApplications: Bool = false) -> Bool {
     count(bytes)
     let outlet = enqueue(bytes, for: peer, on: isBulk ? .bulk : .express, includingApplications: mayReachApplications)
     return outlet?.flush() != nil
   }
-  /// Accepts the connections of applications from now on, which are refused by default.
+  /// Starts accepting connections from applications, whose messages must pass `filter`; until then, they are refused.
   package func acceptApplications(through filter: @escaping ApplicationFilter) {
     exchange.acceptApplications(through: filter)
   }
@@ -145,7 +146,9 @@ public final class TCPTransport: Transport {
     guard !exchange.local.isListening(peer) else { return exchange.local.send(bytes, to: peer) }
     enqueue(bytes, for: peer)?.flush()
   }
-  /// Sends messages with one system call per connection, on which consecutive identical messages share one body.
+  /// Sends messages with one system call per connection.
+  ///
+  /// Consecutive messages with the same bytes for peers of one process are transmitted only once.
   public func send(_ messages: [Outgoing]) {
     var own: [Outgoing] = []
     var batches: [(outlet: Outlet, batch: FrameBatch)] = []
@@ -237,7 +240,7 @@ public final class TCPTransport: Transport {
 }
 
 extension PeerID {
-  /// Whether this is a writer, whose number is its epoch; readers and RPC endpoints have higher bits set.
+  /// Whether this is the ID of a writer, which consists of the top bit and the volume epoch in the low 32 bits.
   package var isWriter: Bool { value >> 32 == 1 << 31 }
 }
 

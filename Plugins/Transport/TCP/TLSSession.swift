@@ -4,7 +4,8 @@ import CBorealisTCP
 
 /// The common name of a certificate, which consists of a role, a space and a display name.
 ///
-/// Any other name, such as one from a user's own authority, has the rights of a host.
+/// The roles are `node`, `host` and `application`. A name without a role, such as one from a user's own authority, has
+/// the rights of a host.
 struct CertificateName: Sendable {
   static let applicationPrefix = "application "
   private let bytes: [UInt8]
@@ -18,7 +19,7 @@ struct CertificateName: Sendable {
   var isNode: Bool { bytes.starts(with: (ClusterAuthority.Role.node.rawValue + " ").utf8) }
   /// The name of the application, or nil for any other role.
   ///
-  /// The comparison is by bytes, like the one in the handshake.
+  /// The prefix is compared by bytes, as in `borealis_tls_verify`, so that both agree on who is an application.
   var application: String? {
     guard bytes.starts(with: Self.applicationPrefix.utf8) else { return nil }
     return Connection.printable(Array(bytes.dropFirst(Self.applicationPrefix.utf8.count)))
@@ -76,14 +77,14 @@ final class TLSBundle: Sendable {
     }
     guard isNew else { return }
     let line = "warning: the new bundle and its revocations are ignored, and the previous one stays in use: \(error)\n"
-    // A stopped terminal must not block the thread of a connection.
+    // Write on another thread, because standard error can block, and the caller is the thread of a connection.
     _ = WorkerThread("bundle-warning") { _ = write(STDERR_FILENO, line, line.utf8.count) }
   }
 }
 
 /// A process's key and certificate, the authorities whose certificates it accepts, and their revocation lists.
 final class TLSContext: @unchecked Sendable {
-  // @unchecked: OpenSSL lets any thread create sessions from a context that is no longer modified.
+  // The class is `@unchecked Sendable` because OpenSSL lets any thread use a context that is no longer modified.
   fileprivate let context: OpaquePointer
   let name: CertificateName
   /// The time at which the certificate or its authority expires, in seconds since 1970.
@@ -124,7 +125,7 @@ final class TLSContext: @unchecked Sendable {
 
 /// One end of a TLS connection, which operates on memory buffers and therefore never blocks.
 final class TLSSession: @unchecked Sendable {
-  // @unchecked: its connection uses it under a lock.
+  // The class is `@unchecked Sendable` because its connection encrypts and decrypts only under a lock.
   private let session: OpaquePointer
   private let part: UnsafeMutableRawBufferPointer
   private let isApplication: Bool
@@ -145,7 +146,8 @@ final class TLSSession: @unchecked Sendable {
     SSL_is_init_finished(session) == 1 ? CertificateName(of: SSL_get0_peer_certificate(session)) : nil
   }
 
-  /// Returns why another context rejects the other end's certificate, or nil; call it after the handshake.
+  /// Returns why the context of a reloaded bundle rejects the other end's certificate, or nil; call it after the
+  /// handshake.
   func objection(of context: TLSContext) -> String? {
     borealis_tls_objection(context.context, SSL_get0_peer_certificate(session)).map { String(cString: $0) }
   }

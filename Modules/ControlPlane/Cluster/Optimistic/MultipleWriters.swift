@@ -1,10 +1,11 @@
 /// Lets every instance of a SQLite cluster, in any Region, run write transactions.
 ///
-/// A transaction of the writer endpoint or an instance endpoint runs on a reader of this process at a snapshot, and the
-/// writer validates it in one round trip. It is applied exactly once, also across a failover. **Its closure can run
-/// several times**, because a conflict is retried; after three conflicts it runs under the writer's lock.
+/// A write transaction first runs tentatively on a reader of this process. In one round trip, the writer then replays
+/// its statements, and commits if their results are the same. Different results are a conflict. It is applied exactly
+/// once, also across a failover. **Its closure can run several times**, because a conflict is retried; after three
+/// conflicts it runs directly on the writer, with SQLite's write lock.
 public struct MultipleWriters: ClusterPart {
-  /// A planted bug for the tests of the checker, with which the writer does not compare the results.
+  /// A deliberate bug that makes the writer commit without comparing results, to prove that the tests detect that.
   package var skipsValidation = false
 
   /// Describes the feature.

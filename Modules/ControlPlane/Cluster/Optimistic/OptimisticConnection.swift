@@ -2,10 +2,11 @@ import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisSystem
 
-/// A connection to a remote writer on which a plain `BEGIN` starts an optimistic transaction on a local reader.
+/// A connection to a remote SQLite writer on which a plain `BEGIN` starts a tentative transaction on a local reader.
 ///
-/// If the reader cannot run a statement, the transaction moves to the writer and takes its lock. A conflict fails with
-/// `.busy`, because only the client can repeat its statements.
+/// The statements and their results are collected in a `TransactionRecord`, which the writer replays at `COMMIT`. If
+/// the results differ, the commit fails with `.busy`, because only the client can repeat its transaction. If the reader
+/// cannot run a statement, the transaction moves to the writer and takes SQLite's write lock there.
 final class OptimisticConnection: SQLBatchConnection {
   private typealias Reply = (changes: Int, rows: [SQLRow])
   private struct State: Sendable {
@@ -93,7 +94,8 @@ final class OptimisticConnection: SQLBatchConnection {
     TransactionBoundary(sql) == .begin && StatementKind(sql).isWhole
       && !["immediate", "exclusive"].contains { sql.lowercased().contains($0) }
   }
-  /// Returns whether a statement may depend on earlier ones of the writer's connection, or is too large for a record.
+  /// Returns whether a statement may depend on earlier ones of the writer's connection, or is too large for a
+  /// `TransactionRecord`.
   private static func readsState(_ sql: String) -> Bool {
     guard sql.utf8.count <= TransactionRecord.bytesMax else { return true }
     let text = sql.lowercased()
@@ -105,7 +107,7 @@ final class OptimisticConnection: SQLBatchConnection {
       || word == "create" && sql.prefix(200).lowercased().contains("temp")
   }
 
-  /// Runs a statement that belongs to an optimistic transaction, or returns nil if the writer has to run it.
+  /// Runs a statement that belongs to a tentative transaction, or returns nil if the writer has to run it.
   private func runLocally(_ sql: String, _ parameters: [SQLValue], isQuery: Bool) async throws(SQLError) -> Reply? {
     guard sql != ParallelQueryCounts.statusStatement || !isOpen else { return (0, []) }
     guard let (pooled, record) = state.withLock({ $0.open }) else {
@@ -118,7 +120,8 @@ final class OptimisticConnection: SQLBatchConnection {
       return (0, [])
     }
     let isPlain = StatementKind(sql).isWhole && !Self.setsState(sql)
-    // The SQL shell runs `SELECT changes()` after each change, so that query must stay local.
+    // The SQL shell runs `SELECT changes()` after each change, which must not move the transaction to the writer. The
+    // local result is correct once the transaction has run a statement here.
     let isLocal = !Self.readsState(sql) || sql == "SELECT changes()" && !record.isEmpty
     if isPlain, isLocal, let outcome = await Self.outcome(of: sql, parameters, isQuery: isQuery, on: pooled.connection),
       state.withLock({ $0.open?.record.add(sql, parameters, isQuery: isQuery, outcome) }) == true
@@ -129,7 +132,7 @@ final class OptimisticConnection: SQLBatchConnection {
     state.withLock { $0.hasState = $0.hasState || !isPlain }
     return nil
   }
-  /// Runs a statement as an optimistic transaction of its own, or returns nil if the writer has to run it.
+  /// Runs a statement as a tentative transaction of its own, or returns nil if the writer has to run it.
   private func runAlone(_ sql: String, _ parameters: [SQLValue], isQuery: Bool) async throws(SQLError) -> Reply? {
     for _ in 0..<OptimisticWriter.attemptsMax where !Self.readsState(sql) {
       guard await begin("BEGIN"), let pooled = state.withLock({ $0.open?.pooled }) else { return nil }
@@ -142,6 +145,8 @@ final class OptimisticConnection: SQLBatchConnection {
     return nil
   }
   /// Returns the result of a statement, or nil if it has failed or is too large.
+  ///
+  /// The caller then runs the statement on the writer, which reports any error.
   private static func outcome(of sql: String, _ parameters: [SQLValue], isQuery: Bool, on local: any SQLConnection)
     async
     -> TransactionRecord.Outcome?

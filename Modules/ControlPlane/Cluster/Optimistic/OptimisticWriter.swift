@@ -2,7 +2,11 @@ import BorealisComputeEngine
 import BorealisEndpointResolver
 import BorealisSystem
 
-/// Runs the write transactions of one endpoint on a reader of this process, and commits each exactly once.
+/// Runs the write transactions of one endpoint as tentative transactions, and commits each exactly once.
+///
+/// The caller's closure runs on a reader of this process, and a *record* (`TransactionRecord`) collects its statements
+/// and their results. The writer replays the record, and reports a *conflict* if the results differ. Each attempt also
+/// writes a *ticket* (`CommitTicket`) to the database, which shows after a lost connection whether it has committed.
 final class OptimisticWriter: Sendable {
   /// The outcome of an attempt to commit on the writer.
   enum Verdict {
@@ -10,15 +14,15 @@ final class OptimisticWriter: Sendable {
     /// The attempt was lost with its connection, and has certainly not been committed.
     case lost(SQLError)
   }
-  /// The maximum numbers of optimistic attempts before taking the writer's lock, and of attempts that lose a
-  /// connection.
+  /// The number of conflicts after which a transaction runs directly on the writer, and the number of lost connections
+  /// after which it fails.
   static let (attemptsMax, lossesMax) = (3, 20)
   /// The timeout for resolving an unknown outcome while the cluster has no writer.
   private static let outcomeTimeout = Duration.seconds(600)
 
-  /// The plain writer endpoint.
+  /// An endpoint that runs statements directly on the writer.
   let writer: ClusterEndpoint
-  /// The pool of tentative connections.
+  /// The endpoint that pools the connections to the local reader.
   let local: ClusterEndpoint
   private let skipsValidation: Bool
 
@@ -28,7 +32,8 @@ final class OptimisticWriter: Sendable {
 
   /// Returns whether a text is one statement that changes rows, and can therefore be a transaction.
   ///
-  /// One that calls a model is not, because the writer would wait for the model while it holds its lock.
+  /// A statement that calls a machine learning model is excluded, because its replay would wait for the model while
+  /// holding the write lock.
   static func changesRows(_ sql: String) -> Bool {
     guard ["insert", "update", "delete", "replace"].contains(StatementKind.firstWord(of: sql)) else { return false }
     let text = sql.lowercased()
@@ -47,7 +52,8 @@ final class OptimisticWriter: Sendable {
   func transaction<T: Sendable>(_ body: @escaping @Sendable (any SQLSession) throws -> T) async throws -> T {
     for _ in 0..<Self.attemptsMax {
       guard let (record, result) = await runTentatively(body) else { break }
-      // An error of the closure may follow from stale data too, so it is validated like a commit.
+      // The closure may have thrown only because it read stale data. The writer therefore replays the record in that
+      // case too, without committing, and a conflict causes a retry.
       let commits = if case .success = result { true } else { false }
       if !commits, record.isEmpty { return try result.get() }
       let send = { [writer] (request: SQLValue) async throws(SQLError) in
@@ -83,7 +89,8 @@ final class OptimisticWriter: Sendable {
       do throws(SQLError) {
         return try await send(record.request(ticket, commits: commits)).first?[0] == 1 ? .accepted : .conflict
       } catch {
-        // A writer of an earlier release does not know the statement.
+        // A writer of an earlier release rejects the replay as invalid SQL. Reporting a conflict makes the transaction
+        // fall back to running on the writer.
         if error.code == .statement, !error.isOutcomeUnknown { return .conflict }
         return try await verdict(after: error, of: ticket)
       }
@@ -159,7 +166,7 @@ private final class RecordingSession: SQLSession {
   private let session: any SQLSession
   private let isRecording: Bool
   private let skipsValidation: Bool
-  /// Nil once it has become too large, after which the closure's statements fail.
+  /// The record so far; nil once it has become too large, after which the closure's statements fail.
   private(set) var record: TransactionRecord? = TransactionRecord()
 
   init(_ session: any SQLSession, isRecording: Bool = true, skipsValidation: Bool = false) {

@@ -2,7 +2,8 @@ import Borealis
 import BorealisLeadership
 import BorealisSystem
 
-// The failover controller that is embedded in a host of the API service. It shares the host's connections and threads.
+// The clusters of the API service have no separate failover controller processes. Instead, each host runs the
+// `FailoverPolicy` itself, on its own connections and threads.
 extension ClusterHost {
   /// Runs the failover policy on the received reports, and returns whether it proposes a new writer assignment.
   ///
@@ -18,7 +19,9 @@ extension ClusterHost {
     }
   }
 
-  /// Stores the proposed writer assignment, provided that the proposal was based on the stored one; blocks.
+  /// Writes the proposed writer assignment to the cluster store by compare-and-swap; blocks.
+  ///
+  /// `stored` is the assignment that was just read from there. A proposal that expected a different one is discarded.
   func proposeAssignment(after stored: (value: WriterAssignment?, text: String?), _ keys: ClusterKeys)
     throws(MetadataStoreError)
   {

@@ -31,7 +31,7 @@ extension ClusterHost {
     guard let report = writerReport, report.state.reachesQuorum else { return nil }
     return report.writer.map { UInt64($0.epoch) }
   }
-  /// Why this host's endpoints may have no writer, in words that a client without a password may see.
+  /// The likely reason why this host's endpoints have no writer; it is sent to clients before they authenticate.
   package var reasonForNoWriter: String {
     let (reachesQuorum, assigned, lacksStore) = state.withLock {
       ($0.report.state.reachesQuorum, $0.detector.appointment?.host, $0.storeProblem != nil)
@@ -62,7 +62,8 @@ extension ClusterHost {
     let reports = (others + [(peer: link.rpc.peer, report: own)]).filter { $0.report.state.isCandidate }
     let nodes = replies[name]?.nodes ?? []
     let remote = link.rpc.transport.remoteProcesses
-    // The services of a machine share one certificate, which identifies the machine of a process without an address.
+    // Maps each certificate name to the machines that use it. A failover controller has no listening address, but
+    // shares its certificate with the other services of its machine, so the certificate shows where it runs.
     var owners: [String: Set<String>] = [:]
     for machine in link.recentReports().values {
       guard let certificate = remote[machine.peer]?.certificateName else { continue }
@@ -102,7 +103,7 @@ extension ClusterHost {
           machine: owner(peer), hostName: report.machine, release: report.process?.release ?? FormatLevel.firstRelease,
           reachesEtcd: report.reachesStore)
       }
-    // Controllers connect only to hosts that can run the writer.
+    // A host without `keys` cannot run the writer. No controller connects to it, so it reports them as unknown.
     return FleetStatus(
       hosts: hosts.sorted { $0.name < $1.name },
       controllers: keys == nil
@@ -121,8 +122,9 @@ extension ClusterHost {
 extension ClusterStatus {
   /// Adds to each endpoint the addresses at which clients reach it through any host.
   ///
-  /// A connection string outlives an outage, so the list includes hosts that are unreachable now. If fewer than three
-  /// hosts are known, as at the first start, the machines of the storage nodes are assumed to run the others.
+  /// A connection string outlives an outage, so the list includes hosts that are unreachable now. At the first start,
+  /// some hosts have not reported yet. If this host shares its machine with storage nodes, the other storage machines
+  /// are assumed to run hosts too, up to the usual total of three.
   mutating func listEndpointAddresses(_ replies: [String: ClusterStatus]) {
     guard let fleet else { return }
     var places: [(machine: String, reply: ClusterStatus?)] = fleet.hosts.map { ($0.machine, replies[$0.name]) }

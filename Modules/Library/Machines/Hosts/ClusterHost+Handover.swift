@@ -4,7 +4,7 @@ import BorealisSystem
 
 // Planned moves of the writer to another host.
 extension ClusterHost {
-  /// How long a stopping host waits for its last checkpoint, and for the whole handover, in milliseconds.
+  /// How long a stopping host waits for the engine's checkpoint, and for the whole handover, in milliseconds.
   private static let (checkpointTimeout, stopTimeout): (UInt64, UInt64) = (15_000, 30_000)
 
   /// Hands the writer over to another host if this host runs it, so that stopping causes no unplanned failover.
@@ -23,7 +23,7 @@ extension ClusterHost {
       .warning)
   }
 
-  /// Whether this host runs the writer, or replicates into the volume of a secondary Region.
+  /// Whether this host has the volume open: it runs the writer, or replicates into the volume of a secondary Region.
   private var holdsVolume: Bool {
     get async { await cluster.standing.writer != nil || state.withLock { $0.report.state.duty == .writes } }
   }

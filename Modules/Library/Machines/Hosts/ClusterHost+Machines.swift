@@ -13,7 +13,7 @@ extension ClusterHost {
   }
   /// Whether `borealis machine remove` has removed the machine on which this host listens.
   package var isMachineRemoved: Bool { link.hasRemoved(link.rpc.transport.address?.description) }
-  /// The available instances of the other hosts, of which only the assigned one can have the writer.
+  /// The available instances of the other hosts; only an instance of the assigned host is listed as the writer.
   package var otherInstances: [(name: String, isWriter: Bool)] {
     let reachable = state.withLock { $0.detector.heard(now: SystemClock.now) }.map(\.name)
     let others = watch.hosts.map(\.report).filter { $0.state.name != name && reachable.contains($0.state.name) }
@@ -23,10 +23,10 @@ extension ClusterHost {
       }
     }
   }
-  /// Keeps the endpoints of an additional cluster store client up to date when etcd members move.
+  /// Makes `store`, a client of etcd that the caller owns, learn the new addresses when etcd members move.
   package func relocate(_ store: any ClusterStore) { link.relocate(store) }
 
-  /// Copies the writer's secrets without waiting for the next regular copy.
+  /// Starts copying the secrets from the writer's host now, instead of at the next periodic copy.
   package func copySecretsNow() async { await driver.copySecretsNow() }
   /// Returns the names of the other hosts that do not respond, or whose copy of the secrets differs from this one's.
   package func hostsWithOtherSecrets() async -> [String] {

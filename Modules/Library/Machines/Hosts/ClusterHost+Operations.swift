@@ -29,7 +29,7 @@ extension ClusterHost {
         guard SystemClock.now.nanoseconds(since: other.at) < FailureDetector.silence else {
           return .failure(ManagementError(.failed, "host \(host) is unreachable"))
         }
-        // Release 0.2.0 sends no process report, and has no operations.
+        // A host whose report lacks `process` runs release 0.2.0, which supports no `ManagementOperation`.
         guard other.report.process != nil else { return .failure(.unsupported(operation, by: "host \(host)")) }
         do throws(ManagementError) {
           return .success(try await self.send(operation, to: other, while: { SystemClock.now < deadline }))

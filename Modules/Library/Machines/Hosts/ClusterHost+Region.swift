@@ -12,7 +12,7 @@ extension ClusterHost {
   }
   /// The reason not to open the volume if another host belongs to a Region but this one was started without one.
   ///
-  /// This host's commits would be neither replicated nor subject to the recovery point objective.
+  /// If this host ran the writer, its commits would be neither replicated nor subject to the recovery point objective.
   var regionMismatch: String? {
     let other = watch.hosts.first { $0.report.region != nil && link.rpc.transport.isListening($0.peer) }?.report
     guard region == nil, let other, let name = other.region?.name else { return nil }

@@ -75,7 +75,9 @@ public final class ClusterHost: Sendable {
     /// The failover policy and its last proposal, if the host is its own failover controller.
     var policy: FailoverPolicy?
     var proposal: FailoverPolicy.Proposal?
-    /// Whether the storage nodes confirm the lease, so that it does not depend on the store.
+    /// Whether a write quorum of storage nodes reports no later volume epoch than that of this host's writer.
+    ///
+    /// That extends the writer lease without a read of the cluster store.
     var nodesAgree = false
   }
   /// The intervals between reports and between reads of the cluster store, in milliseconds.
@@ -85,7 +87,7 @@ public final class ClusterHost: Sendable {
   public let cluster: Cluster
   /// The host's name.
   public let name: String
-  /// This host's part of its Region, for operations on the global database; nil if the cluster is not a Region.
+  /// The object through which this host takes part in a global database; nil if the cluster is not a Region.
   public let region: RegionHost?
   let driver: RoleDriver
   let link: NodeLink
@@ -261,7 +263,8 @@ public final class ClusterHost: Sendable {
   }
   private func receive(_ report: ControlReport, from sender: PeerID) {
     let connected = link.rpc.others()
-    // The reason in a controller's first report may be from long before this host was started.
+    // A controller repeats the reason for its last assignment in every report. In the first report that this host
+    // receives, the reason may describe a failure from long ago, so it is not logged as a warning.
     let isCurrent = state.withLock { $0.controllers[sender] != nil }
     let hasChanged = state.withLock { state in
       state.controllers = state.controllers.filter { connected.contains($0.key) }
@@ -299,7 +302,8 @@ public final class ClusterHost: Sendable {
         state.report.state.reachesQuorum = reachesQuorum
         state.detector.hear(state.report.state, now: now)
         state.report.state.hearsWriter = state.detector.hearsWriter(now: now)
-        // `hearsWriter` refers to this assignment. The role driver updates `duty` shortly afterwards.
+        // `hearsWriter` says whether the assigned host is reachable, so the report must name the same assignment. The
+        // report's `duty` may still reflect the previous one, until the role driver has run.
         state.report.state.appointment = state.detector.appointment
         state.report.sessions = state.remotes.flatMap(\.sessions)
         state.nodesAgree = nodesAgree
@@ -310,7 +314,7 @@ public final class ClusterHost: Sendable {
       if decideFailover(now: now) || lease.awaitsEvidence && !awaitedEvidence { storeWanted.raise() }
       awaitedEvidence = lease.awaitsEvidence
       link.rpc.broadcast(.hostReport, report)
-      // These inputs of the driver change without a notification.
+      // Nothing else wakes the role driver when these values change, so compare them with the previous ones.
       let reachable = state.withLock { $0.detector.heard(now: now).count }
       let inputs = [
         report.state.appointment?.term ?? 0, lease.isExpired ? 1 : 0, UInt64(reachable),

@@ -107,7 +107,7 @@ public final class FailoverController: Sendable {
         let stored = try keys.storedAssignment()
         if isStoreDown { onEvent(.info, "the cluster store is reachable again") }
         isStoreDown = false
-        // A proposal is valid only if it was based on the assignment that is currently stored.
+        // The policy made the proposal before this read. It is discarded if the stored assignment has changed since.
         let proposal = state.withLock { state in
           state.failoverPolicy.read(stored.value, now: SystemClock.now)
           return state.proposal.take()

@@ -91,8 +91,8 @@ final class FleetMonitor: Sendable {
   }
   /// Posts events for changes in the health and the alarms of etcd members.
   ///
-  /// A member counts as failed after two consecutive failed probes, because a single one also occurs during an
-  /// election.
+  /// A member counts as failed after two consecutive failed probes, because a healthy member can fail one probe during
+  /// a leader election.
   private func announceChanges(_ members: [StoreMemberHealth]) {
     var (before, failed, alarms) = state.withLock { ($0.etcd?.members ?? [], $0.announcedMembers, $0.announcedAlarms) }
     before.removeAll { $0.isHealthy != false }

@@ -27,7 +27,8 @@ struct HostReport: Hashable, Sendable, Codable {
     var epoch: UInt32
     @Defaulted var vdl: UInt64
     var address: Address?
-    /// See `FollowedWriter.revision`.
+    /// A number that changes when the writer's engine is replaced although `epoch` stays the same, as in a secondary
+    /// Region.
     var revision: UInt64?
   }
   /// The Region that a host is part of, and the address at which other Regions reach that host.
@@ -48,10 +49,13 @@ struct HostReport: Hashable, Sendable, Codable {
   @TolerantList var instances: [Instance] = []
   var writer: Writer?
   var region: Region?
-  /// The stream that readers may follow while the host has a secondary Region's volume open; the address is the
-  /// primary's.
+  /// What the readers of other hosts follow instead of `writer` while this host has a secondary Region's volume open.
+  ///
+  /// The epoch and the VDL are those of that volume. The address is that of the primary Region's database server.
   var replica: Writer?
-  /// See `Replicator.View.history`; set while the host holds the volume of a Region.
+  /// A number that changes when the pages that readers have cached become invalid, so that they must restart.
+  ///
+  /// It is set while the host has a Region's volume open, and is unrelated to a backup history.
   var history: UInt64?
   /// The host's open SQL sessions on other hosts, which close a session when it is no longer listed here.
   @Defaulted var sessions: [UInt64] = []
@@ -111,11 +115,11 @@ enum HostRequest: Sendable, Codable {
   case lastFailover
   /// A request for the receiver's management service.
   case manage(ManagementRequest)
-  /// An operation for its management service. A release without operations sends an empty reply.
+  /// An operation for the receiver's management service; release 0.2.0 sends an empty reply.
   case perform(ManagementOperation)
-  /// A superuser password that the database accepts, and that the writer's host does not have.
+  /// Offers the writer's host a superuser password that the database accepts, to replace its outdated password file.
   case password(String)
-  /// The caller's cluster definition. The reply is `.managed(.done(text))`, with the receiver's.
+  /// Sends the caller's cluster definition; the reply is `.managed(.done(text))` with the receiver's definition.
   case definition(String)
 }
 

@@ -22,7 +22,10 @@ final class HostWatch: Sendable {
   private let reports = Guarded<[PeerID: Received]>([:])
   private let dialed = Guarded<Set<TCPAddress>>([])
 
-  /// - Parameter onReport: Called with each report and whether it concerns roles or routing; it must not block.
+  /// Starts collecting reports.
+  ///
+  /// `onReport` receives the sender, the report, and whether roles, routing or the writer's VDL have changed. It must
+  /// not block.
   init(_ link: NodeLink, onReport: @escaping @Sendable (PeerID, HostReport, Bool) -> Void = { _, _, _ in }) {
     self.link = link
     link.rpc.listen(to: .hostReport) { [reports] (sender, report: HostReport) in
@@ -30,7 +33,7 @@ final class HostWatch: Sendable {
         let old = reports[sender]?.report
         guard old.map({ $0.number < report.number }) ?? (reports.count < Self.hostsMax) else { return false }
         reports[sender] = Received(peer: sender, report: report, at: SystemClock.now)
-        // The readers' lag is measured against the position of the volume.
+        // A new VDL also counts as a change, because the local readers measure their replica lag against it.
         return old.map { report.changesRoles(since: $0) || (report.writer, report.replica) != ($0.writer, $0.replica) }
           ?? true
       }
@@ -93,7 +96,8 @@ final class HostWatch: Sendable {
       for host in hosts where reports[host.peer]?.at == host.at { reports[host.peer]?.isDelivered = true }
       reports = reports.filter { _, one in
         let isLast = hosts.contains { $0.peer == one.peer }
-        // The absence of an application or of a removed machine is not a problem to report.
+        // An unreachable host is remembered for long, so that the status reports it as missing. Applications, hosts of
+        // removed machines and replaced processes are not expected back, and are forgotten after 10 s.
         let isExpected = one.report.state.isCandidate && !link.hasRemoved(one.report.address)
         let retention = isLast && isExpected ? Self.retention : 10_000
         return now < one.at.advanced(byMilliseconds: retention) || isLast && one.report.state.name == assignedHost

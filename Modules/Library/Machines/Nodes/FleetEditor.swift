@@ -5,14 +5,18 @@ import BorealisTCP
 
 /// Replaces, adds, drains and removes the storage machines of a running volume, as `borealis machine` does.
 ///
-/// A change is stored on a majority of the machines, which pass it on to the others. Every step can be repeated after
-/// an interruption. All calls block.
+/// Each change is an edit of the roster. It is stored on a majority of the machines, which pass it on to the others.
+/// Every step can be repeated after an interruption. All calls block.
+///
+/// To *drain* a machine is to move its segments to the other machines of its zone. A *member* here is a machine that
+/// belongs to the volume, which includes a draining one.
 package final class FleetEditor: Sendable {
   /// A machine of the volume.
   package struct Machine: Sendable {
     package let index: Int
-    /// The name of an added machine, or the zone of an original machine that is alone in its zone; otherwise its
-    /// address.
+    /// The name that was given when the machine was added, or else its address.
+    ///
+    /// A machine on which the volume was created is named after its zone, if it was the only one there.
     package let name: String
     package let address: String
     package let zone: String
@@ -101,9 +105,9 @@ package final class FleetEditor: Sendable {
 
   // MARK: New disks
 
-  /// Returns whether a directory has the current nodes of the machine at an address, or false if it is empty.
+  /// Returns true if `path` holds the current storage nodes of the machine at `address`, and false if it holds none.
   ///
-  /// - Throws: `.directory` if it has anything else.
+  /// - Throws: `.directory` if it holds obsolete nodes, or those of another machine or cluster.
   package func hasNodes(of address: String, in path: String) throws(MachinesError) -> Bool {
     guard let own = try NodeDirectory.load(from: path) else { return false }
     var roster = roster
@@ -164,7 +168,8 @@ package final class FleetEditor: Sendable {
           ? MachinesError(.invalidArgument, "the cluster has no zone '\(zone)'", advice: "use one of \(zones)")
           : MachinesError(.invalidArgument, "the cluster has reached the maximum number of machine changes")
       }
-      // Each machine keeps the first reservation of an index, so only one can be on a majority.
+      // Concurrent additions may choose the same roster index, from which node IDs are derived. Each machine keeps the
+      // first claim to an index that it receives, so at most one claim reaches a majority.
       try store(new) { $0.machines.indices.contains(index) && $0.machines[index].claim == claim }
       new.set(nil, of: index)
       return Membership(format: link.rpc.transport.formatLevel, roster: new, machine: index, generation: 0)
@@ -173,7 +178,7 @@ package final class FleetEditor: Sendable {
   }
   /// Announces the new nodes in a directory to the other machines.
   ///
-  /// A majority of the other machines suffices, because the new one does not run yet and another may be lost.
+  /// The new machine does not run yet, so the required majority is counted among the other machines only.
   package func announce(_ path: String) throws(MachinesError) {
     guard let own = try NodeDirectory.load(from: path) else { return }
     try retrying { () throws(MachinesError) in try store(own.roster, ignoring: own.machine) }
@@ -218,7 +223,7 @@ package final class FleetEditor: Sendable {
   }
   /// Returns the number of protection groups that still have a member on a draining machine.
   ///
-  /// - Throws: `.network` if another machine does not respond, because it may know a later configuration.
+  /// - Throws: `.network` if another machine does not respond, because it may know a later group configuration.
   package func remainingGroups(on machine: Machine) throws(MachinesError) -> Int {
     let roster = roster
     guard roster.machines[machine.index].state != nil else {
@@ -234,7 +239,8 @@ package final class FleetEditor: Sendable {
       held += groups
     }
     return Dictionary(grouping: held, by: \.number).values.count { copies in
-      // A node that is no longer a member may keep an old configuration for a while.
+      // A node that has left the group may keep an old configuration, so only the configurations held by the members of
+      // the newest one count.
       let newest = copies.max { ($0.proposedBy, $0.epoch) < ($1.proposedBy, $1.epoch) }?.members ?? []
       let named = newest + copies.filter { newest.contains($0.holder) }.flatMap(\.members)
       return named.contains { roster.machine(of: NodeID($0)) == machine.index }
@@ -260,6 +266,8 @@ package final class FleetEditor: Sendable {
     try retrying { () throws(MachinesError) in try store(new) }
   }
   /// Sends a roster to all members that respond, and throws unless a majority have stored what `isAccepted` expects.
+  ///
+  /// A machine whose request fails counts as not having stored the roster.
   private func store(_ new: Roster, ignoring newcomer: Int? = nil, isAccepted: (Roster) -> Bool = { _ in true })
     throws(MachinesError)
   {
@@ -267,7 +275,7 @@ package final class FleetEditor: Sendable {
     let accepting = voters(of: before).filter { _, voter in
       (try? link.ask(voter.address, .learn(new)))?.membership.map { isAccepted($0.roster) } ?? false
     }
-    // The replies may have named further members, which count too.
+    // The replies were merged into `roster`, and may have revealed added machines. Require a majority of both lists.
     let after = roster
     let hasMajorities = [before, after].allSatisfy { roster in
       let members = roster.members.filter { $0 != newcomer }

@@ -1,7 +1,9 @@
 import Borealis
 import BorealisTCP
 
-/// Presents the remote storage nodes of a `NodeLink` to a `StorageFleet`.
+/// The storage nodes on other machines, as a `StorageFleet` (the set of a volume's nodes) uses them.
+///
+/// All state comes from the reports that `link` has received from the storage machines.
 struct LinkedNodes: RemoteNodes, ProcessReporting {
   let link: NodeLink
   private(set) var access: VolumeAccess

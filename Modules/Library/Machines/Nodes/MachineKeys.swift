@@ -3,14 +3,18 @@ import BorealisEncryption
 import BorealisSystem
 import BorealisTCP
 
-/// A key of an encrypted volume, as the roster lists it; each machine asks its own provider for the key.
+/// The name of a user's key for an encrypted volume, as the roster lists it.
+///
+/// The roster has no key material: each machine obtains the key from its own `KeyProvider`.
 package struct VolumeKey: Hashable, Sendable, Codable {
   package let name: String
-  /// A wrapped random key in hexadecimal, with which a machine checks that it has the same key under that name.
+  /// Random bytes that were encrypted with the key, in hexadecimal.
+  ///
+  /// A machine that can decrypt them has the same key under that name.
   package let probe: String
 
   package init(name: String, probe: String) { (self.name, self.probe) = (name, probe) }
-  /// Checks a key, and describes it; blocks.
+  /// Creates the roster's entry for a key, and throws if the key cannot be used; blocks.
   package init(_ key: any KeyProvider) throws(KeyProviderError) {
     (name, probe) = (key.name, try Keyring.probe(key).hexDigits)
   }
@@ -34,7 +38,9 @@ extension MachinesError {
 }
 
 extension Roster {
-  /// Takes the longer list of keys; after two concurrent rotations, the result has the keys of both.
+  /// Merges another roster's keys, so that none is lost after two concurrent key rotations.
+  ///
+  /// The longer list has seen more rotations, so its last key becomes the current one. Ties are broken by content.
   mutating func merge(keys other: [VolumeKey]?) {
     guard let other, let own = keys else { return }
     func rank(_ list: [VolumeKey]) -> (Int, String) {
@@ -65,6 +71,8 @@ package struct MachineKeys: Sendable {
     for address in link.addresses where reports[address] != nil { try link.check(key, at: address) }
   }
   /// Makes a key the current one, and returns the machines that have not rewrapped their data keys yet; blocks.
+  ///
+  /// A machine whose request fails is among those. It learns the key later from the rosters of the other machines.
   package func rotate(to key: VolumeKey) throws(MachinesError) -> [String] {
     guard var roster = link.roster else { return [] }
     roster.keys?.append(key)
@@ -105,7 +113,8 @@ extension NodeLink {
   }
   /// Checks this process's key against the volume's keys, and distributes it to the machines if it is new.
   ///
-  /// A process that only reads pages needs no key, because it stores only temporary files.
+  /// A process that only reads pages needs no key: the storage nodes decrypt the pages, and the process stores only
+  /// temporary files.
   func checkKey(of storage: Storage, against roster: Roster, isOnlyReading: Bool) throws(MachinesError) {
     let keyring = storage.encryption as? Keyring
     guard let keys = roster.keys, let current = keys.last else {

@@ -64,7 +64,9 @@ struct MachineState: Sendable, Codable {
   @Defaulted var hosts: [String] = []
   var process: ProcessReport?
   var alerts: [StorageAlert]?
-  /// The probe of the key that wraps the nodes' data keys, and the failure of its last check.
+  /// The `VolumeKey.probe` that identifies the key which wraps the nodes' data keys; nil without encryption.
+  ///
+  /// `keyProblem` says why the last check or rotation of that key failed.
   var keyProbe: String?
   var keyProblem: String?
 }
@@ -79,7 +81,7 @@ enum MachineRequest: Sendable, Codable {
   case learn(Roster)
   /// Grants a generation to the replacement disk of another machine.
   ///
-  /// Each generation is granted only once.
+  /// The receiver grants each generation only once, so that no two disks get the same node IDs.
   case grant(volume: String, machine: Int, generation: Int)
   /// Lists the group configurations of the machine's nodes.
   ///
@@ -103,7 +105,7 @@ struct MachineReply: Sendable, Codable {
   struct Group: Sendable, Codable {
     var number: UInt32
     var holder: UInt32
-    /// The volume epoch of the writer that proposed it, and its membership epoch.
+    /// The volume epoch of the writer that proposed the configuration; `epoch` is its membership epoch.
     var proposedBy: UInt32
     var epoch: UInt32
     var members: [UInt32]

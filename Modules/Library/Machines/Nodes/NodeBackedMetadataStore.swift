@@ -49,7 +49,8 @@ struct NodeBackedMetadataStore: MetadataStore {
   }
   /// Advances the epoch beyond all epochs that the nodes report as promised.
   ///
-  /// A writer's peer ID is derived from its epoch, so a promised epoch must not be used even for an attempt.
+  /// A writer's peer ID is derived from its epoch, so a writer that reused an epoch could receive another writer's
+  /// messages, even if its own recovery then failed.
   func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     let promised = link.nodes().values.compactMap { $0.running?.promisedEpoch }.max() ?? 0
     return try store.advanceEpoch(from: from, atLeast: max(atLeast, VolumeEpoch(promised).next))

@@ -5,6 +5,8 @@ import BorealisSystem
 /// The data directory of a storage machine, which contains `node.json` and a subdirectory `node-N` for each node.
 ///
 /// A file lock restricts it to one process at a time. All calls block.
+///
+/// `node.json` holds the machine's `Membership`: the roster, the machine's index in it, and the disk's generation.
 final class NodeDirectory: Sendable {
   let path: String
   let keys: NodeKeys
@@ -78,7 +80,8 @@ final class NodeDirectory: Sendable {
     var formatted = membership
     _ = try keys.open(membership.roster)
     try save(membership)
-    // Format on a private transport: a node must not acknowledge anything while a restart could format it again.
+    // The first start formats the nodes. It uses a transport that no writer can reach, because until `isFormatted` is
+    // saved, a restart would accept a node that has lost acknowledged records as a new one.
     try start(membership, on: InProcessTransport()).stop()
     formatted.isFormatted = true
     try save(formatted)
@@ -89,7 +92,8 @@ final class NodeDirectory: Sendable {
     -> StorageFleet
   {
     let (roster, isFormatted) = (membership.roster, membership.isFormatted)
-    // If metadata exists, the fleet treats an empty node as one that has lost its data.
+    // `StorageFleet` formats an empty node only if the volume has no metadata. This placeholder makes it report data
+    // loss instead. Creating it cannot fail, because the store is new and in memory.
     let known = InMemoryMetadataStore()
     if isFormatted {
       try? known.create(

@@ -2,7 +2,7 @@ import Borealis
 import BorealisEncryption
 import BorealisSystem
 
-/// Keeps the encryption keys of one machine's storage nodes in step with the roster; all calls block.
+/// Applies the key rotations that the roster lists to one machine's storage nodes; all calls block.
 final class NodeKeys: Sendable {
   typealias Resolver = @Sendable (_ name: String) -> (any KeyProvider)?
   private struct State: Sendable {
@@ -33,7 +33,7 @@ final class NodeKeys: Sendable {
     state.withLock { ($0.keyring, $0.applied) = (keyring, current) }
     return keyring
   }
-  /// Starts the regular checks if the volume is encrypted.
+  /// Starts checking periodically that the key is still usable, if the volume is encrypted.
   func watch(
     onEvent: @escaping @Sendable (LogLevel, String) -> Void, onRevoked: @escaping @Sendable (KeyProviderError) -> Void
   ) {
@@ -67,7 +67,7 @@ final class NodeKeys: Sendable {
       }
     }
   }
-  /// The probe of the key that wraps the data keys, and the failure of the last check or rotation.
+  /// The `VolumeKey.probe` that identifies the applied key, and why its last check or the last rotation failed.
   var report: (probe: String?, problem: String?) {
     let known = state.withLock { $0 }
     return (known.applied?.probe, known.failure?.text ?? known.watch?.report.problem.map { "\($0)" })

@@ -1,7 +1,8 @@
 import Borealis
 import BorealisTCP
 
-// The disks of a volume to which machines have been added, from the last report of each machine.
+// Calculates disk space from the last report of each storage machine. It is used once machines have been added or
+// removed, after which the machines of a zone can hold different shares of the volume.
 extension NodeLink {
   private static func report(of machine: Int, in roster: Roster, _ reports: [TCPAddress: Received]) -> MachineState? {
     reports.values.first {
@@ -10,7 +11,7 @@ extension NodeLink {
     .state
   }
 
-  /// Describes the members of a roster for the rebalancer.
+  /// Describes the roster's current machines for the writer, which balances segments between them.
   static func machines(of roster: Roster, _ reports: [TCPAddress: Received]) -> [StorageMachine] {
     let largest = reports.values.lazy.flatMap(\.state.nodes).compactMap(\.running).flatMap(\.segments).map(\.usedBytes)
       .max()
@@ -27,7 +28,8 @@ extension NodeLink {
 
   /// Returns the total and the free space for one copy of the volume, in the zone with the median free space.
   ///
-  /// The free fraction of a zone is that of its fullest machine.
+  /// A zone's disks are divided by the number of nodes with which it was created. Its free fraction is that of its
+  /// fullest machine, which is the first to reject writes.
   static func diskSpace(of roster: Roster, _ reports: [TCPAddress: Received]) -> (total: ByteCount, free: ByteCount)? {
     let serving = roster.members.filter { roster.machines[$0].state == nil }
     let zones = Dictionary(grouping: serving) { roster.machines[$0].zone }

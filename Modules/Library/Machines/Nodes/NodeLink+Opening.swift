@@ -4,8 +4,8 @@ import BorealisTCP
 
 // Finds an existing volume on the storage machines, or assigns a new one to empty machines. All calls block.
 extension NodeLink {
-  /// The timeout for finding the volume, and the wait for the remaining machines if some have reported, in
-  /// milliseconds.
+  /// Two durations in milliseconds: the timeout for finding the volume, and the shorter time to wait for the other
+  /// machines after one has reported the volume.
   private static let (timeoutMilliseconds, gracePeriod): (UInt64, UInt64) = (20_000, 1000)
   /// The longest time for which a writer appears connected after its machine has failed, in milliseconds.
   private static let writerMilliseconds: UInt64 = 7500
@@ -106,7 +106,7 @@ extension NodeLink {
   private func prepare(_ storage: Storage, _ store: any MetadataStore, _ reports: [TCPAddress: Received])
     throws(MachinesError) -> Roster
   {
-    // The members of a new etcd come up with their machines, and have no leader at first.
+    // In a new deployment, etcd starts at the same time as this process, and fails requests until it has a leader.
     let deadline = SystemClock.now.advanced(byMilliseconds: 20_000)
     while SystemClock.now < deadline, !rpc.isClosed, case .failure = Result(catching: { try store.load() }) {
       ThreadSignal().wait(milliseconds: 200)
@@ -115,7 +115,8 @@ extension NodeLink {
     do { stored = try store.load() } catch {
       throw MachinesError(.network, error.detail, advice: error.advice ?? "creating a volume needs the metadata store")
     }
-    // Another host may just have created the volume: it is on the machines before it is in the store.
+    // Another host may just have created the volume. It assigns the machines before it writes the metadata, so read
+    // their reports again before concluding that they have lost a volume that the store knows.
     let begun = try commonRoster(self.recentReports())
     if let stored, !stored.isBeingCreated, stored.volume != begun?.volumeID {
       throw MachinesError(

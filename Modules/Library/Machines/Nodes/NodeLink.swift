@@ -63,8 +63,8 @@ final class NodeLink: Sendable {
     guard let address = known ?? addresses.first(where: { rpc.others(at: $0).contains(sender) }) else { return }
     if let level = report.membership?.format { rpc.transport.raiseFormatLevel(to: level) }
     state.withLock { state in
-      // A reply can overtake an older report. A process never loses its membership, so a report without one is stale if
-      // the same process has already reported one.
+      // A reply can overtake an older report. A process never leaves its volume, so a report without `membership` is
+      // stale if the same process has already sent one with it.
       guard
         report.membership != nil || state.reports[address]?.peer != sender || state.reports[address]?.state.membership == nil
       else { return }
@@ -86,8 +86,8 @@ final class NodeLink: Sendable {
       for store in state.stores { store.use(endpoints: etcd.endpoints) }
     }
     let members = roster.members.compactMap { try? TCPAddress(roster.machines[$0].address) }
-    // The user's list may name the original machines by other addresses, such as those of proxies, and may include a
-    // machine that has not been added yet.
+    // Until machines are added or removed, dial the user's addresses, which may be proxies for those in the roster. If
+    // the user has listed all of the roster's addresses, skip the extra ones, which belong to no member yet.
     let isListed = roster.metadata != nil && members.allSatisfy(seeds.contains)
     let wanted = roster.hasChanged ? members : isListed ? seeds.filter(members.contains) : seeds
     for address in state.addresses where !wanted.contains(address) {

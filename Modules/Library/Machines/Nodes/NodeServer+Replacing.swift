@@ -2,9 +2,10 @@ import Borealis
 import BorealisSystem
 import BorealisTCP
 
-// An empty machine that the members of a volume connect to has lost its disk. It must not reuse its node IDs, because
-// it no longer has the records that those nodes acknowledged. A majority of the machines must first grant it a new
-// generation. Each machine grants a generation only once, so no two disks ever get the same node IDs.
+// Storage machines connect only to the addresses in their roster. If they connect to a machine whose directory is
+// empty, that machine has therefore lost its disk. It must not reuse its node IDs, because it no longer has the records
+// that those nodes acknowledged. A majority of the machines must first grant it a new generation. Each machine grants a
+// generation only once, so no two disks ever get the same node IDs.
 extension NodeServer {
   func replaceLostDisk(knownTo others: [PeerID: Membership]) throws(MachinesError) {
     guard var roster = others.values.map(\.roster).filter({ $0.metadata != nil }).min(by: { $0.volume < $1.volume })
@@ -58,7 +59,7 @@ extension RPCEndpoint {
 }
 
 extension Roster {
-  /// Records a new generation for a machine, and throws unless it is higher than all that this copy has recorded.
+  /// Records a new generation for a machine, and throws unless it is higher than the one in this roster.
   mutating func grant(_ generation: Int, to machine: Int, of volume: String) throws(MachinesError) {
     var new = self
     guard volume == self.volume, machines.indices.contains(machine), generation > machines[machine].generation else {

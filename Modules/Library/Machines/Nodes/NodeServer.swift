@@ -32,15 +32,15 @@ public final class NodeServer: Sendable {
     ///
     /// It is called on any thread and must not block.
     public var onEvent: @Sendable (LogLevel, String) -> Void = { _, _ in }
-    /// Returns the provider of the key with a name that an encrypted cluster has specified.
+    /// Returns the provider for a key name that an encrypted cluster has specified.
     ///
-    /// The default knows key files and systemd credentials.
+    /// The default supports key files and systemd credentials.
     public var keyProvider: @Sendable (_ name: String) -> (any KeyProvider)? = { FileKey.named($0) }
     /// Is called after the server has stopped because its key was revoked.
     package var onRevoked: @Sendable (KeyProviderError) -> Void = { _ in }
     /// The time between two reports while hosts are connected, in milliseconds.
     package var reportInterval: UInt64 = 200
-    /// The time within which all data is verified, in nanoseconds, or nil for the default.
+    /// The time within which scrubbing verifies all data, in nanoseconds, or nil for the default.
     package var scrubPeriod: UInt64?
 
     /// Creates server options.
@@ -51,7 +51,9 @@ public final class NodeServer: Sendable {
   private struct State: Sendable {
     var membership: Membership?
     var fleet: StorageFleet?
-    /// The latest membership of each other machine, and the addresses of the hosts, with the time of their last report.
+    /// The `Membership` (roster, index and generation) that each other storage machine has reported last, and when.
+    ///
+    /// `hosts` has the time of the last report from each host's address.
     var machines: [PeerID: (membership: Membership, at: Instant)] = [:]
     var hosts: [String: Instant] = [:]
     var lastWarning = ""
@@ -196,7 +198,8 @@ public final class NodeServer: Sendable {
       }
       try body(&new.roster)
       guard new != membership || directory.hasLostFile else { return }
-      // Raise the level even if this machine missed that request, because release 0.2.0 would misread the file.
+      // Release 0.2.0 would misread a roster with added machines or keys, and a higher format level makes it refuse the
+      // file. Raise the level here, because this machine may have been down when the cluster's was raised.
       if new.roster.needsChangeLevel { new.format = max(new.format, Roster.changeLevel) }
       try directory.save(new)
       state.withLock { [new] in $0.membership = new }

@@ -1,16 +1,18 @@
 import Borealis
 import BorealisSystem
 
-/// How far the log of a running storage node is durable.
+/// The end of the durable part of a running storage node's log, as a position that grows with each write.
 struct NodeLogPosition: Hashable, Sendable, Codable {
-  /// A random number that changes when the node restarts.
+  /// A random number that identifies one *run* of the node, from its start until it stops.
   var run: UInt64
-  /// The position at which this run found the log, and the current one; 0 if the log was empty.
+  /// The position at the start of this run, or 0 if the log was empty; `position` is the current one.
   var opened: UInt64
   var position: UInt64
 }
 
 /// Detects that the disk of another machine was rolled back, because its log is shorter than it had reported before.
+///
+/// This happens when a disk or a virtual machine is reverted to a snapshot, which the node cannot notice itself.
 struct RollbackDetector: Sendable, Codable, Equatable {
   private struct Seen: Sendable, Codable, Equatable {
     var run: UInt64
@@ -99,7 +101,8 @@ final class RollbackWatch: Sendable {
       (state.saved, state.nextSave) = (state.detector, now.advanced(byMilliseconds: Self.saveInterval))
       return state.detector
     }
-    // An outdated file can only miss a rollback, and the nodes report a failing disk themselves.
+    // A failed write leaves lower positions in the file, which can hide a rollback but cannot cause a false alert. The
+    // storage nodes on the same disk report its failure.
     if let due { try? Files.write(String(decoding: due.json, as: UTF8.self) + "\n", to: file, mode: 0o644) }
   }
 }

@@ -34,7 +34,9 @@ struct Roster: Hashable, Sendable, Codable {
 
     /// Whether its nodes belong to the volume.
     var isMember: Bool { state == nil || state == .draining }
-    /// Orders the versions of an entry, so that a removal is final and no reservation replaces another.
+    /// Decides which of two versions of an entry wins a merge: a removal, or else the higher revision.
+    ///
+    /// Two reservations have the same rank, so a machine keeps the one that it received first.
     fileprivate var rank: (Int, Int, Int) { (state == .removed ? 1 : 0, revision ?? 0, state == .draining ? 1 : 0) }
   }
   /// The client addresses of the etcd members, once one of them has moved to another machine.
@@ -51,7 +53,8 @@ struct Roster: Hashable, Sendable, Codable {
     var stagedLimit: Int
   }
   private static let (placesMax, generationsMax) = (256, 1 << 16)
-  /// The places of the added machine at index i begin at 1000 + 10 i, and each generation adds 10,000 to its node IDs.
+  /// The numbering of added machines: the places of the machine at index `i` begin at `1000 + 10 * i`, and a node's ID
+  /// is `place + 10_000 * generation`.
   private static let (firstAdded, placesOfAdded, addedGeneration, machinesMax) = (1000, 10, 10_000, 900)
   /// The format level from which machines can be added and removed.
   static let changeLevel = 2
@@ -65,7 +68,7 @@ struct Roster: Hashable, Sendable, Codable {
   var zones: Int
   var settings: Settings
   var machines: [Machine]
-  /// The text of the volume's metadata as it was created; nil until then.
+  /// The text of the `VolumeMetadata` at the volume's creation; nil until the creation is complete.
   var metadata: String?
   var etcd: Etcd?
   /// The keys of an encrypted volume in the order of their rotations; nil if it is not encrypted.

@@ -13,7 +13,8 @@ extension StorageLocation {
   /// - Parameters:
   ///   - addresses: One `host:port` address for each machine. The machines also use them to reach each other.
   ///   - security: The TLS identity that this process presents to the machines.
-  ///   - metadataStore: The store of the volume's metadata. By default it is in memory and loaded from the machines.
+  ///   - metadataStore: The store of the volume's metadata. The default is a store in memory, which is filled from the
+  ///     copy that the machines keep.
   public static func nodes(
     _ addresses: [String], security: TCPOptions.Security = .loopback, metadataStore: (any MetadataStore)? = nil
   ) -> StorageLocation {

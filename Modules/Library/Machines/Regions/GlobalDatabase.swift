@@ -22,8 +22,8 @@ public final class GlobalDatabase: Sendable {
   ///
   /// It routes to the primary Region, and connections wait while there is none.
   ///
-  /// Readers wait for commits made through this endpoint only if their consistency is `.global`. They do wait for
-  /// commits made through the writer endpoint of their own Region.
+  /// A read is certain to see the commits made through this endpoint only if it uses `.global` consistency. The default
+  /// consistency covers only the commits made through the writer endpoint of the reader's own Region.
   public var writer: ClusterEndpoint { floating.endpoint }
   private let floating: FloatingEndpoint
   private let clusters: [ClusterConfiguration]
@@ -143,9 +143,10 @@ public final class GlobalDatabase: Sendable {
   /// - Throws: `.notFound` for an unknown name; `.refused` if the Region is not running.
   public func region(_ name: String) throws(ClusterError) -> Cluster { try host(name).cluster }
 
-  /// The Region with the most authoritative record of the global database.
+  /// The Region whose view of the global database is used for routing and for operations.
   ///
-  /// In order of priority, it is not detached, has the latest term, is not partitioned, and is the primary.
+  /// The criteria, in order of priority, are that it is not detached, knows the latest term, is not partitioned, and is
+  /// the primary.
   private var leading: RegionHost? {
     let (all, isolated) = running.withLock { ($0.hosts, $0.isolated) }
     let ranked = all.compactMap { host in host.replicator.view.state.map { (host: host, state: $0) } }

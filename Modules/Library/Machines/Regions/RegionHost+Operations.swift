@@ -8,7 +8,8 @@ package struct RegionOperation: Sendable {
   package init(_ handler: @escaping ManagementOperation.Handler) { self.handler = handler }
 }
 
-// Patches and upgrades proceed one Region at a time, and use these calls for their steps.
+// Patches and major upgrades of the engine proceed one Region at a time. The coordinating Region uses these calls to
+// run each step in the other Regions.
 extension RegionHost {
   /// The names of all Regions, the primary last.
   package var regionsInPatchOrder: [String] {

@@ -3,10 +3,14 @@ import BorealisGlobal
 import BorealisSystem
 
 // Makes a Region follow a new primary, and preserves the commits that the new primary lacks.
+//
+// A `GlobalRecord` lists the Regions and names the primary and its term. After a failover, it also has the *fork*: the
+// last commit of the previous term that the new primary has. Later commits of that term are overwritten here.
 extension RegionHost {
   /// Adopts another Region's record of the global database, after saving any diverging commits in a snapshot.
   func adopt(_ record: GlobalRecord) async throws {
-    // Stopping replication fixes the position, and lets the backup write without waiting for the old primary.
+    // Stop applying the old primary's log, so that the position that is compared below cannot advance. This also lets
+    // the backup write to the volume, which it otherwise does only when the primary leaves an LSN gap.
     if record.term != replicator.view.state?.record.term {
       try await replicator.perform { machine throws(VolumeError) in try machine.stopMirroring() }
     }
@@ -15,7 +19,8 @@ extension RegionHost {
       let lsn = state.isPrimary ? view.vdl.value : position.lsn
       let shared = record.fork.flatMap { $0.term == position.term ? $0.lsns.upperBound : nil }
       if shared.map({ lsn > $0 }) ?? true {
-        // Only the primary's backup is certain to contain the commit at the fork; a secondary may have skipped it.
+        // Only the old primary's backup is certain to contain the commit at the fork. A secondary may have applied it
+        // together with later commits, in which case it cannot be restored separately.
         try await keepLostCommits(before: record, after: state.isPrimary ? shared : nil)
       }
       await cluster.stopReaders()

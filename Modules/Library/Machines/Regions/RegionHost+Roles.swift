@@ -143,7 +143,7 @@ extension RegionHost {
     }
   }
 
-  /// The warning of a primary that has reached no other Region since it started.
+  /// The warning for a primary Region that has reached no other Region since it started.
   var unconfirmedMessage: String {
     let problem =
       "Region \(name) has reached no secondary since it started, so another Region may have become the primary"
@@ -253,8 +253,8 @@ extension RegionHost {
     try await driver.serialized {
       try await replicator.perform { machine throws(VolumeError) in try machine.found(at: address) }
     }
-    // Notify the old primary only after this Region has stopped reporting itself as a member, because such a report
-    // would make the primary admit it again.
+    // The primary admits every Region whose reports name its global database. Ask it to remove this Region only after
+    // the reports have changed, which is the case once the writer runs here.
     try await awaitWriter(in: name)
     let isForgotten = (try? await ask(state.record.primary, .detach(name), state.record)) != nil
     let rest =

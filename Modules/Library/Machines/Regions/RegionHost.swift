@@ -30,10 +30,10 @@ public final class RegionHost: Sendable {
     ///
     /// If the list is empty, a standalone volume keeps its data and becomes the primary of a new global database.
     public var following: [String] = []
-    /// The directory for a note that explains how to read the commits lost in a failover.
+    /// The directory in which a Region writes instructions for reading its commits that a failover has discarded.
     ///
     /// If the backup is disabled, the Region also copies its data there before it becomes a secondary. If the directory
-    /// is nil, the note is only an event, and without a backup those commits cannot be recovered.
+    /// is nil, the instructions are only posted as an event, and without a backup those commits cannot be recovered.
     public var directory: String?
     /// Whether a primary that starts accepts no writes until it reaches another Region of its global database.
     ///
@@ -51,19 +51,23 @@ public final class RegionHost: Sendable {
     }
   }
   struct State: Sendable {
-    /// The fields of the next report that do not come from the replicator.
+    /// The next report, without the replication state, which `ownReport` adds.
     var report: RegionReport
     /// The primary's writer, if this Region is a secondary.
     var remote: RemoteInstance?
-    /// The primary's position after the last forwarded statement, and a local VDL that includes it, once one is known.
+    /// The primary's term and LSN after the last statement that write forwarding sent there.
+    ///
+    /// `here` is a VDL of this Region's volume that includes that LSN, or nil until replication has reached it.
     var forwarded: (term: Term, lsn: LSN, here: LSN?)?
     /// The reason why this Region cannot assume a role, which makes its start fail.
     var refusal: String?
     /// Whether it is a primary that has started and waits for a secondary.
     var isWaiting = false
-    /// Whether this process holds the Region's volume or is opening it; always true if there are no other hosts.
+    /// Whether this process *holds* the Region's volume, which means that it has it open for writing or is opening it.
+    ///
+    /// It is always true if the Region has no other hosts.
     var isHolder: Bool
-    /// The record as it was last known, for the time in which no host holds the volume.
+    /// The last known `GlobalRecord`, which is used while no host holds the volume in which it is stored.
     var lastRecord: GlobalRecord?
   }
   /// The interval between reports, in milliseconds.
@@ -225,7 +229,7 @@ public final class RegionHost: Sendable {
   }
   /// The latest report of this Region, from the process that holds its volume.
   var report: RegionReport { holder?.report ?? ownReport }
-  /// The record of the global database, as far as this process knows it.
+  /// The list of Regions with the primary and its term, as far as this process knows it.
   var record: GlobalRecord? {
     holder?.report.record ?? replicator.view.state?.record ?? state.withLock { $0.lastRecord }
   }
@@ -259,7 +263,7 @@ public final class RegionHost: Sendable {
       state.withLock { $0.report.number += 1 }
       let report = ownReport
       rpc.broadcast(.regionReport, report)
-      // These inputs of the driver change without a notification.
+      // Nothing else wakes the role driver when these values change, so compare them with the previous ones.
       let inputs = [report.vdl, report.areCommitsWaiting ? 1 : 0] + watch.present.map(\.peer.value)
       if Swift.exchange(&seen, with: inputs) != inputs { driver.wake() }
       if SystemClock.now >= next {
@@ -285,7 +289,8 @@ public final class RegionHost: Sendable {
     repeat {
       let (view, other) = (replicator.view, holder?.report)
       let (position, current) = (other?.position ?? view.state?.position, (other?.record ?? view.state?.record)?.term)
-      // A position in a later term includes every commit of the earlier term that survived the role change.
+      // After a change of the primary, there is nothing left to wait for: once this Region has reached the new term, it
+      // has every earlier commit that was not lost.
       if let position, position.term != term || position.lsn >= lsn.value, position.term == current {
         let vdl = other.map { LSN($0.vdl) } ?? view.vdl
         state.withLock { if $0.forwarded?.term == term, $0.forwarded?.lsn == lsn { $0.forwarded?.here = vdl } }

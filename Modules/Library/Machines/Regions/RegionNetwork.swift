@@ -22,7 +22,7 @@ final class RegionNetwork: Sendable {
       ends[peer].map { $0.region != region && isolated.isDisjoint(with: [region, $0.region]) } ?? false
     }
   }
-  /// The delay that a retransmission adds to one round trip, in nanoseconds.
+  /// The retransmission timeout in nanoseconds; each loss delays a message by this time plus one round trip.
   private static let retransmissionDelay: UInt64 = 200_000_000
 
   private let link: Link
@@ -100,7 +100,7 @@ final class RegionNetwork: Sendable {
     func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool, mayReachApplications: Bool) -> Bool {
       network.send(bytes, on: Lane(from: region, to: peer, isBulk: isBulk))
     }
-    // All channels are connected from the start, and none carries log records to storage nodes.
+    // All channels are connected from the start, so there are no connections to manage.
     func dial(_ other: TCPAddress) {}
     func hangUp(_ other: TCPAddress) {}
     func connectionError(with address: TCPAddress) -> TCPError? { nil }

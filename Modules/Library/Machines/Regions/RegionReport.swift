@@ -26,7 +26,7 @@ struct RegionReport: Sendable, Codable {
   var isEncrypted: Bool?
   /// A sequence number, because reports can arrive out of order.
   var number: UInt64 = 0
-  /// The record of the global database that is stored in the Region's volume, or nil until the Region has joined.
+  /// The list of Regions with the primary and its term, as stored in this Region's volume; nil until it has joined.
   var record: GlobalRecord?
   var position: GlobalPosition?
   /// The identity of the global database that the Region requests to join.
@@ -34,7 +34,7 @@ struct RegionReport: Sendable, Codable {
   /// The epoch and the VDL of the open volume on which replication runs, or 0 if there is none.
   @Defaulted var epoch: UInt32 = 0
   @Defaulted var vdl: UInt64 = 0
-  /// The primary's writer, while transactions may run there.
+  /// The writer, if this Region is the primary and the writer is available or is finishing its transactions.
   var writer: HostReport.Instance?
   @Defaulted var secondaries: [String: Secondary] = [:]
   @Defaulted var areCommitsWaiting = false
@@ -62,11 +62,13 @@ enum RegionRequest: Sendable, Codable {
   case secrets
   /// A request that the receiver must perform without forwarding it.
   case carryOut(GlobalRequest)
-  /// A superuser password that the database accepts, and that the primary does not have.
+  /// Offers the primary a superuser password that the database accepts, to replace its outdated password file.
   case password(String)
-  /// The caller's cluster definition, or an empty text. The reply is `.managed(.done(text))`, with the receiver's.
+  /// Sends the caller's cluster definition, or an empty text to only read the receiver's.
+  ///
+  /// The reply is `.managed(.done(text))` with the receiver's definition.
   case definition(String)
-  /// A step of a patch or an upgrade. The reply is `.performed`.
+  /// A step of a patch or a major upgrade of the engine; the reply is `.performed`.
   case perform(ManagementOperation)
 }
 
@@ -110,6 +112,8 @@ final class RegionWatch: Sendable {
       .sorted { ($0.report.name, $0.peer.value) < ($1.report.name, $1.peer.value) }
   }
   /// Returns the reachable process of a member Region that has the highest volume epoch.
+  ///
+  /// Among the hosts of that Region, this is the one that opened the volume last.
   func member(_ name: String, of record: GlobalRecord) -> Received? {
     present.filter { $0.report.name == name && $0.report.record?.identity == record.identity }
       .max { $0.report.epoch < $1.report.epoch }

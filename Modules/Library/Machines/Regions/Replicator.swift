@@ -5,6 +5,9 @@ import BorealisSystem
 /// Runs a Region's replication state machine on a dedicated thread.
 ///
 /// The state machine is recreated from the volume after a failure, and whenever the cluster reopens the volume.
+///
+/// In the primary Region, it sends the log to the secondaries. In a secondary, it applies that log, or the result of a
+/// page comparison, during which the pages are inconsistent and readers must be stopped.
 final class Replicator: Sendable {
   typealias Machine = RegionMachine<ReplicatedVolume>
   /// A snapshot of the state machine that other threads can read.
@@ -26,7 +29,9 @@ final class Replicator: Sendable {
     /// Changes whenever a secondary's pages are about to diverge from those that readers have cached.
     fileprivate var interruptions = UInt64.random(in: 0...UInt64.max)
 
-    /// Identifies the sequence of states that the pages go through; readers restart when it changes.
+    /// A number that changes when the pages that readers have cached become invalid, so that they must restart.
+    ///
+    /// It is unrelated to a backup history.
     var history: UInt64? { state.map { $0.isPrimary ? $0.record.term.nonce : interruptions } }
   }
   /// A change to the state machine, which receives nil if none is running, and returns its error if it fails.
@@ -36,10 +41,10 @@ final class Replicator: Sendable {
     var jobs: [Job] = []
     var (isOver, forgets) = (false, false)
   }
-  /// The delays between the steps of a primary with secondaries, between other steps, and after a failure, in
-  /// milliseconds.
+  /// Three delays in milliseconds: between the state machine's steps in a primary that has secondaries, between its
+  /// steps in any other Region, and before it is recreated after a failure.
   private static let (sendInterval, idleInterval, failureDelay): (UInt64, UInt64, UInt64) = (5, 20, 500)
-  /// The maximum number of queued messages; the flow control of the sessions keeps the queue far shorter.
+  /// The maximum number of queued messages; the flow control between Regions keeps the queue far shorter.
   private static let messagesMax = 1 << 16
 
   private let name: String
@@ -79,7 +84,8 @@ final class Replicator: Sendable {
     published.withLock { $0 = View() }
     changed.raise()
   }
-  /// Returns the view, and if it is readable, guarantees that the pages stay consistent for the rest of its epoch.
+  /// Returns `view`, and if `isReadable` is set in it, guarantees that the pages stay consistent for the rest of its
+  /// epoch.
   ///
   /// The readers of other hosts cannot be stopped reliably, because their hosts may be unreachable. However, a reader
   /// receives the log of only one epoch, so the volume is reopened before its pages become inconsistent.
@@ -153,7 +159,8 @@ final class Replicator: Sendable {
     try? runJobs(&machine)
   }
   private func begin(on volume: Volume) throws(VolumeError) -> (ReplicatedVolume, Machine) {
-    // Levels 2 and 3 change nothing between Regions, so a new Region can still join one of release 0.2.0.
+    // The connections between Regions stay at format level 1 for volumes up to level 3. Those levels change no message
+    // between Regions, and raising the level would disconnect Regions of release 0.2.0.
     if volume.metadata.formatLevel > 3 { rpc.transport.raiseFormatLevel(to: volume.metadata.formatLevel) }
     let replicated = ReplicatedVolume(volume) { [self] epoch in
       published.withLock { ($0.isReadable, $0.interruptions) = (false, $0.interruptions &+ 1) }
@@ -198,7 +205,8 @@ final class Replicator: Sendable {
       return inbox.messages[...]
     }
     while !machine.isFull, let (peer, bytes) = messages.popFirst() {
-      // A host that has lost its Region's volume may keep sending for some seconds.
+      // Accept messages only from the host that opened its Region's volume last. A host that it has replaced may keep
+      // sending for some seconds.
       guard let report = watch.report(of: peer), let record = machine.state?.record,
         report.record?.identity == record.identity, watch.member(report.name, of: record)?.peer ?? peer == peer
       else { continue }
@@ -236,7 +244,8 @@ final class Replicator: Sendable {
     var next = view
     let (state, before, wasReadable) = (machine.state, next.state, next.isReadable)
     gate.update { gate in
-      // Another process may have acknowledged any commit up to the VDL. In a new term, none has been acknowledged yet.
+      // The gate delays commits to enforce the recovery point objective. After opening the volume, it must assume that
+      // another process has acknowledged every commit up to the VDL. A new term starts without such commits.
       if before == nil || hasOtherHosts, machine.isPrimary, epoch != nil {
         gate = RecoveryGate(after: next.vdl)
       } else if state?.record.term != before?.record.term {

@@ -5,6 +5,8 @@ import BorealisSystem
 import BorealisTCP
 
 /// The role driver's state for changes to the Region's `GlobalRecord`.
+///
+/// That record lists the Regions, and names the primary and its term. Each Region stores a copy in its volume.
 struct RegionMembership: Sendable {
   /// Whether the Region has its role, and nothing has to be tried again.
   var isSettled = true
@@ -12,9 +14,9 @@ struct RegionMembership: Sendable {
   var logged = (role: "", problem: String?.none, isHolding: false)
   fileprivate var (isChanging, isSwitchingOver) = (false, false)
   fileprivate var retryAt = Instant.zero
-  /// Until when a Region that may create the global database waits for the Regions that it follows.
+  /// The time at which a Region that may create a global database stops waiting to find an existing one.
   fileprivate let foundsAt = SystemClock.now.advanced(byMilliseconds: 3000)
-  /// The highest record of another Region that supersedes this one's.
+  /// The newest record that another Region reports, if it supersedes this Region's record.
   fileprivate var later: GlobalRecord?
   /// The primary's term and volume epoch, as this secondary last saw them.
   fileprivate var primaryOpening: (term: Term, epoch: UInt32)?
@@ -52,7 +54,7 @@ extension RoleDriver {
       region.watch.member($0.name, of: record) != nil
     }
     inputs.reach = !reached.contains(false) ? .allRegions : reached.contains(true) ? .someRegions : .noRegion
-    // The record may have changed since `view` was read.
+    // `record` was read after `view`. If the term has changed in between, this Region may no longer be the primary.
     if view.state?.record.term != record.term, inputs.role == .primary { inputs.role = .unknown }
     return inputs
   }
@@ -67,7 +69,9 @@ extension RoleDriver {
     if let report = region.primary?.report, let term = report.record?.term, report.isPrimary, report.epoch > 0,
       membership.primaryOpening.map({ $0 != (term, report.epoch) }) ?? true
     {
-      // Do not restart the session for the first epoch that is seen, because it may already be transferring pages.
+      // The primary has reopened its volume, which ends its replication sessions, so start a new one. The first epoch
+      // that is seen is no such change, and a restart could interrupt the transfer of pages. The call fails only if
+      // replication is not running, and then its next start begins a new session anyway.
       if membership.primaryOpening != nil { Task { try? await region.replicator.perform { $0.beginSessionAnew() } } }
       membership.primaryOpening = (term, report.epoch)
     }
@@ -136,7 +140,8 @@ extension RoleDriver {
   private func join(_ region: RegionHost, _ view: Replicator.View) -> String? {
     let (own, others) = (region.state.withLock { $0.report }, region.watch.present)
     let addresses = region.options.following.flatMap(RegionReport.addresses)
-    // An address may belong to a host that does not hold the volume of its Region.
+    // Only the host that has a Region's volume open reports the record. The configured address may be that of another
+    // host, so dial all hosts of that Region.
     let dialed = others.filter { other in addresses.contains { region.rpc.others(at: $0).contains(other.peer) } }
     for address in dialed.map(\.report.address).flatMap(RegionReport.addresses) { region.rpc.transport.dial(address) }
     let followed = others.filter { other in dialed.contains { $0.report.name == other.report.name } }
@@ -233,7 +238,7 @@ extension RoleDriver {
       if membership.problem == nil {
         cluster.post("primaryUnconfirmed", problem, level: .warning)
       } else if host != nil {
-        // A Region in one process reports this by failing to start.
+        // A Region without hosts needs no event, because `RegionHost.start` throws the problem.
         cluster.logEvent("Region \(region.name): \(problem)", .warning)
       }
     }

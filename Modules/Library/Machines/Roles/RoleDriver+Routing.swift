@@ -5,9 +5,9 @@ import BorealisSystem
 
 /// The role driver's state for routing to the instances of other hosts and Regions.
 struct Routing: Sendable {
-  /// The writer of another host as it last reported, for the report of a failover.
+  /// The last known writer of another host, which a `FailoverReport` names as the old writer.
   var lastWriter: (name: String, epoch: UInt32, reportedAt: UInt64, peer: PeerID)?
-  /// The history of the pages that the readers have cached; see `Replicator.View.history`.
+  /// The last seen value of `Replicator.View.history`, which changes when the readers' cached pages become invalid.
   var history: UInt64?
   /// The stream that the readers of other hosts may follow while this host has a secondary Region's volume open.
   var replica: FollowedWriter?
@@ -56,7 +56,7 @@ extension RoleDriver {
       var names = Set(cluster.offered.map(\.member.instance.name))
       let remotes = others.filter { $0.report.address != nil && rpc.transport.isListening($0.peer) }.flatMap { other in
         Self.usable(other, assignment, now).map { instance in
-          // While the API service moves an instance, two hosts have an instance of that name.
+          // While the API service moves an instance between machines, both hosts report it, so make the name unique.
           let isTaken = !names.insert(instance.name).inserted
           return add(instance, as: instance.name + (isTaken ? "@\(other.report.state.name)" : ""), of: other.peer, rpc)
         }
@@ -106,7 +106,8 @@ extension RoleDriver {
 
   // MARK: Readers
 
-  /// Attaches the readers to the host that has the volume open, or to this process's replicator in a secondary Region.
+  /// Attaches the readers to the stream of the host that has the volume open, which may be this one in a secondary
+  /// Region.
   func follow(_ holder: HostWatch.Received?, _ now: Instant) async {
     routing.replica = nil
     if let region, controller.state == .holding { return await followPrimary(of: region) }
@@ -126,7 +127,8 @@ extension RoleDriver {
     await adopt(history: view.history)
     guard let term = view.state?.record.term else { return }
     routing.lastWriter = view.state?.isPrimary == true ? routing.lastWriter : nil
-    // The readers of a server engine receive the engine's own log directly from the primary's writer.
+    // The readers of a server engine receive the engine's own log, such as PostgreSQL's WAL, directly from the
+    // primary's writer.
     let writer = primary?.report.writer.flatMap { $0.isAvailable ? $0 : nil }
     let isServer = region.secrets != nil
     var isReady = !isServer
@@ -142,7 +144,7 @@ extension RoleDriver {
     await cluster.follow { source(region.replicator.view) }
     if host != nil { routing.replica = source(region.replicator.shareWithOtherHosts()) }
   }
-  /// Restarts the readers if the pages that they have cached may belong to another history.
+  /// Restarts the readers if `history` has changed, which means that their cached pages may be invalid.
   func adopt(history: UInt64?) async {
     guard let history, history != routing.history else { return }
     let isFirst = routing.history == nil
@@ -183,12 +185,13 @@ extension RoleDriver {
   private func fetchSecrets(from peer: PeerID, _ rpc: RPCEndpoint, _ topic: RPCMessage.Topic, writer: EngineAddress?)
     async -> SecretsOutcome
   {
-    // `RegionRequest` encodes this case in the same way.
+    // `RegionRequest.secrets` has the same encoding, so this request also works between Regions.
     let reply: HostReply? = await rpc.call(peer, topic, HostRequest.secrets, timeoutMilliseconds: topic == .host ? 1000 : 5000)
     if case .failed(let error)? = reply { return .unreadable(error) }
     guard case .secrets(let texts)? = reply, !texts.isEmpty else { return .unavailable }
     await (host?.secrets ?? region?.secrets)?.adopt(texts, writer: writer) { [region] password in
-      // Only the process that runs the writer can check a password.
+      // The receiver checks the password against its own writer, so a secondary Region sends it to the primary. If the
+      // call fails, the next periodic copy finds the same difference and repeats it.
       if let region, let primary = region.primary {
         _ = await region.rpc.call(primary.peer, .region, RegionRequest.password(password)) as HostReply?
       } else {

@@ -4,6 +4,9 @@ import BorealisLeadership
 import BorealisSystem
 
 /// Runs the `RoleController` of a host, of a Region, or of a host that is part of a Region, and performs its actions.
+///
+/// Each call of `reconcile` collects the controller's inputs, starts the action that it returns, and updates the
+/// endpoints and the next report. In a Region, a `Replicator` sends or applies the log while the volume is open.
 actor RoleDriver {
   /// The intervals between calls of `reconcile` during a role change and at other times, in milliseconds.
   private static let (changing, idle): (UInt64, UInt64) = (25, 1000)
@@ -12,7 +15,7 @@ actor RoleDriver {
   private(set) var host: ClusterHost?
   private(set) var region: RegionHost?
   private(set) var controller: RoleController
-  /// Why the last action or change of the Region has failed.
+  /// Why the last action of the controller, or the last change of the Region's `GlobalRecord`, has failed.
   var failure: String?
   var routing = Routing()
   var membership = RegionMembership()
@@ -139,9 +142,10 @@ actor RoleDriver {
     }
     await cluster.demote(isOrderly: isGraceful)
     region?.gate.reset()
-    // Another host may change the Region's role before this one opens the volume again.
+    // Discard the Region's cached role, because another host may change it before this one reopens the volume.
     if host != nil { region?.replicator.forget() }
-    // After a role change stops the writer, the readers must not keep serving a state that may be discarded.
+    // If the writer has not just moved to another host, the Region may be becoming a secondary. Its last commits may
+    // then be discarded, so the readers must stop serving them.
     if region != nil, host == nil || host?.assignment?.host == host?.name { await cluster.stopReaders() }
     controller.finish(failing: kind, now: SystemClock.now)
     wake()
@@ -166,7 +170,8 @@ actor RoleDriver {
       controller.noteStoreResponded()
       if let mismatch = host.regionMismatch { return mismatch }
     }
-    // Only the state read in this epoch shows whether the Region is still the primary, and which RPO applies.
+    // Wait until the replicator has read the Region's role and RPO in the new volume epoch. Until the volume was
+    // opened, another host could have changed them.
     let deadline = SystemClock.now.advanced(byMilliseconds: 30_000)
     while controller.mayHold(under: host.map(\.assignment) ?? controller.served) {
       guard isOpen, let region else { return nil }

@@ -1,16 +1,17 @@
 import Borealis
 import BorealisSystem
 
-/// A SQL connection to an instance on another host, in which each step is a call to that host's `SQLService`.
+/// A SQL connection to an instance on another host.
 ///
-/// If a reply does not arrive, the connection is closed, and the error says whether a commit may have happened.
+/// Each *step*, such as a statement, a fetch of more rows or a commit, is one call to that host's `SQLService`. If a
+/// reply does not arrive, the connection is closed, and the error says whether a commit may have happened.
 final class RemoteConnection: SQLBatchConnection {
   private struct State: Sendable {
     var isClosed = false
     var isInTransaction = false
     /// The last number that was assigned to a result set or a transaction.
     var lastNumber: UInt64 = 0
-    /// The last progress message for the current step, and whether a request for the next one is in flight.
+    /// The engine's last message about the progress of a long statement; `isAsking` is set while the next is requested.
     var progress: String?
     var isAsking = false
   }
@@ -146,7 +147,8 @@ final class RemoteConnection: SQLBatchConnection {
     let isIn = isInTransaction
     return remote.role == .writer
       && statements.contains {
-        // After a ROLLBACK within a batch, the next statement runs in autocommit mode.
+        // A ROLLBACK within a batch makes the later statements commit by themselves. The appended semicolons make
+        // `mayCommit` treat the text as several statements, among which it counts a ROLLBACK as a possible commit.
         StatementKind.mayCommit(statements.count > 1 && isIn ? $0 + ";;" : $0, isInTransaction: isIn)
       }
   }
@@ -186,6 +188,8 @@ final class RemoteConnection: SQLBatchConnection {
     return reply
   }
   /// Sends a step without waiting for its reply.
+  ///
+  /// If the step is lost, the other host frees its resources at the latest when the connection is closed.
   private func post(_ step: SQLCall.Step, number: UInt64 = 0) {
     let bytes = SQLCall(step: step, session: session, number: number).encoded
     Task { [rpc = remote.rpc, host = remote.host] in _ = try? await rpc.call(host, .sql, bytes: bytes) }
@@ -223,12 +227,12 @@ final class RemoteConnection: SQLBatchConnection {
     init(_ connection: RemoteConnection, _ number: UInt64, _ mayCommit: Bool) {
       (self.connection, self.number, self.mayCommit) = (connection, number, mayCommit)
     }
-    /// Discards unread rows on the other host, so that the statement releases its snapshot.
+    /// Discards unread rows on the other host, so that the statement releases its read point.
     deinit { if hasMore.withLock({ $0 }) { connection.post(.drop, number: number) } }
 
     func next() async throws(SQLError) -> [SQLRow] {
       guard hasMore.withLock({ $0 }) else { return [] }
-      // An error also ends the result set.
+      // Clear the flag before the call, so that it stays false if the call throws, which ends the result set.
       hasMore.withLock { $0 = false }
       let reply = try await connection.inTurn { () async throws(SQLError) in
         try await connection.more(number, mayCommit: mayCommit)

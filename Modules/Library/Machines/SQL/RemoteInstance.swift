@@ -19,7 +19,9 @@ final class RemoteInstance: EngineInstance {
   let rpc: RPCEndpoint
   /// The RPC endpoint of the instance's host.
   let host: PeerID
-  /// Receives the positions of an instance in another Region, whose LSNs do not apply to the local volume.
+  /// Receives the LSN of each reply if the instance is in another Region.
+  ///
+  /// Such an LSN is not stored in `position`, because local readers cannot wait for an LSN of another volume.
   private let onPosition: (@Sendable (LSN) -> Void)?
   private let state = Guarded(State())
 

@@ -5,11 +5,13 @@ import Borealis
 /// The encoding is binary, because encoding rows as JSON would take longer than the engines take to produce them.
 struct SQLCall: Hashable, Sendable {
   enum Step: UInt8, Sendable {
-    /// Connects to the instance `texts[0]`, provided that `number` identifies its current run.
+    /// Connects to the instance `texts[0]`, provided that it has not restarted since its host reported `number` as its
+    /// `run`.
     case open = 1
     /// These steps run the statement `texts[0]`.
     ///
-    /// Rows that are not in the reply remain in the result set `number`.
+    /// `execute` returns no rows, `rows` returns the first ones, and `source` only starts the query. The other host
+    /// keeps the remaining rows as a result set, which the caller identifies by `number`.
     case execute, rows, source
     /// These steps fetch more rows of the result set `number`, or discard it.
     case more, drop
@@ -24,7 +26,8 @@ struct SQLCall: Hashable, Sendable {
     ///
     /// This step needs no open connection.
     case wait
-    /// Requests the progress of the current step; the reply has one row with a message if there is a new one.
+    /// Asks for the progress of the running statement; the reply has one row with a message if the engine has a new
+    /// one.
     case progress
   }
   var step: Step

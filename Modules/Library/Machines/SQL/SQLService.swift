@@ -2,6 +2,9 @@ import Borealis
 import BorealisSystem
 
 /// Runs statements on this host's instances for the clients of other hosts.
+///
+/// A *session* is one client's connection, and a *step* is one `SQLCall` on it. The calling host lists its open
+/// sessions in each report, so that those of a failed host can be closed.
 final class SQLService: Sendable {
   private struct Key: Hashable {
     let caller: PeerID
@@ -10,7 +13,7 @@ final class SQLService: Sendable {
   }
   private struct Entry: Sendable {
     let session: ServedSession
-    /// The number of ticks since the caller last listed the session in a report.
+    /// The number of calls of `tick` since the caller last listed the session in a report.
     var unclaimed = 0
   }
   /// The number of ticks after which an unlisted session is closed, so that its locks do not outlive its client.
@@ -21,7 +24,7 @@ final class SQLService: Sendable {
 
   init(_ cluster: Cluster) { self.cluster = cluster }
 
-  /// Performs one step of a connection; the connection of an application cannot reach beyond the volume.
+  /// Performs one step, and returns the encoded reply; an application's session is restricted by `confine`.
   func answer(_ bytes: [UInt8], of caller: PeerID, isApplication: Bool = false) async -> [UInt8] {
     do throws(SQLError) {
       guard let call = SQLCall(bytes) else {
@@ -59,7 +62,7 @@ final class SQLService: Sendable {
     }
   }
 
-  /// Restricts a connection to the volume, or closes it if its engine cannot do that.
+  /// Denies a connection access to files outside the volume, or closes it if its engine cannot do that.
   ///
   /// A connection to PostgreSQL has superuser rights, so it could read the server's secrets and run programs.
   static func confine(_ connection: any SQLConnection) async throws(SQLError) {
@@ -179,7 +182,7 @@ private final class ServedSession: Sendable {
     case .batch: return await run(batch: call.texts)
     case .rows: return try await more(of: (connection.rows(sql, parameters: call.values)[...], nil), call.number)
     case .source:
-      // Do not wait for the first row, because the caller applies its timeout to each `more` step.
+      // Do not wait for the first row here. The caller's statement timeout covers only the `more` steps that follow.
       keep(([], try await connection.source(of: sql, parameters: call.values)), call.number)
       return SQLReply(hasMore: true)
     default: throw SQLError(.connectionLost, "the transaction has ended")

@@ -66,7 +66,7 @@ final class ServedTransaction: Sendable {
     }
     waiting?.resume(returning: reply)
   }
-  /// Runs on the connection's thread.
+  /// The body of the transaction, which blocks the connection's thread and runs statements until the caller ends it.
   private func serve(_ session: any SQLSession) throws {
     answer(SQLReply())
     while true {

@@ -6,7 +6,7 @@ public struct LeastConnectionsResolver: EndpointResolver {
   private var ties = RoundRobinResolver()
   /// Creates the resolver.
   public init() {}
-  /// The member with the fewest connections.
+  /// Returns the instance with the fewest connections.
   public mutating func choose(among members: [EndpointMember], from zone: ZoneID?) -> InstanceIdentifier? {
     let fewest = members.map(\.connections).min()
     return ties.choose(among: members.filter { $0.connections == fewest }, from: zone)

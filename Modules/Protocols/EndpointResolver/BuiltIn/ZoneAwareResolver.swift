@@ -9,7 +9,7 @@ public struct ZoneAwareResolver: EndpointResolver {
   // If two zones connected alternately, the second instance of each would get no connections.
   private var near: [(zone: ZoneID, resolver: any EndpointResolver)] = []
   private let fresh: any EndpointResolver
-  /// Balances by `base` within each zone.
+  /// Creates a resolver that uses a copy of `base` to choose among the instances of each zone.
   public init(_ base: any EndpointResolver = RoundRobinResolver()) {
     self.base = base
     fresh = base

@@ -1,10 +1,11 @@
 public import BorealisCore
 
-/// Stores a volume's metadata under one key of a `ClusterStore`, in the format of `volume.meta`.
+/// Stores a volume's metadata as a checksummed text (`CheckedRecord`) under one key of a `ClusterStore`.
 ///
-/// A compare-and-swap that returns false may still have taken effect. The retry then applies the change to its own
-/// result, which causes `.conflict` or replaces an unfinished creation again. An epoch can therefore be skipped, but is
-/// never issued twice.
+/// Each change reads the key and swaps it, and starts over if the swap returns false. If a reply was lost, such a swap
+/// may still have taken effect, and the retry then reads its own result. It fails with `.conflict`, except that
+/// `create` replaces its own unfinished volume, with the next epoch. An epoch can therefore be skipped, but is never
+/// issued twice.
 public struct KeyedMetadataStore: MetadataStore {
   private let store: any ClusterStore
   private let key: String

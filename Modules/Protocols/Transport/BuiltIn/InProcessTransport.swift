@@ -62,11 +62,12 @@ public final class InProcessTransport: Transport {
     entries.withLock { $0.contains { $0.peer == peer && $0.receiver != nil } }
   }
 
-  /// Sets the queue through which all nodes flush their logs, or nil if they do not share one.
+  /// Sets the queue through which all storage nodes flush their logs if they share one disk, or nil if they do not.
   ///
-  /// With separate devices, a commit must not wait for one of them when a quorum of the others suffices.
+  /// A sender may flush that queue on its own thread. With separate disks it must not, because it would wait for every
+  /// disk although a write quorum suffices.
   package func share(_ flush: (any FlushLeadership)?) { sharedFlush.withLock { $0 = flush } }
-  /// Calls `body`, and then flushes the records that it sent if the nodes share a queue that is idle.
+  /// Calls `body`, which sends log records, and then flushes the nodes' shared queue unless another thread is doing so.
   public func flushingOnThisThread<T, Failure>(_ body: () throws(Failure) -> T) throws(Failure) -> T {
     guard let flush = sharedFlush.withLock({ $0 }), flush.take() else { return try body() }
     defer { flush.lead() }
@@ -75,7 +76,8 @@ public final class InProcessTransport: Transport {
 
   /// The maximum nesting of deliveries on one thread, beyond which messages wait until the innermost one returns.
   ///
-  /// Each level keeps its message in memory, and a message of a segment copy has up to 1 MiB.
+  /// Deliveries nest when a receiver replies from within `receive`. Each level keeps its message in memory, which can
+  /// be 1 MiB during hydration.
   private static let depthMax: Int32 = 8
   /// The maximum number of postponed messages that are delivered in a row; further ones are dropped.
   ///

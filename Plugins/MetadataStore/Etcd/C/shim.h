@@ -1,4 +1,4 @@
-// The system's libcurl. Only a build with the trait Etcd imports this, and so needs its header and that of libcrypto.
+// Wrappers for the system's libcurl. Only a build with the package trait Etcd needs the libcurl and libcrypto headers.
 #ifndef BOREALIS_ETCD_H
 #define BOREALIS_ETCD_H
 
@@ -6,7 +6,7 @@
 #include <fcntl.h>
 #include <openssl/crypto.h>
 
-// Sets libcurl up. OpenSSL would free its state at exit, under the hands of threads that still call etcd.
+// Initializes libcurl. OpenSSL's cleanup at exit is disabled, because other threads may still be calling etcd then.
 static inline CURLcode borealis_etcd_begin(void) {
   OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
   return curl_global_init(CURL_GLOBAL_DEFAULT);
@@ -45,7 +45,7 @@ static inline CURLcode borealis_etcd_close_on_exec(CURL *easy) {
 }
 
 #if LIBCURL_VERSION_NUM < 0x075700
-// Older ones wait for a silent name server beyond every time limit, and their TLS raises SIGPIPE.
+// Older versions ignore timeouts while a DNS server does not respond, and can raise SIGPIPE on TLS connections.
 #error "the trait Etcd needs libcurl 7.87 or later"
 #endif
 

@@ -32,7 +32,8 @@ static inline int64_t borealis_tcp_user(const struct sockaddr_storage *source, c
   if (channel < 0) return -errno;
   struct { struct nlmsghdr head; union { struct inet_diag_msg found; int error; } body; } reply;
   struct sockaddr_nl kernel = {.nl_family = AF_NETLINK};
-  // The kernel replies within `send`, and a socket that is connected to it receives from no other process.
+  // The kernel queues its reply before `send` returns, so `recv` need not wait. Connecting the netlink socket to the
+  // kernel keeps other processes from forging a reply.
   ssize_t count = connect(channel, (struct sockaddr *)&kernel, sizeof kernel) != 0 || send(channel, &request, sizeof request, 0) < 0
                       ? -1 : recv(channel, &reply, sizeof reply, MSG_DONTWAIT);
   int failure = errno;
@@ -40,8 +41,8 @@ static inline int64_t borealis_tcp_user(const struct sockaddr_storage *source, c
   if (count < 0) return -failure;
   if (count >= (ssize_t)NLMSG_LENGTH(sizeof(int)) && reply.head.nlmsg_type == NLMSG_ERROR && reply.body.error < 0) return reply.body.error;
   if (count != sizeof reply || reply.head.nlmsg_type != SOCK_DIAG_BY_FAMILY) return -EPROTO;
-  // A socket that is not accepted yet, or already closed, has no inode, and the kernel may report root as its user.
-  // The lookup can also return a listener in place of a connection.
+  // A socket that is not accepted yet, or already closed, has no inode, and the kernel may report root as its user. The
+  // lookup can also return a listening socket instead of the connection. Neither result identifies the peer.
   int state = reply.body.found.idiag_state;
   int is_connected = state == TCP_ESTABLISHED || state == TCP_FIN_WAIT1 || state == TCP_FIN_WAIT2;
   return is_connected && reply.body.found.idiag_inode != 0 ? (int64_t)reply.body.found.idiag_uid : -EAGAIN;
@@ -60,7 +61,7 @@ static inline int64_t borealis_tcp_peer_user(int socket) {
   if (getsockname(socket, (struct sockaddr *)&own, &own_size) != 0 || getpeername(socket, (struct sockaddr *)&peer, &peer_size) != 0)
     return -ENOTCONN;
   int64_t user = borealis_tcp_user(&peer, &own);
-  // After a reset, the same addresses may already belong to another connection.
+  // Check that the connection still exists. After a reset, the lookup may have found another with the same addresses.
   return getpeername(socket, (struct sockaddr *)&peer, &peer_size) == 0 ? user : -ENOTCONN;
 }
 

@@ -12,10 +12,10 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/// Failures that are no errno value; functions here give them negated, as they do those.
+/// Error codes in addition to the errno values. The functions in this file return both kinds negated.
 enum { BOREALIS_TCP_UNKNOWN_HOST = 100000, BOREALIS_TCP_NOT_LOOPBACK = 100001 };
 
-/// Has a descriptor never block, and not be inherited.
+/// Makes a descriptor non-blocking, and closes it on exec.
 static inline void borealis_tcp_detach(int descriptor) {
   fcntl(descriptor, F_SETFD, FD_CLOEXEC);
   fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL) | O_NONBLOCK);
@@ -47,8 +47,8 @@ static inline int borealis_tcp_connect(int socket, const struct addrinfo *to, in
   return failure;
 }
 
-/// A socket that listens on the first address of a host that can be had, or is connected to the first one that answers
-/// within `milliseconds`. Blocks while the name is looked up.
+/// Returns a listening or a connected socket, or a negated error code. It tries each address of `host` in turn, and
+/// waits up to `milliseconds` for each connection. It blocks while the name is resolved.
 static inline int borealis_tcp_open(const char *host, const char *port, int listens, int loopback_only, int milliseconds) {
   struct addrinfo wanted = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV}, *found;
   if (getaddrinfo(host, port, &wanted, &found) != 0) return -BOREALIS_TCP_UNKNOWN_HOST;
@@ -72,8 +72,8 @@ static inline int borealis_tcp_open(const char *host, const char *port, int list
   return result;
 }
 
-/// Writes the loopback address to which a host name resolves, as /etc/hosts does for a machine's own name on many
-/// systems. Returns 0 for any other name, for a numeric address, and for names such as "localhost".
+/// If the name `host` resolves to a loopback address, writes that address to `text` and returns 1. Many systems map the
+/// machine's own name that way in /etc/hosts. Returns 0 for other names, numeric addresses and "localhost".
 static inline int borealis_tcp_own_loopback(const char *host, char *text, socklen_t capacity) {
   struct addrinfo wanted = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST}, *found;
   if (getaddrinfo(host, 0, &wanted, &found) == 0) return freeaddrinfo(found), 0;
@@ -87,8 +87,8 @@ static inline int borealis_tcp_own_loopback(const char *host, char *text, sockle
   return is_own;
 }
 
-/// Writes the address from which this machine would talk to a host; 0 where that is the loopback, or there is no route.
-/// Nothing is sent: connecting a datagram socket only asks the routing table.
+/// Writes the source address of the route to `host` to `text` and returns 1, or returns 0 if there is no route or only
+/// a loopback one. Nothing is sent, because connecting a datagram socket only consults the routing table.
 static inline int borealis_tcp_source(const char *host, char *text, socklen_t capacity) {
   struct addrinfo wanted = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICSERV}, *found;
   if (getaddrinfo(host, "9", &wanted, &found) != 0) return 0;
@@ -109,7 +109,7 @@ static inline int borealis_tcp_source(const char *host, char *text, socklen_t ca
 
 static inline int borealis_tcp_accept(int listener) { return borealis_tcp_prepare(accept(listener, 0, 0)); }
 
-/// The port of a socket's own end.
+/// Returns the local port of a socket.
 static inline uint16_t borealis_tcp_port(int socket) {
   struct sockaddr_storage address = {0};
   socklen_t size = sizeof address;
@@ -118,7 +118,8 @@ static inline uint16_t borealis_tcp_port(int socket) {
       address.ss_family == AF_INET6 ? ((struct sockaddr_in6 *)&address)->sin6_port : ((struct sockaddr_in *)&address)->sin_port);
 }
 
-/// Sends what the socket takes now, and raises no signal where the other end has gone.
+/// Sends without blocking or raising SIGPIPE. Returns the number of bytes sent, which may be 0, or a negated errno
+/// value.
 static inline long borealis_tcp_send(int socket, const void *bytes, size_t count) {
 #ifdef MSG_NOSIGNAL
   long sent = send(socket, bytes, count, MSG_NOSIGNAL);

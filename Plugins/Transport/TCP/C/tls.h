@@ -8,9 +8,9 @@
 #include <string.h>
 #include <time.h>
 
-// What Swift cannot call of OpenSSL 3 by itself, since much of that is macros.
+// Wrappers for OpenSSL 3, much of whose API consists of macros that Swift cannot call.
 
-/// Why the last call of this thread has failed; the text lives for ever.
+/// Returns why this thread's last OpenSSL call failed, as a static string, and clears the thread's errors.
 static inline const char *borealis_tls_reason(const SSL *session) {
   long verified = session ? SSL_get_verify_result(session) : X509_V_OK;
   const char *reason = ERR_reason_error_string(ERR_peek_last_error());
@@ -19,18 +19,20 @@ static inline const char *borealis_tls_reason(const SSL *session) {
 }
 
 /// The only extended key usage of an application's certificate, an object identifier derived from a UUID (ITU-T X.667).
-/// Without the usages "TLS client" and "TLS server", etcd and release 0.2.0 refuse the certificate.
+/// The usages "TLS client" and "TLS server" are left out on purpose, so that etcd and Borealis 0.2.0, which would grant
+/// it full access, refuse the certificate.
 #define BOREALIS_TLS_APPLICATION_USAGE "2.25.256189358496453138738769353019953240654"
 
-/// Writes the common name of a certificate; its length, or -1.
+/// Writes the common name of a certificate to `name`, and returns its length, or -1 if there is none.
 static inline int borealis_tls_name(X509 *certificate, char *name, int size) {
   return certificate ? X509_NAME_get_text_by_NID(X509_get_subject_name(certificate), NID_commonName, name, size) : -1;
 }
 
 /// Makes three exceptions to OpenSSL's verification.
 ///
-/// An application's certificate may be used by a client. An authority that has revoked nothing needs no revocation
-/// list. An authority of release 0.2.0 may sign such a list, although its key usage does not name that.
+/// An application's certificate is accepted from a client, although it lacks the usage "TLS client". An authority that
+/// has revoked nothing needs no revocation list. An authority created by release 0.2.0 may sign such a list, although
+/// it lacks the key usage cRLSign.
 static inline int borealis_tls_verify(int is_valid, X509_STORE_CTX *chain) {
   if (is_valid) return 1;
   SSL *session = X509_STORE_CTX_get_ex_data(chain, SSL_get_ex_data_X509_STORE_CTX_idx());
@@ -57,16 +59,16 @@ static inline const char *borealis_tls_objection(SSL_CTX *context, X509 *certifi
   return objection;
 }
 
-/// A context for both ends, of TLS 1.3 alone. It shows the first certificate of a PEM file, with the key there, and demands
-/// one of an authority there that no revocation list there names. Null where that fails.
+/// Creates a TLS 1.3 context for clients and servers from a bundle, or returns null. It presents the bundle's first
+/// certificate, and requires the peer to present one that an authority in the bundle has issued and not revoked.
 static inline SSL_CTX *borealis_tls_context(const char *bundle) {
-  // OpenSSL would free its state at exit, under the hands of threads that still read.
+  // Disable OpenSSL's cleanup at exit, because other threads may still be using connections then.
   OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
   SSL_CTX *context = SSL_CTX_new(TLS_method());
   if (!context) return 0;
   SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, borealis_tls_verify);
   SSL_CTX_set_num_tickets(context, 0);
-  // A key with a password is refused, and no terminal is asked for one.
+  // With an empty passphrase, an encrypted key fails to load instead of causing a prompt on the terminal.
   SSL_CTX_set_default_passwd_cb_userdata(context, "");
   if (SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1 &&
       SSL_CTX_use_certificate_file(context, bundle, SSL_FILETYPE_PEM) == 1 &&
@@ -78,7 +80,7 @@ static inline SSL_CTX *borealis_tls_context(const char *bundle) {
   return 0;
 }
 
-/// A session that reads from memory and writes to memory: its owner has the socket.
+/// Creates a session that uses memory buffers; the caller moves the bytes between them and the socket.
 static inline SSL *borealis_tls_session(SSL_CTX *context, int is_server) {
   SSL *session = SSL_new(context);
   if (!session) return 0;
@@ -105,8 +107,8 @@ static inline void borealis_tls_validity(SSL_CTX *context, int64_t *from, int64_
   X509_free(issuer), X509_STORE_CTX_free(search);
 }
 
-/// Reads the first certificate of a PEM text: the common names of its subject and its issuer and its serial number in
-/// hexadecimal, each into 128 bytes, and the period in which it is valid. Returns 0 if there is none.
+/// Reads the first certificate of a PEM text, or returns 0 if there is none. `name` and `issuer` receive common names,
+/// and `serial` the hexadecimal serial number; each must have 128 bytes. The period is narrowed to its validity.
 static inline int borealis_tls_describe(const char *text, char *name, char *issuer, char *serial, int64_t *from, int64_t *until) {
   BIO *in = BIO_new_mem_buf(text, -1);
   X509 *certificate = in ? PEM_read_bio_X509(in, 0, 0, "") : 0;
@@ -132,7 +134,7 @@ static inline int borealis_tls_revoked_count(const char *text) {
   return count > 0 ? count : 0;
 }
 
-/// Makes the revocation list of an authority, as PEM that the caller frees; null where that fails.
+/// Returns an authority's signed revocation list as PEM text that the caller frees, or null after a failure.
 ///
 /// `serials` are hexadecimal numbers, each followed by a space. The list is valid for as long as the authority is.
 static inline char *borealis_tls_revocations(const char *authority, const char *serials) {
