@@ -185,6 +185,7 @@ extension Cluster {
     }
     let sizing = Sizing(answers: answers)
     if sizing.isPause != isPaused, !isChanging {
+      // Pausing throws only if the cluster has stopped, and a failure to resume is posted as an event.
       Task { try? await sizing.isPause ? pause(unusedSince: now) : resume() }
     }
     guard !isPaused, !sizing.isPause else { return }

@@ -115,6 +115,7 @@ extension Cluster {
     guard members[i].role == .writer else { return }
     // Readers cannot attach without a writer.
     cancelJoins()
+    // `replaceWriter` posts its failure as an event, and `restartFailed` calls it again on a later tick.
     if !isChanging, !isFenced { Task { [weak self] in try? await self?.replaceWriter() } }
   }
 

@@ -176,6 +176,7 @@ extension Cluster {
   /// Demotes this host's writer to a reader, and closes the volume.
   package func demote(isOrderly: Bool) async {
     beginDemotion(isOrderly: isOrderly)
+    // This throws only if the cluster is stopping, which also stops the writer and closes the volume.
     try? await serialized("the demotion of this host") {
       if let old = members.first(where: { $0.role == .writer }) {
         if isOrderly, old.state == .available {

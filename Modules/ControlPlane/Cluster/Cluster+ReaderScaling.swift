@@ -57,6 +57,7 @@ extension Cluster {
     if wanted < count { scaleIn(from: count, now) }
     for member in members where clients(of: member) == 0 {
       guard let since = member.leavingSince, now.nanoseconds(since: since) >= Self.leavingNanoseconds else { continue }
+      // A refused removal changes nothing, and the next call tries again.
       Task { try? await removeIfLeft(member.identifier) }
     }
   }

@@ -160,6 +160,7 @@ public actor Cluster {
     let fleet = try opened.get()
     var configuration = configuration
     configuration.storage.replication = await onThread { [policy = storage.replication] in
+      // If the read fails, opening the volume reads the metadata again, and refuses a policy that does not match.
       policy.resolved { (try? fleet.metadataStore.load())?.policy }
     }
     let cluster = Cluster(configuration, engine: configuration.engine ?? engine, fleet: fleet, start)
@@ -207,6 +208,7 @@ public actor Cluster {
   }
   private func beginWatching() async {
     log.add(.clusterStarted)
+    // If resuming fails, `wakeWriter` posts an event and marks the writer as failed, which starts a failover.
     directory.whenWanted { [weak self] in Task { [self] in try? await self?.resume() } }
     await readMeters()
     measuring = beginMeasuring()

@@ -98,6 +98,7 @@ package final class LocalInstanceHost: InstanceHost {
     async throws(InstanceError) -> ArchivePosition?
   {
     var origin = target
+    // The previous origin is needed only to release its hold. If it cannot be decoded, the hold stays, which is safe.
     let former = volume.heir.flatMap { try? VolumeOrigin(decoding: $0.inheritance.origin) }
     do throws(InstanceError) {
       do throws(BackupError) { origin.left = try await archiver.flush().head } catch { throw .backup(error) }

@@ -182,6 +182,7 @@ final class OptimisticConnection: SQLBatchConnection {
   }
   private func endLocally() async {
     guard let pooled = state.withLock({ $0.open.take() })?.pooled else { return }
+    // If the rollback fails, `release` closes the connection, because it is still in a transaction.
     _ = try? await pooled.connection.execute("ROLLBACK")
     optimistic.local.release(pooled)
   }

@@ -71,6 +71,7 @@ final class OptimisticWriter: Sendable {
     guard let pooled = await local.lendTentative() else { return nil }
     defer { local.release(pooled) }
     let ran = Guarded<(TransactionRecord, Result<T, any Error>)?>(nil)
+    // The transaction always throws, in order to roll back. If it fails earlier, `ran` stays nil.
     _ = try? await pooled.connection.transaction(.write) { [skipsValidation] session in
       try CommitTicket.tentative.claim(in: session)
       let recording = RecordingSession(session, skipsValidation: skipsValidation)

@@ -9,6 +9,7 @@ extension ClusterHost {
 
   /// Hands the writer over to another host if this host runs it, so that stopping causes no unplanned failover.
   package func handOverBeforeStopping() async {
+    // `successor` throws only for a named target, so nil means that no other host can take over.
     guard await holdsVolume, state.withLock({ $0.storeProblem == nil }), !link.rpc.isClosed,
       (try? successor(nil)) != nil
     else { return }

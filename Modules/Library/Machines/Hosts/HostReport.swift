@@ -97,6 +97,7 @@ extension HostReport.Instance {
 
 /// The report that a failover controller broadcasts to all hosts, twice a second and after each writer assignment.
 struct ControlReport: Sendable, Codable {
+  /// The highest writer assignment that the controller knows; the property's name is a released JSON key.
   var appointment: WriterAssignment?
   /// The reason for the assignment, or nil if this controller did not make it.
   var reason: String?

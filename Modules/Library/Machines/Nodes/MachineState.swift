@@ -26,6 +26,7 @@ struct MachineState: Sendable, Codable {
     var number: UInt32
     /// The node's statistics, or nil if it is not running.
     var running: Running?
+    /// Why the node could not be started; the property's name is a released JSON key.
     var trouble: String?
   }
   struct Running: Sendable, Codable {

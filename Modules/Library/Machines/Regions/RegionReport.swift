@@ -40,6 +40,7 @@ struct RegionReport: Sendable, Codable {
   @Defaulted var areCommitsWaiting = false
   /// The Region's open SQL sessions on the primary, which closes a session when it is no longer listed here.
   @Defaulted var sessions: [UInt64] = []
+  /// The Region's current problem, if any; the property's name is a released JSON key.
   var trouble: String?
   var process: ProcessReport?
 

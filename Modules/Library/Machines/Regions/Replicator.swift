@@ -156,6 +156,7 @@ final class Replicator: Sendable {
     }
     machine = nil
     inbox.withLock { $0.isOver = true }
+    // Without a state machine, this cannot throw: each remaining job reports the failure to its own caller.
     try? runJobs(&machine)
   }
   private func begin(on volume: Volume) throws(VolumeError) -> (ReplicatedVolume, Machine) {

@@ -136,6 +136,7 @@ final class RemoteConnection: SQLBatchConnection {
     }
     switch outcome {
     case .success: _ = try await call(.commit, mayCommit: kind == .write)
+    // The caller needs the body's error. If the rollback is lost, the connection closes, which also rolls back.
     case .failure: _ = try? await call(.rollback)
     }
     return outcome
