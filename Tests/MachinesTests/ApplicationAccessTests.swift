@@ -96,13 +96,15 @@ private final class Peer: MessageReceiver {
       report.state.appointment = WriterAssignment(term: 9, host: "shop")
       peer.rpc.broadcast(.hostReport, report)
       peer.rpc.broadcast(.controlReport, ControlReport(appointment: report.state.appointment))
-      let reply: HostReply? = await peer.rpc.call(target, .host, HostRequest.manage(.status), timeoutMilliseconds: 120_000)
+      let reply: HostReply? = await peer.rpc.call(
+        target, .host, HostRequest.manage(.status), timeoutMilliseconds: 120_000)
       guard case .managed(.status)? = reply else { throw ManagementError(.failed, "the status was refused") }
       #expect(host.watch.hosts.isEmpty && host.state.withLock { $0.detector.appointment?.term } == 1)
 
       // Nothing is asked of an application, so it cannot supply secrets either.
       peer.rpc.serve(.host) { (_: HostRequest) in HostReply.secrets(["superuser-password": "chosen"]) }
-      let offered: HostReply? = await host.link.rpc.call(peer.rpc.peer, .host, HostRequest.secrets, timeoutMilliseconds: 300)
+      let offered: HostReply? = await host.link.rpc.call(
+        peer.rpc.peer, .host, HostRequest.secrets, timeoutMilliseconds: 300)
       #expect(offered == nil)
     }
   }

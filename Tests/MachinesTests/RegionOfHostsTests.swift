@@ -10,7 +10,8 @@ import Testing
   /// Starts two hosts of a Region, of which the first holds the volume.
   private func start(_ name: String, on machines: TestMachines, following: [String] = []) async throws -> [ClusterHost]
   {
-    _ = try ClusterKeys(machines.store, cluster: "orders").storeAssignment(WriterAssignment(term: 1, host: "one"), after: nil)
+    _ = try ClusterKeys(machines.store, cluster: "orders").storeAssignment(
+      WriterAssignment(term: 1, host: "one"), after: nil)
     var hosts: [ClusterHost] = []
     for host in ["one", "two"] {
       var options = ClusterHost.Options(host, nodes: machines.addresses)

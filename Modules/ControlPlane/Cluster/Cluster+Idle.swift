@@ -26,7 +26,8 @@ extension Cluster {
   func checkAndSchedule() -> Instant? {
     let vdl = volume?.vdl ?? hosts?.writer?.vdl
     if idleness.isIdle, let before = idleness.vdl, vdl != before { noteFirstCommit(after: before) }
-    let isInactive = vdl == idleness.vdl && !isChanging && abandoned.isEmpty && members.allSatisfy { watchIfHealthy($0) }
+    let isInactive =
+      vdl == idleness.vdl && !isChanging && abandoned.isEmpty && members.allSatisfy { watchIfHealthy($0) }
     if !isInactive { leaveIdleness() }
     if !hasUnansweredCheck { idleness.hasFailedCheck = false }
     (idleness.idleRounds, idleness.vdl) = (isInactive ? idleness.idleRounds + 1 : 0, vdl)

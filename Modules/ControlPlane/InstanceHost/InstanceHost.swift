@@ -22,7 +22,8 @@ package protocol InstanceHost: Sendable {
   /// Opens the volume for writing, which fences the previous writer, and keeps it for a `.write` order with that epoch.
   ///
   /// From then on, the host archives the volume's log.
-  func openVolume(for capacity: InstanceCapacity, _ mode: VolumeOpenMode) async throws(InstanceError) -> VolumeOpenResult
+  func openVolume(for capacity: InstanceCapacity, _ mode: VolumeOpenMode) async throws(InstanceError)
+    -> VolumeOpenResult
   /// Closes the volume so that another host can write; if `isOrderly` is set, the remaining log is archived first.
   func releaseVolume(isOrderly: Bool) async
   /// Waits until all durable commits can be restored, and returns the identifier and the head of the backup history.

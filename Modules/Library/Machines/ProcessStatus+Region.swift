@@ -24,6 +24,7 @@ extension ProcessStatus {
       ThreadSignal().wait(milliseconds: 20)
     }
     throw MachinesError(
-      .network, endpoint.transport.connectionError(with: address)?.description ?? "\(address): the Region does not respond")
+      .network,
+      endpoint.transport.connectionError(with: address)?.description ?? "\(address): the Region does not respond")
   }
 }

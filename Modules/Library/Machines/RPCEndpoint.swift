@@ -221,7 +221,10 @@ final class RPCEndpoint: MessageReceiver {
     _ other: PeerID, _ topic: RPCMessage.Topic, _ request: some Encodable, timeoutMilliseconds: UInt64 = 5000,
     while isWanted: @escaping @Sendable () -> Bool = { true }
   ) async -> Reply? {
-    guard let bytes = try? await call(other, topic, bytes: request.json, timeoutMilliseconds: timeoutMilliseconds, while: isWanted) else {
+    guard
+      let bytes = try? await call(
+        other, topic, bytes: request.json, timeoutMilliseconds: timeoutMilliseconds, while: isWanted)
+    else {
       return nil
     }
     let reply = Reply(json: bytes)

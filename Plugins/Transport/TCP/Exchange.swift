@@ -131,7 +131,9 @@ final class Exchange: Sendable {
   func adopt(_ cluster: String) {
     state.withLock { state in
       state.cluster = cluster
-      for connection in state.connections where !Self.fit(connection.hello?.cluster ?? "", cluster) { connection.outlet.cut() }
+      for connection in state.connections where !Self.fit(connection.hello?.cluster ?? "", cluster) {
+        connection.outlet.cut()
+      }
     }
   }
   /// The active format level.
@@ -147,7 +149,9 @@ final class Exchange: Sendable {
     guard new > formatLevel, new <= options.versions.upperBound else { return }
     state.withLock { state in
       level.max(new, ordering: .relaxed)
-      for connection in state.connections where connection.hello.map({ $0.versions.upperBound < new }) == true { connection.outlet.cut() }
+      for connection in state.connections where connection.hello.map({ $0.versions.upperBound < new }) == true {
+        connection.outlet.cut()
+      }
     }
   }
   func note(certificateName: String?, at outlet: Outlet) {
@@ -160,7 +164,8 @@ final class Exchange: Sendable {
       let release = connection.hello?.release ?? FormatLevel.firstRelease
       let level = Int(connection.hello?.versions.upperBound ?? 0)
       let application = connection.application.map { RemoteProcess.Application(name: $0, highestFormatLevel: level) }
-      let process = RemoteProcess(release: release, application: application, certificateName: connection.certificateName)
+      let process = RemoteProcess(
+        release: release, application: application, certificateName: connection.certificateName)
       for peer in connection.peers { found[peer, default: process].unknownMessages += connection.unknownMessages }
     }
     return found
@@ -181,7 +186,9 @@ final class Exchange: Sendable {
       }
     }
   }
-  func forget(_ peer: PeerID, at outlet: Outlet) { change(outlet) { connection, _ in _ = connection.peers.remove(peer) } }
+  func forget(_ peer: PeerID, at outlet: Outlet) {
+    change(outlet) { connection, _ in _ = connection.peers.remove(peer) }
+  }
   @discardableResult
   private func change<T>(_ outlet: Outlet, _ body: (inout ConnectionState, [PeerID]) -> T) -> T? {
     state.withLock { state in
@@ -245,7 +252,9 @@ final class Exchange: Sendable {
       guard state.connections.count(where: { $0.application != nil }) < Self.applicationConnectionsMax else {
         throw FrameError(reason: "too many applications are connected")
       }
-      for i in state.connections.indices where state.connections[i].outlet === outlet { state.connections[i].application = name }
+      for i in state.connections.indices where state.connections[i].outlet === outlet {
+        state.connections[i].application = name
+      }
     }
   }
   /// Whether an application's message is delivered to its peer.
@@ -289,7 +298,8 @@ final class Exchange: Sendable {
   /// Returns the newest connection to a peer, preferring the given lane.
   func outlet(to peer: PeerID, _ lane: Lane, includingApplications: Bool = true) -> Outlet? {
     state.withLock { state in
-      guard let i = state.connection(to: peer, lane), includingApplications || state.connections[i].application == nil else {
+      guard let i = state.connection(to: peer, lane), includingApplications || state.connections[i].application == nil
+      else {
         return nil
       }
       return state.connections[i].outlet

@@ -29,7 +29,8 @@ extension ClusterHost {
       state.policy?.read(stored.value, now: SystemClock.now)
       return state.proposal.take()
     }
-    guard let proposal, proposal.expected == stored.value, try keys.storeAssignment(proposal.appointment, after: stored.text)
+    guard let proposal, proposal.expected == stored.value,
+      try keys.storeAssignment(proposal.appointment, after: stored.text)
     else { return }
     state.withLock { state in
       state.policy?.read(proposal.appointment, now: SystemClock.now)

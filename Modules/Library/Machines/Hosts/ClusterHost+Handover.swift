@@ -62,7 +62,8 @@ extension ClusterHost {
     let preparedAt = try await cluster.holdingClients { () async throws(ManagementError) in
       try await assign(new, after: current, to: next, keys)
     }
-    guard !isStopping, case .failover(var report) = try await reply(of: next.peer, to: .lastFailover, timeoutMilliseconds: 5000)
+    guard !isStopping,
+      case .failover(var report) = try await reply(of: next.peer, to: .lastFailover, timeoutMilliseconds: 5000)
     else {
       return nil
     }
@@ -103,7 +104,8 @@ extension ClusterHost {
   }
   private func successor(_ target: String?) throws(ManagementError) -> HostWatch.Received? {
     let able = Set(
-      state.withLock { $0.detector.heard(now: SystemClock.now) }.filter { $0.isCandidate && $0.reachesQuorum }.map(\.name))
+      state.withLock { $0.detector.heard(now: SystemClock.now) }.filter { $0.isCandidate && $0.reachesQuorum }.map(
+        \.name))
     guard let target else {
       return watch.hosts.filter { $0.report.state.name != name && able.contains($0.report.state.name) }
         .min {

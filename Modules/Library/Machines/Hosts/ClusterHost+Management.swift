@@ -147,7 +147,8 @@ extension ClusterHost {
     }
     return try await ask(other.peer, request)
   }
-  private func ask(_ peer: PeerID, _ request: ManagementRequest, timeoutMilliseconds: UInt64 = 5000) async throws(ManagementError)
+  private func ask(_ peer: PeerID, _ request: ManagementRequest, timeoutMilliseconds: UInt64 = 5000)
+    async throws(ManagementError)
     -> ManagementReply
   {
     try await reply(of: peer, to: .manage(request), timeoutMilliseconds: timeoutMilliseconds)

@@ -68,7 +68,8 @@ package final class FleetEditor: Sendable {
   private func voters(of roster: Roster) -> [Int: (address: TCPAddress, received: NodeLink.Received)] {
     var voters: [Int: (address: TCPAddress, received: NodeLink.Received)] = [:]
     for (address, received) in link.recentReports() {
-      guard let own = received.state.membership, own.roster.volume == roster.volume, roster.members.contains(own.machine),
+      guard let own = received.state.membership, own.roster.volume == roster.volume,
+        roster.members.contains(own.machine),
         own.generation == roster.machines[own.machine].generation
       else { continue }
       voters[own.machine] = (address, received)

@@ -59,8 +59,10 @@ package struct MachineKeys: Sendable {
   package var all: [VolumeKey] { link.roster?.keys ?? [] }
   /// The failed key checks that the machines report.
   package var problems: [String] {
-    link.recentReports().compactMap { address, received in received.state.keyProblem.map { "storage machine \(address): \($0)" } }
-      .sorted()
+    link.recentReports().compactMap { address, received in
+      received.state.keyProblem.map { "storage machine \(address): \($0)" }
+    }
+    .sorted()
   }
   /// Throws unless a majority of the machines respond, and all of those have the key; blocks.
   package func check(_ key: VolumeKey) throws(MachinesError) {

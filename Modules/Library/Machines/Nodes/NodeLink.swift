@@ -66,7 +66,8 @@ final class NodeLink: Sendable {
       // A reply can overtake an older report. A process never leaves its volume, so a report without `membership` is
       // stale if the same process has already sent one with it.
       guard
-        report.membership != nil || state.reports[address]?.peer != sender || state.reports[address]?.state.membership == nil
+        report.membership != nil || state.reports[address]?.peer != sender
+          || state.reports[address]?.state.membership == nil
       else { return }
       state.reports[address] = Received(peer: sender, state: report, at: SystemClock.now)
       guard let other = report.membership?.roster else { return }

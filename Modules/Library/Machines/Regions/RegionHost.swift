@@ -318,7 +318,8 @@ extension RegionHost {
       ThreadSignal().wait(milliseconds: 20)
     }
     throw MachinesError(
-      .network, rpc.transport.connectionError(with: address)?.description ?? "\(address): no Region responds at this address",
+      .network,
+      rpc.transport.connectionError(with: address)?.description ?? "\(address): no Region responds at this address",
       advice: "use the listening address of a running Region, and pass --bundle if that Region uses TLS")
   }
 }

@@ -75,10 +75,13 @@ extension RoleDriver {
     }
     cluster.setRemoteInstances(offered)
     for old in known where !offered.contains(where: { $0.engine === old }) { old.terminate() }
-    if let writer, writer != routing.logged.writer { cluster.logEvent("the endpoints route to writer \(writer)", .info) }
+    if let writer, writer != routing.logged.writer {
+      cluster.logEvent("the endpoints route to writer \(writer)", .info)
+    }
     routing.logged.writer = writer
     for other in others where other.report.state.isCandidate {
-      logReachability("host \(other.report.state.name)", isReachable: now.nanoseconds(since: other.at) < Self.readerTimeout)
+      logReachability(
+        "host \(other.report.state.name)", isReachable: now.nanoseconds(since: other.at) < Self.readerTimeout)
     }
     guard let host, isCutOff != cluster.isCutOff else { return }
     cluster.setCutOff(isCutOff)
@@ -100,7 +103,9 @@ extension RoleDriver {
   }
   /// Posts an event when another host or Region becomes unreachable, or reachable again.
   func logReachability(_ peer: String, isReachable: Bool) {
-    if !isReachable, routing.logged.silent.insert(peer).inserted { cluster.logEvent("\(peer) is unreachable", .warning) }
+    if !isReachable, routing.logged.silent.insert(peer).inserted {
+      cluster.logEvent("\(peer) is unreachable", .warning)
+    }
     if isReachable, routing.logged.silent.remove(peer) != nil { cluster.logEvent("\(peer) is reachable again", .info) }
   }
 
@@ -186,7 +191,8 @@ extension RoleDriver {
     async -> SecretsOutcome
   {
     // `RegionRequest.secrets` has the same encoding, so this request also works between Regions.
-    let reply: HostReply? = await rpc.call(peer, topic, HostRequest.secrets, timeoutMilliseconds: topic == .host ? 1000 : 5000)
+    let reply: HostReply? = await rpc.call(
+      peer, topic, HostRequest.secrets, timeoutMilliseconds: topic == .host ? 1000 : 5000)
     if case .failed(let error)? = reply { return .unreadable(error) }
     guard case .secrets(let texts)? = reply, !texts.isEmpty else { return .unavailable }
     await (host?.secrets ?? region?.secrets)?.adopt(texts, writer: writer) { [region] password in
