@@ -111,8 +111,11 @@ package enum FileOperations<Failure: SystemFailure> {
   package static func names(in directory: String) -> [String] {
     guard let stream = opendir(directory) else { return [] }
     defer { closedir(stream) }
+    return names { readdir(stream) }
+  }
+  private static func names(reading next: () -> UnsafeMutablePointer<dirent>?) -> [String] {
     var names: [String] = []
-    while let entry = readdir(stream) {
+    while let entry = next() {
       let name = withUnsafePointer(to: &entry.pointee.d_name) {
         $0.withMemoryRebound(to: CChar.self, capacity: MemoryLayout.size(ofValue: $0.pointee)) { String(cString: $0) }
       }
@@ -272,16 +275,27 @@ package enum FileOperations<Failure: SystemFailure> {
     defer { close(directory) }
     for name in names(in: path) { unlinkat(directory, name, 0) }
   }
-  /// Removes a directory and all that is in it; links are removed and not followed.
-  package static func removeAll(_ path: String) {
+  /// Removes a file or a directory tree; whatever cannot be removed stays without an error, and nothing is flushed.
+  ///
+  /// Root removes trees that a server's user can modify. Each entry is therefore removed through the descriptor of its
+  /// directory, so that replacing a directory with a symbolic link cannot redirect the removal.
+  package static func removeAll(_ path: String) { remove(path, in: AT_FDCWD, levelsLeft: 512) }
+  /// `levelsLeft` bounds the stack and the number of open descriptors.
+  private static func remove(_ name: String, in parent: Int32, levelsLeft: Int) {
     var status = stat()
-    guard lstat(path, &status) == 0 else { return }
+    guard fstatat(parent, name, &status, AT_SYMLINK_NOFOLLOW) == 0, levelsLeft > 0 else { return }
     guard status.st_mode & S_IFMT == S_IFDIR else {
-      unlink(path)
+      unlinkat(parent, name, 0)
       return
     }
-    for name in names(in: path) { removeAll(path + "/" + name) }
-    rmdir(path)
+    let directory = openat(parent, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+    if directory >= 0, let stream = fdopendir(directory) {
+      for entry in names(reading: { readdir(stream) }) { remove(entry, in: directory, levelsLeft: levelsLeft - 1) }
+      closedir(stream)
+    } else if directory >= 0 {
+      close(directory)
+    }
+    unlinkat(parent, name, AT_REMOVEDIR)
   }
 
   /// Checks that a user can traverse the parent directories of a path.

@@ -1,0 +1,27 @@
+import BorealisSystem
+import BorealisTestSupport
+import Testing
+
+/// How the files of a cluster directory are removed, and what happens if they cannot be read.
+@Suite struct FileErrorTests {
+  /// A tree that is deeper than the longest path can be removed only if no entry is looked up by its whole path.
+  @Test func removalDescendsThroughDescriptorsAndFollowsNoLink() throws {
+    try withTemporaryDirectory { folder in
+      for name in ["tree", "outside"] { try Files.makeDirectory("\(folder)/\(name)", mode: 0o700) }
+      try Files.write("kept", to: folder + "/outside/file", mode: 0o600)
+      #expect(symlink(folder + "/outside", folder + "/tree/link") == 0)
+      let name = String(repeating: "d", count: 200)
+      var directory = open(folder + "/tree", O_RDONLY | O_CLOEXEC)
+      for _ in 0..<25 {
+        #expect(mkdirat(directory, name, 0o700) == 0)
+        let child = openat(directory, name, O_RDONLY | O_CLOEXEC)
+        close(directory)
+        directory = child
+      }
+      close(directory)
+      Files.removeAll(folder + "/tree")
+      #expect(!Files.exists(folder + "/tree"))
+      #expect(Files.text(of: folder + "/outside/file") == "kept")
+    }
+  }
+}
