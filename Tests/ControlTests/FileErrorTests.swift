@@ -24,4 +24,12 @@ import Testing
       #expect(Files.text(of: folder + "/outside/file") == "kept")
     }
   }
+  @Test func aReplacedProgramKeepsItsPath() throws {
+    try withTemporaryDirectory { folder in
+      let target = folder + "/borealis (deleted)"
+      #expect(SystemInfo.programPath(fromLinkTarget: target) == folder + "/borealis")
+      try Files.write("", to: target, mode: 0o700)
+      #expect(SystemInfo.programPath(fromLinkTarget: target) == target)
+    }
+  }
 }

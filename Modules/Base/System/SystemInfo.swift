@@ -3,7 +3,14 @@ package enum SystemInfo {
   /// The number of online processors, or 1 if it is unknown.
   package static let processors = max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
   /// The path of the program that this process runs.
-  package static var executable: String { Files.target(of: "/proc/self/exe") ?? CommandLine.arguments[0] }
+  package static var executable: String {
+    Files.target(of: "/proc/self/exe").map(programPath(fromLinkTarget:)) ?? CommandLine.arguments[0]
+  }
+  /// Removes the suffix that Linux adds to `/proc/self/exe` once the file is replaced, as in a package upgrade.
+  package static func programPath(fromLinkTarget target: String) -> String {
+    let suffix = " (deleted)"
+    return target.hasSuffix(suffix) && !Files.exists(target) ? String(target.dropLast(suffix.count)) : target
+  }
   /// The path of the program called `name` in the directory of this process's program.
   package static func sibling(named name: String) -> String {
     let path = executable
