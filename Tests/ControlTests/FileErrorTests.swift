@@ -1,6 +1,9 @@
+import BorealisClusterDirectory
 import BorealisSystem
 import BorealisTestSupport
 import Testing
+
+@testable import BorealisService
 
 /// How the files of a cluster directory are removed, and what happens if they cannot be read.
 @Suite struct FileErrorTests {
@@ -30,6 +33,20 @@ import Testing
       #expect(SystemInfo.programPath(fromLinkTarget: target) == folder + "/borealis")
       try Files.write("", to: target, mode: 0o700)
       #expect(SystemInfo.programPath(fromLinkTarget: target) == target)
+    }
+  }
+  /// A directory in place of a file makes the read fail even for root.
+  @Test func anUnreadableStateFileDoesNotCountAsMissing() throws {
+    try withTemporaryDirectory { folder in
+      for name in ["definition.json", "network.json", "stored.json", "blue-green.json", "audit/head"] {
+        try Files.makeDirectory("\(folder)/\(name)", mode: 0o700)
+      }
+      let trail = try AuditTrail(ClusterFile(identifier: "shop", readers: 0, size: "local.small"), in: folder)
+      #expect(throws: ControlError.self) { try DefinitionState.load(from: folder) }
+      #expect(throws: ControlError.self) { try ManagedNetwork.load(from: folder) }
+      #expect(throws: ControlError.self) { try SharedDirectory.take(folder, given: nil) }
+      #expect(throws: ControlError.self) { try BlueGreen.Record.load(from: folder) }
+      #expect(throws: ControlError.self) { try trail.head() }
     }
   }
 }

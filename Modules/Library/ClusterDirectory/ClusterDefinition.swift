@@ -1,3 +1,4 @@
+import BorealisSystem
 import Foundation
 
 /// The versioned settings of a cluster, of which every host and Region has a copy.
@@ -60,6 +61,10 @@ package struct ClusterDefinition: Codable, Hashable, Sendable {
 
 /// The encoding of documents that have a `format` of 1.
 package enum StoredJSON {
+  /// Returns the text of a document, or nil only if there is no such file; blocks.
+  package static func text(at path: String) throws(ControlError) -> String? {
+    do throws(SystemError) { return try Files.textIfPresent(of: path) } catch { throw ControlError("\(error)") }
+  }
   package static func encode(_ value: some Encodable) -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

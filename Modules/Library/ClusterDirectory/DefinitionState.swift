@@ -24,7 +24,7 @@ package struct DefinitionState: Codable, Equatable, Sendable {
   /// Reads the state of a directory, or returns nil if it has none.
   package static func load(from directory: String) throws(ControlError) -> DefinitionState? {
     let path = path(in: directory)
-    guard let text = Files.text(of: path) else { return nil }
+    guard let text = try StoredJSON.text(at: path) else { return nil }
     return try StoredJSON.decode(text, at: path, advice: "remove it, and it is created again from cluster.json")
       as DefinitionState
   }

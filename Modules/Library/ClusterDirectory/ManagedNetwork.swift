@@ -56,7 +56,7 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package static func exists(in directory: String) -> Bool { Files.exists(path(in: directory)) }
   /// Reads the file, or returns nil if no service manages the directory; blocks.
   package static func load(from directory: String) throws(ControlError) -> ManagedNetwork? {
-    guard let text = Files.text(of: path(in: directory)) else { return nil }
+    guard let text = try StoredJSON.text(at: path(in: directory)) else { return nil }
     return try StoredJSON.decode(text, at: path(in: directory)) as ManagedNetwork
   }
   /// Writes the file; durable on return.

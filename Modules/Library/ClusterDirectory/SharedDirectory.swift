@@ -24,7 +24,7 @@ package final class SharedDirectory: Sendable {
   /// - Throws: `.taken` if a running process holds the storage, or an error if the directory has another cluster.
   package static func take(_ directory: String, given: StorageAddress?) throws(ControlError) -> SharedDirectory? {
     let (path, file) = (notePath(in: directory), try ClusterFile.load(from: directory))
-    let note = try Files.text(of: path).map { text throws(ControlError) in try DirectoryCopy(text, at: path) }
+    let note = try StoredJSON.text(at: path).map { text throws(ControlError) in try DirectoryCopy(text, at: path) }
     let noted = try note?.file(at: path).storage
     if let noted, let file, file.storage == nil {
       throw ControlError(

@@ -44,7 +44,7 @@ struct AuditHead: Codable, Equatable, Sendable {
 // Records move from `audit/pending` to `audit/sending`, which is removed after the head names it as stored.
 extension AuditTrail {
   func head() throws(ControlError) -> AuditHead? {
-    try Files.text(of: folder + "/head").map { text throws(ControlError) in
+    try StoredJSON.text(at: folder + "/head").map { text throws(ControlError) in
       try StoredJSON.decode(text, at: folder + "/head")
     }
   }

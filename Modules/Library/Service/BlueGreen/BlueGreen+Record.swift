@@ -52,18 +52,22 @@ extension BlueGreen {
 
     /// Returns the deployment that a directory is part of, or nil if there is none; blocks.
     package static func load(from directory: String) throws(ControlError) -> Record? {
-      func read(_ directory: String) throws(ControlError) -> Record? {
-        guard let text = Files.text(of: path(in: directory)) else { return nil }
-        return try StoredJSON.decode(text, at: path(in: directory)) as Record
+      func read(_ directory: String, mustBeReadable: Bool) throws(ControlError) -> Record? {
+        let file = path(in: directory)
+        guard let text = try mustBeReadable ? StoredJSON.text(at: file) : Files.text(of: file) else { return nil }
+        return try StoredJSON.decode(text, at: file) as Record
       }
-      guard let own = try read(directory) else { return nil }
+      guard let own = try read(directory, mustBeReadable: true) else { return nil }
       let pair = [own.production, own.standby]
       guard pair.contains(RestoreTarget.resolved(directory)) else {
         throw ControlError(
           "\(path(in: directory)) belongs to \(pair.joined(separator: " and ")); move the directory back, or delete that file"
         )
       }
-      return try [read(own.production), read(own.standby)].compactMap { $0 }.filter {
+      // The copies can disagree about the roles only during a switch. At other times, a failed disk of the other
+      // cluster must not prevent the end of the deployment.
+      let copies = try pair.map { side throws(ControlError) in try read(side, mustBeReadable: own.unfinished != nil) }
+      return copies.compactMap { $0 }.filter {
         Set([$0.production, $0.standby]) == Set(pair)
       }
       .max { $0.revision < $1.revision }

@@ -51,7 +51,7 @@ public struct Directory: DeploymentStarter {
     var blank = try Directory(path).describe(ClusterConfiguration(declared.identifier))
     var file = declared
     if let found = try ClusterFile.load(from: path), found.isBegun != true {
-      let last: ClusterFile? = try Files.text(of: record).map { try StoredJSON.decode($0, at: record) }
+      let last: ClusterFile? = try StoredJSON.text(at: record).map { try StoredJSON.decode($0, at: record) }
       file = declared.applyingChanges(since: last ?? blank, to: found)
       file.identifier = declared.identifier
       file.setKey(file.key, reading: found.keyNames)

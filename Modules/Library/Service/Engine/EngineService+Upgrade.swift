@@ -54,7 +54,8 @@ extension EngineService {
   /// Returns the current major version, unless something speaks against the upgrade.
   private func checkUpgrade(to version: Int, _ postgreSQL: PostgreSQLEngine) async throws -> Int {
     // The copy of a deployment is upgraded before the deployment is ready.
-    if await onThread({ [settings] in (try? BlueGreen.Record.load(from: settings.store.directory))?.isReady == true }) {
+    let directory = settings.store.directory
+    if try await onThread(throwing: { try BlueGreen.Record.load(from: directory) })?.isReady == true {
       throw ManagementError(
         .refused, "the cluster is part of a blue/green deployment; run `borealis blue-green finish` first")
     }
