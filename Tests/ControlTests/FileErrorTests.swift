@@ -49,4 +49,13 @@ import Testing
       #expect(throws: ControlError.self) { try trail.head() }
     }
   }
+  @Test func aRestoreMovesNothingAfterAnIncompleteListing() throws {
+    try withTemporaryDirectory { folder in
+      let target = try RestoreTarget(folder + "/r")
+      try target.begin(hold: "hold")
+      try Files.write("", to: target.staging + "/volume.id", mode: 0o600)
+      #expect(throws: ControlError.self) { try target.commit() }
+      #expect(!Files.exists(target.path + "/volume.id"))
+    }
+  }
 }

@@ -87,7 +87,10 @@ package final class RestoreTarget {
   /// Moves the cluster into the directory; durable on return.
   package func commit() throws {
     let last = "cluster.json"
-    let names = Files.names(in: staging).filter { $0 != Self.holdName && $0 != last }
+    let listed = Files.names(in: staging)
+    // A listing that fails is empty, and the cluster would then be committed without its volume.
+    guard listed.contains(last) else { throw ControlError("cannot list the files in \(staging); try again") }
+    let names = listed.filter { $0 != Self.holdName && $0 != last }
     try Files.write(names.joined(separator: "\n"), to: "\(staging)/\(Self.movedName)", mode: 0o600)
     for name in names + [last] { try Files.move("\(staging)/\(name)", to: "\(path)/\(name)") }
     Files.removeAll(staging)
