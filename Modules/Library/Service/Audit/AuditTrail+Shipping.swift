@@ -93,7 +93,9 @@ extension AuditTrail {
     for _ in 0..<2 {
       guard let (records, hash) = try await onThread(throwing: { [self] in try takeRecords() }) else { break }
       try await store(records, hash: hash)
-      await onThread { [self] in _ = unlink(folder + "/sending") }
+      try await onThread(throwing: { [path = folder + "/sending"] in
+        guard unlink(path) == 0 || errno == ENOENT else { throw ControlError("cannot remove \(path): \(Files.reason())") }
+      })
     }
   }
   private func takeRecords() throws -> (records: [AuditRecord], hash: String)? {

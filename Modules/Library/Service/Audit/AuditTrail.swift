@@ -147,7 +147,8 @@ package final class AuditTrail: Sendable {
       guard write(descriptor, line, line.count) == line.count, isFrequent || fsync(descriptor) == 0 else {
         throw ControlError("cannot write \(folder)/pending; check the free space of its disk")
       }
-      if size == 0, !isFrequent { try Files.syncDirectory(of: folder + "/pending") }
+      // The file may have been created for a record that was not flushed, so its name is flushed each time.
+      if !isFrequent { try Files.syncDirectory(of: folder + "/pending") }
     }
   }
   /// Runs `body` with the locked file of pending records and its size; blocks.
@@ -165,7 +166,10 @@ package final class AuditTrail: Sendable {
   }
   /// Opens or creates a file of the folder, which belongs to the directory's owner even if root creates it.
   func openOwn(_ name: String, _ flags: Int32) throws(ControlError) -> Int32 {
-    if mkdir(folder, 0o700) == 0 { giveToOwner(folder) }
+    if mkdir(folder, 0o700) == 0 {
+      giveToOwner(folder)
+      do throws(SystemError) { try Files.syncNewDirectory(folder) } catch { throw ControlError("\(error)") }
+    }
     let descriptor = open("\(folder)/\(name)", flags | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
     guard descriptor >= 0 else { throw ControlError("cannot write \(folder)/\(name): \(Files.reason())") }
     giveToOwner("\(folder)/\(name)")
