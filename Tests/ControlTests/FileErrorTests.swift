@@ -1,3 +1,4 @@
+import Borealis
 import BorealisClusterDirectory
 import BorealisSystem
 import BorealisTestSupport
@@ -56,6 +57,15 @@ import Testing
       try Files.write("", to: target.staging + "/volume.id", mode: 0o600)
       #expect(throws: ControlError.self) { try target.commit() }
       #expect(!Files.exists(target.path + "/volume.id"))
+    }
+  }
+  @Test func aRotationDoesNotSkipAnUnreadablePassword() throws {
+    try withTemporaryDirectory { folder in
+      let secrets = ServerSecrets(in: folder)
+      let missing = try PasswordService.storedPassword(in: secrets)
+      #expect(missing == nil)
+      try Files.makeDirectory(folder + "/secrets/" + ServerSecrets.passwordName, mode: 0o700)
+      #expect(throws: SystemError.self) { try PasswordService.storedPassword(in: secrets) }
     }
   }
 }

@@ -58,15 +58,21 @@ actor PasswordService {
   private var cluster: Cluster { settings.cluster }
   private var superuser: String { engine.engine.options.superuser }
 
-  private func load() async throws -> (pending: String?, stored: String?) {
-    let (text, pending, stored) = try await onThread(throwing: { [secrets] in
-      guard let text = try secrets.text(ServerSecrets.rotationName) else {
-        return (String?.none, String?.none, String?.none)
-      }
-      return (text, try secrets.text(ServerSecrets.pendingName), ServerSecrets.password(in: secrets.read()))
+  /// Reads `rotation` from its file, and returns the pending password of an unfinished rotation.
+  private func load() async throws -> String? {
+    let (text, pending) = try await onThread(throwing: { [secrets] () throws -> (String?, String?) in
+      guard let text = try secrets.text(ServerSecrets.rotationName) else { return (nil, nil) }
+      return (text, try secrets.text(ServerSecrets.pendingName))
     })
     rotation = try text.map { try StoredJSON.decode($0, at: "the file secrets/\(ServerSecrets.rotationName)") }
-    return (pending, stored)
+    return pending
+  }
+  /// Returns the stored password, or nil if there is none; blocks.
+  ///
+  /// A read error is thrown, because skipping the password would leave the previous one valid in MySQL and MariaDB.
+  static func storedPassword(in secrets: ServerSecrets) throws -> String? {
+    let name = ServerSecrets.passwordName
+    return try secrets.text(name).flatMap { ServerSecrets.password(in: [name: $0]) }
   }
   private func save(_ change: (inout PasswordRotation) -> Void) async throws {
     var new = rotation ?? PasswordRotation()
@@ -111,7 +117,7 @@ actor PasswordService {
     let overlap = overlap ?? (rotation?.intervalSeconds == nil ? nil : rotation?.overlapSeconds) ?? 3600
     try await checkWriter(overlap: overlap)
     try await save { ($0.overlapSeconds, $0.intervalSeconds) = (overlap, interval ?? $0.intervalSeconds) }
-    let password = try await load().pending ?? ServerDirectories.randomPassword()
+    let password = try await load() ?? ServerDirectories.randomPassword()
     try await write(password, as: ServerSecrets.pendingName)
     _ = await settings.distributeSecrets(within: .seconds(5))
     return try await complete(password)
@@ -195,14 +201,18 @@ actor PasswordService {
     }
   }
   private func nextStep(_ writer: String?) async throws -> PasswordRotation.Step? {
-    let hasPending = try await load().pending != nil
+    let hasPending = try await load() != nil
     guard let writer, let rotation else { return nil }
     return rotation.step(now: SystemClock.wallClock, hasPending: hasPending, isNewWriter: writer != reviewedWriter)
   }
   private func work(_ writer: String?) async throws {
-    let (step, (pending, stored)) = (try await nextStep(writer), try await load())
+    let (step, pending) = (try await nextStep(writer), try await load())
     // The master user of a managed PostgreSQL cluster is not the superuser, and its password is not stored here.
-    let own = engine.network != nil && engine.kind.dialect == .postgresql ? nil : stored
+    let isStoredHere = engine.network == nil || engine.kind.dialect != .postgresql
+    var own: String?
+    if isStoredHere, step == .reapply || step == .endOverlap {
+      own = try await onThread(throwing: { [secrets] in try Self.storedPassword(in: secrets) })
+    }
     switch step {
     case .complete: if let pending { _ = try await complete(pending) }
     case .rotate: _ = try await rotate(overlap: nil, interval: nil)
