@@ -63,7 +63,7 @@ extension BackupSource {
       return held
     } catch {
       // The original error matters more than a failed cleanup.
-      try? shared?.storage.remove()
+      do { try shared?.storage.remove() } catch { onNote("warning: the unfinished volume was not removed: \(error)") }
       release(hold: hold)
       target.discard()
       throw error
@@ -81,8 +81,10 @@ extension BackupSource {
     try lost?.apply(to: volume)
   }
   /// Releases the hold of a cluster that no longer exists, if the backup can be reached.
-  package func release(hold: String) {
-    try? wait { try await history.release(hold: hold, sources: places.places) }
+  package func release(hold: String, warnsOnFailure: Bool = true) {
+    do { try wait { try await history.release(hold: hold, sources: places.places) } } catch {
+      if warnsOnFailure { onNote("warning: the hold \(hold) may remain in the backup: \(error)") }
+    }
   }
 
   /// Throws if there is evidence that the backup's cluster still runs, because two clusters would then act as one.

@@ -28,7 +28,7 @@ package struct TemporaryClone {
     let expires = SystemClock.wallClock + Duration.days(1).nanoseconds
     defer { Files.removeAll(directory) }
     let origin = try source.makeCluster(file, in: directory, at: point, isCopied: false, expires: expires).origin
-    defer { source.release(hold: origin.hold) }
+    defer { source.release(hold: origin.hold, warnsOnFailure: false) }
     var program = Program(
       path: path, arguments: ["up", directory],
       environment: ProcessInfo.processInfo.environment.filter { $0.key != ResourceGroup.variable }.map { "\($0)=\($1)" }

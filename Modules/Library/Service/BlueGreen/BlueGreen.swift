@@ -202,6 +202,8 @@ package struct BlueGreen {
       // Its next start removes the remains of the deployment, including the read-only default in its data.
       file.set(ClusterFile.key(ofParameter: Self.readOnlyParameter), to: "on")
       try file.save(in: record.standby)
+    } else if standby == nil, Files.exists(ClusterFile.path(in: record.standby)) {
+      onProgress("warning: cluster.json in \(record.standby) cannot be read, so that cluster will not stay read-only")
     }
     try production.server.tearDown()
     record.remove()

@@ -41,7 +41,11 @@ struct LoginKeeper: Sendable {
       try engine.engine.directories.keepLogins(isCurrent ? statements : nil, of: engine.cluster)
     })
     await settings.keeper.shared?.storeOrWarn()
-    _ = await settings.deployment.host?.performOnOtherHosts { _ in ManagementOperation(SecurityOperation.keepLoginsName)
+    let operation = ManagementOperation(SecurityOperation.keepLoginsName)
+    // A host that is down must not prevent a backtrack.
+    for (host, result) in await settings.deployment.host?.performOnOtherHosts({ _ in operation }) ?? [] {
+      guard case .failure(let error) = result else { continue }
+      LineWriter.errors.add("warning: host \(host) may lack the password that is kept across the backtrack: \(error)")
     }
   }
 }
