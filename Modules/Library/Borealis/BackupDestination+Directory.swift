@@ -18,11 +18,11 @@ extension BackupDestination {
   /// A directory whose mount point is recorded in the directory of a cluster, so that a restart notices its absence.
   package static func directory(_ path: String, capacity: ByteCount?, ofClusterIn cluster: String?) -> BackupDestination
   {
-    let whole = absolute(path)
-    let reserve = min(2 << 30, (DirectoryBackupSink.bytesOfDisk(at: whole) ?? 0) / 4)
+    let absolutePath = absolute(path)
+    let reserve = min(2 << 30, (DirectoryBackupSink.bytesOfDisk(at: absolutePath) ?? 0) / 4)
     let sink = DirectoryBackupSink(
-      at: whole, capacity: capacity?.value, keepingFree: reserve, mountRecord: cluster.map { $0 + "/backup.mount" })
-    return BackupDestination(whole, sink: sink) { $0.hasPrefix("/") ? .directory($0) : nil }
+      at: absolutePath, capacity: capacity?.value, keepingFree: reserve, mountRecord: cluster.map { $0 + "/backup.mount" })
+    return BackupDestination(absolutePath, sink: sink) { $0.hasPrefix("/") ? .directory($0) : nil }
   }
   /// The default destination of a cluster in files: the folder `backup` in its directory, up to a tenth of the disk.
   public static func beside(_ directory: String) -> BackupDestination {
@@ -34,7 +34,7 @@ extension BackupDestination {
   ///
   /// Other clusters and processes use this path to find the destination.
   private static func absolute(_ path: String) -> String {
-    if Files.exists(path) || path.isEmpty { return FleetIdentity.whole(path) }
+    if Files.exists(path) || path.isEmpty { return FleetIdentity.absolutePath(path) }
     let name = path.split(separator: "/").last ?? ""
     let parent = absolute(Files.parent(of: String(path[..<name.endIndex])))
     return (parent == "/" ? "" : parent) + "/" + name

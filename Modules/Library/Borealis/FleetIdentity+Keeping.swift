@@ -7,7 +7,7 @@ import BorealisSystem
 
 extension FleetIdentity {
   /// Returns the absolute path of a directory, which stays valid if the working directory changes.
-  static func whole(_ directory: String) -> String {
+  static func absolutePath(_ directory: String) -> String {
     guard let path = realpath(directory, nil) else { return directory }
     defer { free(path) }
     return String(cString: path)

@@ -57,7 +57,7 @@ extension StorageFleet {
       volume: identity, topology: topology, metadataStore: metadataStore, configuration: configuration,
       openBackend: openBackend)
     fleet.saveLostCommits(in: directory)
-    let place = FleetIdentity.whole(directory)
+    let place = FleetIdentity.absolutePath(directory)
     // The nodes that have run at any time, including those that are now down.
     let known = Guarded<[NodeID]>([])
     fleet.keepFiles { [weak fleet] in

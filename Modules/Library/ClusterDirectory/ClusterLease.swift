@@ -46,11 +46,11 @@ public final class ClusterLease: Sendable {
     let file = open(path(in: directory), O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { return false }
     defer { close(file) }
-    let note = open(inodePath(in: directory), O_RDONLY | O_CLOEXEC)
-    guard note >= 0 else { return false }
-    defer { close(note) }
-    guard number(in: file, as: Int32.self) != nil, let noted = number(in: note, as: UInt64.self) else { return false }
-    return noted != inode(of: file)
+    let inodeFile = open(inodePath(in: directory), O_RDONLY | O_CLOEXEC)
+    guard inodeFile >= 0 else { return false }
+    defer { close(inodeFile) }
+    guard number(in: file, as: Int32.self) != nil, let recorded = number(in: inodeFile, as: UInt64.self) else { return false }
+    return recorded != inode(of: file)
   }
 
   /// Takes the lease, or returns nil if another process has it.
@@ -70,13 +70,13 @@ public final class ClusterLease: Sendable {
   public func mark() throws(ControlError) -> Bool {
     let wasMarked = Self.number(in: descriptor, as: Int32.self) != nil
     // The inode is written first, because with an older one the new process ID would look like a copy.
-    let note = open(inodePath, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o644)
-    defer { if note >= 0 { close(note) } }
-    let noteFailure = note >= 0 ? Self.write(Self.inode(of: descriptor), to: note) : String(cString: strerror(errno))
+    let inodeFile = open(inodePath, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o644)
+    defer { if inodeFile >= 0 { close(inodeFile) } }
+    let inodeFailure = inodeFile >= 0 ? Self.write(Self.inode(of: descriptor), to: inodeFile) : String(cString: strerror(errno))
     if let failure = Self.write(UInt64(getpid()), to: descriptor) {
       throw ControlError("cannot write up.pid: \(failure)")
     }
-    if let noteFailure { throw ControlError("cannot write up.inode: \(noteFailure)") }
+    if let inodeFailure { throw ControlError("cannot write up.inode: \(inodeFailure)") }
     return wasMarked
   }
   /// Records that the cluster is stopped.

@@ -14,26 +14,26 @@ package final class SharedDirectory: Sendable {
   package let warnings: [String]
   private let directory: String
   /// The copy in the storage; it is locked during a change.
-  private let stored: Guarded<(copy: DirectoryCopy, isSure: Bool)>
+  private let stored: Guarded<(copy: DirectoryCopy, isConfirmed: Bool)>
 
-  private static func notePath(in directory: String) -> String { directory + "/stored.json" }
+  private static func lastSeenPath(in directory: String) -> String { directory + "/stored.json" }
 
   /// Takes the storage of the cluster in a directory and updates the directory, or returns nil for local files.
   ///
   /// - Parameter given: The requested storage, which the directory need not name yet.
   /// - Throws: `.taken` if a running process holds the storage, or an error if the directory has another cluster.
   package static func take(_ directory: String, given: StorageAddress?) throws(ControlError) -> SharedDirectory? {
-    let (path, file) = (notePath(in: directory), try ClusterFile.load(from: directory))
-    let note = try StoredJSON.text(at: path).map { text throws(ControlError) in try DirectoryCopy(text, at: path) }
-    let noted = try note?.file(at: path).storage
-    if let noted, let file, file.storage == nil {
+    let (path, file) = (lastSeenPath(in: directory), try ClusterFile.load(from: directory))
+    let lastSeen = try StoredJSON.text(at: path).map { text throws(ControlError) in try DirectoryCopy(text, at: path) }
+    let lastStorage = try lastSeen?.file(at: path).storage
+    if let lastStorage, let file, file.storage == nil {
       throw ControlError(
         """
-        the volume of the cluster in \(directory) is stored in \(noted), but cluster.json does not say so; \
+        the volume of the cluster in \(directory) is stored in \(lastStorage), but cluster.json does not say so; \
         restore its \"storage\" setting
         """)
     }
-    let known = try (file?.storage ?? noted).map { written throws(ControlError) in try StorageAddress(written) }
+    let known = try (file?.storage ?? lastStorage).map { written throws(ControlError) in try StorageAddress(written) }
     guard let address = given ?? known else { return nil }
     let isOnFiles =
       Files.exists(directory + "/volume.id") || file.map { $0.storage == nil && $0.isBegun != true } == true
@@ -45,7 +45,7 @@ package final class SharedDirectory: Sendable {
         move the cluster with `borealis restore`
         """)
     }
-    let storage = try reaching { () throws(StorageBackendError) in
+    let storage = try convertingErrors { () throws(StorageBackendError) in
       let storage = try address.connect()
       if let file, file.isBegun != true, try storage.metadata() == nil {
         throw StorageAddress.missingVolume(address.text)
@@ -53,7 +53,7 @@ package final class SharedDirectory: Sendable {
       try storage.hold()
       return storage
     }
-    do throws(ControlError) { return try SharedDirectory(directory, storage, note) } catch {
+    do throws(ControlError) { return try SharedDirectory(directory, storage, lastSeen) } catch {
       storage.release()
       throw error
     }
@@ -64,15 +64,15 @@ package final class SharedDirectory: Sendable {
     _ address: StorageAddress, for directory: String, _ policy: any ReplicationPolicy
   ) throws(ControlError) -> SharedDirectory {
     let occupied = ControlError("\(address.text) already contains a volume; choose another name with rados:POOL/NAME")
-    let storage = try reaching(address.connect)
+    let storage = try convertingErrors(address.connect)
     // This is also checked before the lock is requested, which would fence a holder that is only unresponsive.
-    guard try reaching(storage.metadata) == nil else { throw occupied }
-    try reaching { () throws(StorageBackendError) in
+    guard try convertingErrors(storage.metadata) == nil else { throw occupied }
+    try convertingErrors { () throws(StorageBackendError) in
       try storage.check(policy)
       try storage.hold()
     }
     do throws(ControlError) {
-      guard try reaching(storage.metadata) == nil else { throw occupied }
+      guard try convertingErrors(storage.metadata) == nil else { throw occupied }
       return try SharedDirectory(directory, storage, nil)
     } catch {
       storage.release()
@@ -80,21 +80,21 @@ package final class SharedDirectory: Sendable {
     }
   }
 
-  private init(_ directory: String, _ storage: any SharedStorage, _ note: DirectoryCopy?) throws(ControlError) {
+  private init(_ directory: String, _ storage: any SharedStorage, _ lastSeen: DirectoryCopy?) throws(ControlError) {
     self.directory = directory
     self.storage = storage
     let place = "the object 'directory' of \(storage.address)"
     // A copy without a volume remains from a failed first start, and is ignored.
-    let text = try reaching { () throws(StorageBackendError) in
+    let text = try convertingErrors { () throws(StorageBackendError) in
       try storage.metadata() == nil ? nil : storage.readNotes()
     }
     guard let text else {
-      stored = Guarded((note ?? DirectoryCopy(), false))
+      stored = Guarded((lastSeen ?? DirectoryCopy(), false))
       warnings = []
       return
     }
     let copy = try DirectoryCopy(text, at: place)
-    if let note, note.identity != copy.identity, try note.file(at: place).isBegun != true {
+    if let lastSeen, lastSeen.identity != copy.identity, try lastSeen.file(at: place).isBegun != true {
       throw ControlError(
         """
         \(storage.address) contains a different cluster from the one that ran in \(directory); specify a new \
@@ -102,20 +102,20 @@ package final class SharedDirectory: Sendable {
         """)
     }
     _ = try copy.file(at: place)
-    do { warnings = try Self.bring(directory, upTo: copy, since: note) } catch {
+    do { warnings = try Self.bring(directory, upTo: copy, since: lastSeen) } catch {
       throw error as? ControlError ?? ControlError("cannot update \(directory) from shared storage: \(error)")
     }
     stored = Guarded((copy, true))
   }
 
   /// Writes the files that another host has changed or that are missing, and returns warnings.
-  private static func bring(_ directory: String, upTo copy: DirectoryCopy, since note: DirectoryCopy?) throws
+  private static func bring(_ directory: String, upTo copy: DirectoryCopy, since lastSeen: DirectoryCopy?) throws
     -> [String]
   {
     let (path, own) = (ClusterFile.path(in: directory), DirectoryCopy.cluster(in: directory))
     var warnings: [String] = []
-    if own == nil || copy.cluster != note?.cluster && copy.cluster != own {
-      if own != nil, own != note?.cluster {
+    if own == nil || copy.cluster != lastSeen?.cluster && copy.cluster != own {
+      if own != nil, own != lastSeen?.cluster {
         try Files.move(path, to: path + ".edited")
         warnings.append(
           """
@@ -126,18 +126,18 @@ package final class SharedDirectory: Sendable {
       try Files.write(copy.cluster, to: path, mode: 0o600)
     }
     if let file = try ClusterFile.load(from: directory),
-      copy.secrets != note?.secrets || DirectoryCopy.secrets(of: file, in: directory).isEmpty
+      copy.secrets != lastSeen?.secrets || DirectoryCopy.secrets(of: file, in: directory).isEmpty
     {
       try copy.writeSecrets(of: file, in: directory)
     }
-    if let definition = copy.definition, definition != note?.definition {
+    if let definition = copy.definition, definition != lastSeen?.definition {
       try Files.write(definition, to: DefinitionState.path(in: directory), mode: 0o600)
     }
-    if let usage = copy.usage, usage != note?.usage || !Files.exists(UsageFile.path(in: directory)) {
+    if let usage = copy.usage, usage != lastSeen?.usage || !Files.exists(UsageFile.path(in: directory)) {
       try Files.write(usage, to: UsageFile.path(in: directory), mode: 0o666)
     }
     // This comes last, so that an interrupted start repeats all steps.
-    if copy != note { try Files.write(copy.text, to: notePath(in: directory), mode: 0o600) }
+    if copy != lastSeen { try Files.write(copy.text, to: lastSeenPath(in: directory), mode: 0o600) }
     return warnings
   }
 
@@ -155,7 +155,7 @@ package final class SharedDirectory: Sendable {
 
   /// Refuses a policy that does not fit the storage.
   package func check(_ policy: any ReplicationPolicy) throws(ControlError) {
-    try reaching { () throws(StorageBackendError) in try storage.check(policy) }
+    try convertingErrors { () throws(StorageBackendError) in try storage.check(policy) }
   }
 
   /// Updates the copy in the storage if the directory has changed; durable on return.
@@ -163,11 +163,11 @@ package final class SharedDirectory: Sendable {
     try stored.withLock { stored throws(ControlError) in
       var new = stored.copy
       new.update(from: directory)
-      guard new != stored.copy || !stored.isSure, !new.cluster.isEmpty else { return }
+      guard new != stored.copy || !stored.isConfirmed, !new.cluster.isEmpty else { return }
       // A write that reports an error may still have been applied.
-      stored.isSure = false
-      try reaching { [new] () throws(StorageBackendError) in try storage.writeNotes(new.text) }
-      do throws(SystemError) { try Files.write(new.text, to: Self.notePath(in: directory), mode: 0o600) } catch {
+      stored.isConfirmed = false
+      try convertingErrors { [new] () throws(StorageBackendError) in try storage.writeNotes(new.text) }
+      do throws(SystemError) { try Files.write(new.text, to: Self.lastSeenPath(in: directory), mode: 0o600) } catch {
         throw ControlError("\(error)")
       }
       stored = (new, true)
@@ -176,6 +176,6 @@ package final class SharedDirectory: Sendable {
 }
 
 /// Runs calls to shared storage, and converts their errors to `ControlError`.
-private func reaching<T>(_ body: () throws(StorageBackendError) -> T) throws(ControlError) -> T {
+private func convertingErrors<T>(_ body: () throws(StorageBackendError) -> T) throws(ControlError) -> T {
   do { return try body() } catch { throw ControlError(error) }
 }

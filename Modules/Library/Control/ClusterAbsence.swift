@@ -49,7 +49,7 @@ enum ClusterAbsence {
   }
 
   /// Returns advice for a cluster whose process does not answer.
-  static func silence(_ directory: String, process: Int32?, seconds: Int) -> ControlError {
+  static func timeoutError(_ directory: String, process: Int32?, seconds: Int) -> ControlError {
     guard let process else {
       return ControlError("the process that runs the cluster in \(directory) has not answered for \(seconds) s")
     }

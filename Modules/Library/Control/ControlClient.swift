@@ -35,7 +35,7 @@ public final class ControlClient {
       socket.limitReads(seconds: 0)
     } catch {
       // Without a timeout, the error means that the process has just exited.
-      if error.isLate { throw silence(seconds) }
+      if error.isTimeout { throw timeoutError(seconds) }
     }
     switch answer {
     case nil: throw ControlError("the process that ran the cluster in \(directory) is shutting down", .changing)
@@ -98,22 +98,22 @@ public final class ControlClient {
     socket.limitReads(seconds: seconds)
     defer { socket.limitReads(seconds: 0) }
     do throws(ControlError) { return try ask(request, body) } catch {
-      throw error.isLate ? silence(seconds) : error
+      throw error.isTimeout ? timeoutError(seconds) : error
     }
   }
   /// Waits for the cluster's process to exit after a request to stop, and returns whether it did so in time.
   public func waitForEnd(seconds: Int) -> Bool {
     socket.limitReads(seconds: seconds)
     // No more replies follow, and the connection closes when the process exits.
-    do throws(ControlError) { return try socket.readLine() == nil } catch { return !error.isLate }
+    do throws(ControlError) { return try socket.readLine() == nil } catch { return !error.isTimeout }
   }
 
-  private func silence(_ seconds: Int) -> ControlError {
-    ClusterAbsence.silence(directory, process: socket.listeningProcess, seconds: seconds)
+  private func timeoutError(_ seconds: Int) -> ControlError {
+    ClusterAbsence.timeoutError(directory, process: socket.listeningProcess, seconds: seconds)
   }
 }
 
 extension ControlError {
   /// Whether a read has timed out.
-  fileprivate var isLate: Bool { systemCode == EAGAIN || systemCode == EWOULDBLOCK }
+  fileprivate var isTimeout: Bool { systemCode == EAGAIN || systemCode == EWOULDBLOCK }
 }

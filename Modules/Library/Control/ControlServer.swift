@@ -22,7 +22,7 @@ public final class ControlServer: Sendable {
   private let thread = Mutex<WorkerThread?>(nil)
   private let isClosed = Atomic<Bool>(false)
   /// The lock for creating and removing the socket.
-  private let socketTurn = Mutex(())
+  private let socketLock = Mutex(())
 
   /// Listens in `directory` for a running cluster; only the same user can connect.
   ///
@@ -74,7 +74,7 @@ public final class ControlServer: Sendable {
     cluster.fleet.keepFiles { [weak self] in self?.restoreSocket() ?? [] }
   }
   private func restoreSocket() -> [StorageFleetEvent] {
-    socketTurn.withLock { _ in
+    socketLock.withLock { _ in
       guard !isClosed.load(ordering: .acquiring), access(directory, F_OK) == 0, access(path, F_OK) != 0, errno == ENOENT
       else { return [] }
       let (made, failure) = ControlServer.makeListener(at: path)
@@ -104,7 +104,7 @@ public final class ControlServer: Sendable {
   /// Stops listening.
   public func stop() {
     guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
-    socketTurn.withLock { _ in
+    socketLock.withLock { _ in
       unlink(path)
       shutDownSocket(listener)
       close(listener)
@@ -126,7 +126,7 @@ public final class ControlServer: Sendable {
       }
       let directory = server.directory
       _ = WorkerThread {
-        ControlReception(LineSocket(descriptor: descriptor), directory) { [weak server] in
+        ControlConnection(LineSocket(descriptor: descriptor), directory) { [weak server] in
           server?.subject.withLock { $0 } ?? .stopping(since: SystemClock.now)
         }.run()
       }

@@ -5,7 +5,7 @@ import BorealisComputeEngine
 // The statements and the transaction of a client.
 extension ControlSession {
   /// The maximum numbers of rows and bytes in one line of a reply.
-  private static let (rowsTogether, bytesTogether) = (256, 1 << 20)
+  private static let (rowsPerLine, bytesPerLine) = (256, 1 << 20)
 
   /// The state of a transaction of several statements.
   enum Transaction {
@@ -70,20 +70,20 @@ extension ControlSession {
     do {
       guard let first = statements.first, let connection = try connection(for: first) else { return }
       if let batched = connection as? any SQLBatchConnection {
-        let (count, failure) = try whileThere(connection) { await batched.execute(batch: statements) }
+        let (count, failure) = try whileConnected(connection) { await batched.execute(batch: statements) }
         done = count
         if let failure { throw failure }
       } else {
         for sql in statements {
-          _ = try whileThere(connection) { try await connection.execute(sql, parameters: []) }
+          _ = try whileConnected(connection) { try await connection.execute(sql, parameters: []) }
           done += 1
         }
       }
-      note("", on: connection)
+      updateTransaction("", on: connection)
     } catch {
       if let connection {
         if (error as? SQLError)?.code == .connectionLost { connection.close() }
-        note(done < statements.count ? statements[done] : "", on: connection, failure: error)
+        updateTransaction(done < statements.count ? statements[done] : "", on: connection, failure: error)
       }
       try socket.write(ControlReply.statement(changes: done, isInTransaction: transaction != .none))
       throw error
@@ -101,10 +101,10 @@ extension ControlSession {
     do { changes = try run(text, parameters, on: connection) } catch {
       // The error is final, even if the instance keeps running.
       if (error as? SQLError)?.code == .connectionLost { connection.close() }
-      note(text, on: connection, failure: error)
+      updateTransaction(text, on: connection, failure: error)
       throw error
     }
-    note(text, on: connection)
+    updateTransaction(text, on: connection)
     try socket.write(ControlReply.statement(changes: changes, isInTransaction: transaction != .none))
     // A statement that was quick has not scanned much, and asking would double its time.
     guard cluster.configuration.features.hasParallelQuery, engineKind?.isServer == false,
@@ -119,10 +119,10 @@ extension ControlSession {
   private func run(_ sql: String, _ parameters: [ControlValue], on connection: any SQLConnection) throws -> Int? {
     let values = parameters.map(\.sqlValue)
     // If the client disconnects, its statement ends and releases its locks.
-    let source = try whileThere(connection) { try await connection.source(of: sql, parameters: values) }
+    let source = try whileConnected(connection) { try await connection.source(of: sql, parameters: values) }
     var isFirst = true
     while true {
-      let rows = try whileThere(connection) { try await source.next() }
+      let rows = try whileConnected(connection) { try await source.next() }
       guard let first = rows.first else { break }
       if isFirst { try socket.write(ControlReply.columns(first.columns)) }
       isFirst = false
@@ -131,7 +131,7 @@ extension ControlSession {
       for row in rows {
         part.append(row.values.map { ControlValue($0) })
         bytes += row.values.reduce(0) { $0 + ControlSession.size(of: $1) }
-        guard part.count == ControlSession.rowsTogether || bytes > ControlSession.bytesTogether else { continue }
+        guard part.count == ControlSession.rowsPerLine || bytes > ControlSession.bytesPerLine else { continue }
         try socket.write(ControlReply.rows(part))
         part = []
         bytes = 0
@@ -161,7 +161,7 @@ extension ControlSession {
   // MARK: Transactions
 
   /// Updates the state of the transaction after a statement.
-  private func note(_ sql: String, on connection: any SQLConnection, failure: (any Error)? = nil) {
+  private func updateTransaction(_ sql: String, on connection: any SQLConnection, failure: (any Error)? = nil) {
     let isOpen = connection.isInTransaction
     if connection.isUsable {
       transaction = isOpen ? .open : .none

@@ -29,7 +29,7 @@ final class ControlSession {
     var next: ControlRequest? = first
     while let request = next {
       let answer: ControlReply
-      do { answer = .done(try carryOut(request)) } catch { answer = reply(to: error) }
+      do { answer = .done(try perform(request)) } catch { answer = reply(to: error) }
       try socket.write(answer)
       next = try socket.read(ControlRequest.self)
     }
@@ -52,7 +52,7 @@ final class ControlSession {
       text: text, code: code, isOutcomeUnknown: isUnknown, isInTransaction: transaction != .none)
   }
 
-  private func carryOut(_ request: ControlRequest) throws -> String {
+  private func perform(_ request: ControlRequest) throws -> String {
     let (cluster, arguments) = (cluster, request.arguments)
     switch request.command {
     case "hello":
@@ -82,7 +82,7 @@ final class ControlSession {
       return ""
     case "operation":
       let (service, text) = (service, try request.required("json"))
-      return try waitAndTell { await service.answer(operation: text) }
+      return try waitReportingProgress { await service.answer(operation: text) }
     default: return try manage(try request.management())
     }
   }
@@ -90,7 +90,7 @@ final class ControlSession {
   /// Takes a request to the service, and its reply to the client.
   private func manage(_ request: ManagementRequest) throws -> String {
     let service = service
-    switch try waitAndTell({ try await service.handle(request) }) {
+    switch try waitReportingProgress({ try await service.handle(request) }) {
     case .done(let name): return name
     case .status(let status):
       try socket.write(ControlReply.status(status))
@@ -105,13 +105,13 @@ final class ControlSession {
   }
 
   /// Waits like `wait`, and reports the cluster's current operation to the client every few seconds.
-  private func waitAndTell<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
+  private func waitReportingProgress<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
     let work = Work { [caller = socket.caller] in
       try await ManagementAudit.$caller.withValue(caller) { try await body() }
     }
-    var told: Set<String> = []
+    var reported: Set<String> = []
     while !work.isOver(within: .seconds(2)) {
-      for text in cluster.activityTexts where told.insert(text).inserted {
+      for text in cluster.activityTexts where reported.insert(text).inserted {
         // The change continues even if the client has disconnected.
         try? socket.write(ControlReply.event(time: SystemClock.wallClock, level: "info", text: text))
       }
@@ -132,7 +132,7 @@ final class ControlSession {
   }
 
   /// Waits like `wait`, but only while the client is connected.
-  func whileThere<T: Sendable>(
+  func whileConnected<T: Sendable>(
     _ connection: (any SQLConnection)?, _ body: @escaping @Sendable () async throws -> T
   ) throws -> T { try socket.whileOpen(connection, body) }
 }

@@ -44,8 +44,8 @@ final class LineSocket {
     var address = sockaddr_un()
     address.sun_family = sa_family_t(AF_UNIX)
     let bytes = Array(path.utf8)
-    let room = MemoryLayout.size(ofValue: address.sun_path)
-    guard bytes.count < room else {
+    let capacity = MemoryLayout.size(ofValue: address.sun_path)
+    guard bytes.count < capacity else {
       errno = ENAMETOOLONG
       return -1
     }
@@ -130,8 +130,8 @@ final class LineSocket {
   }
   /// Whether the other side has closed the connection.
   var isAbandoned: Bool {
-    var look = pollfd(fd: descriptor, events: 0, revents: 0)
-    return poll(&look, 1, 0) > 0 && look.revents & Int16(POLLHUP | POLLERR) != 0
+    var polled = pollfd(fd: descriptor, events: 0, revents: 0)
+    return poll(&polled, 1, 0) > 0 && polled.revents & Int16(POLLHUP | POLLERR) != 0
   }
   /// Makes a blocked read return, from any thread.
   func shutdown() { shutDownSocket(descriptor) }

@@ -55,10 +55,10 @@ public struct PSQLScript {
     else { return false }
     return [(owner, "WITH "), (Self.clusterRole, "")].contains { role, change in
       [role, SQLDump.identifier(role)].contains { name in
-        let orders = [
+        let statements = [
           "CREATE ROLE \(name);", "ALTER ROLE \(name) \(change)", "DROP ROLE \(name);", "DROP ROLE IF EXISTS \(name);",
         ]
-        return orders.contains { line.starts(with: $0.utf8) }
+        return statements.contains { line.starts(with: $0.utf8) }
       }
     }
   }
@@ -67,10 +67,10 @@ public struct PSQLScript {
   /// The drop must end the connections to that database, because the cluster always has some.
   private static func forcedDrop(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
     guard line.starts(with: "DROP DATABASE ".utf8),
-      let order = String(decoding: line, as: UTF8.self).wholeMatch(
+      let statement = String(decoding: line, as: UTF8.self).wholeMatch(
         of: /(DROP DATABASE (?:IF EXISTS )?"?postgres"?);\s*/)
     else { return nil }
-    return Array("\(order.output.1) WITH (FORCE);\n".utf8)[...]
+    return Array("\(statement.output.1) WITH (FORCE);\n".utf8)[...]
   }
   /// Replaces a final CR with LF, because psql accepts no other line end.
   private static func withLineFeed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {

@@ -54,7 +54,7 @@ extension SQLShell {
       let dump = SQLDump(executor) { text in
         self.output(text)
         bytes += text.utf8.count
-        self.tell(progress: "\(bytes >> 20) MiB of SQL written")
+        self.report(progress: "\(bytes >> 20) MiB of SQL written")
       }
       try dump.run(matching: try argument())
     case ".import": try runImport(arguments)

@@ -12,24 +12,24 @@ extension SQLShell {
   private static let statementBytes = 1 << 16
 
   func runImport(_ arguments: [String]) throws {
-    var order = ImportOptions()
+    var options = ImportOptions()
     var rest = arguments[...]
     while let word = rest.popFirst() {
       switch word {
-      case "--replace": order.replaces = true
-      case "--csv": order.isCSV = true
+      case "--replace": options.replaces = true
+      case "--csv": options.isCSV = true
       case "--ascii", "-v": throw ShellError(".import \(word) is not supported")
       case "--skip":
         guard let lines = rest.popFirst().flatMap({ Int($0) }), lines >= 0 else {
           throw ShellError("--skip requires a number of lines")
         }
-        order.skipped = lines
-      default: order.paths.append(word)
+        options.skipped = lines
+      default: options.paths.append(word)
       }
     }
-    switch order.paths.count {
-    case 1 where !order.isCSV: try importDatabase(order.paths[0], replacing: order.replaces)
-    case 2: try importRows(order)
+    switch options.paths.count {
+    case 1 where !options.isCSV: try importDatabase(options.paths[0], replacing: options.replaces)
+    case 2: try importRows(options)
     default:
       throw ShellError(
         "invalid arguments; use .import FILE [--replace] for a SQLite database, or .import FILE TABLE for CSV")
@@ -47,8 +47,8 @@ extension SQLShell {
     output("imported \(report.tables) tables, \(report.rows) rows, \(report.bytes) bytes\n")
   }
 
-  private func importRows(_ order: ImportOptions) throws {
-    let (path, table) = (order.paths[0], order.paths[1])
+  private func importRows(_ options: ImportOptions) throws {
+    let (path, table) = (options.paths[0], options.paths[1])
     let parts = try FileParts(path)
     var (text, isOver) = (ScriptText(), false)
     var reader = CSVReader(separator: separator.flatMap { $0.utf8.count == 1 ? $0.utf8.first : nil }) {
@@ -60,7 +60,7 @@ extension SQLShell {
     let ownsTransaction = !executor.isInTransaction
     try executor.execute(ownsTransaction ? "BEGIN IMMEDIATE" : "SAVEPOINT borealis_import")
     do {
-      let rows = try insert(&reader, into: table, skipping: order.skipped, parts, path)
+      let rows = try insert(&reader, into: table, skipping: options.skipped, parts, path)
       try executor.execute(ownsTransaction ? "COMMIT" : "RELEASE borealis_import")
       output("imported \(rows) row\(rows == 1 ? "" : "s") into \(table)\n")
     } catch {
@@ -131,7 +131,7 @@ extension SQLShell {
       guard !text.isEmpty else { return }
       try executor.execute("INSERT INTO \(target) VALUES \(text)")
       text = ""
-      tell(progress: "read \(100 * parts.done / max(1, parts.size)) % of \(path), \(rows) rows")
+      report(progress: "read \(100 * parts.done / max(1, parts.size)) % of \(path), \(rows) rows")
     }
     while let record = try reader.next() {
       if record.fields.count != width {

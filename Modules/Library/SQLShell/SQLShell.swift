@@ -66,7 +66,7 @@ public final class SQLShell {
     self.files = files
     self.output = output
     self.errors = errors
-    executor.onProgress { [weak self] in self?.tell(progress: $0) }
+    executor.onProgress { [weak self] in self?.report(progress: $0) }
   }
 
   /// Runs `input` until its end or `.quit`, or in a script until the first error.
@@ -217,7 +217,7 @@ public final class SQLShell {
   /// Reports a warning.
   func note(_ text: String) { errors("note: \(text)\n") }
   /// Reports progress, at most once in each `progressInterval`.
-  func tell(progress text: @autoclosure () -> String) {
+  func report(progress text: @autoclosure () -> String) {
     guard ContinuousClock.now - lastProgressAt > progressInterval else { return }
     lastProgressAt = .now
     note(text())

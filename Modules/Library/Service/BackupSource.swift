@@ -181,7 +181,7 @@ package struct BackupSource: Sendable {
 
   /// Returns the last commit at or before a point in time.
   package func resolve(_ point: PointInTime) throws -> ArchivedPoint {
-    defer { tellWarnings() }
+    defer { reportWarnings() }
     return try resolve(point, end)
   }
   private func resolve(_ point: PointInTime, _ end: End) throws -> ArchivedPoint {
@@ -221,7 +221,7 @@ package struct BackupSource: Sendable {
   /// Returns the key of a copy for which the user has specified none: that of the backup, if it is encrypted.
   package func inheritedKey() throws -> String? { try card().isEncrypted ? keyNames.last : nil }
   package func summary() throws -> BackupSummary {
-    defer { tellWarnings() }
+    defer { reportWarnings() }
     return try wait { try await history.summary(retention: retention, places) }
   }
   /// Returns the commits nearest to a point in time, or the largest ones within `span` before and after it.
@@ -242,5 +242,5 @@ package struct BackupSource: Sendable {
     }
     return try wait { try await BackupDefinition.read(from: history) }
   }
-  private func tellWarnings() { for warning in history.place.sink.warnings { onNote("warning: \(warning)") } }
+  private func reportWarnings() { for warning in history.place.sink.warnings { onNote("warning: \(warning)") } }
 }

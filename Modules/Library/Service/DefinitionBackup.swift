@@ -9,7 +9,7 @@ actor DefinitionBackup {
 
   private let store: DefinitionStore
   private let cluster: Cluster
-  private let keeper: FileKeeper
+  private let fileWriter: ClusterFileWriter
   private let place: BackupDestination?
   /// The definition that was stored last, and the name of its object.
   private var stored: (definition: BackupDefinition, name: String)?
@@ -20,10 +20,10 @@ actor DefinitionBackup {
   /// Whether the directory is new and its volume may not be, so the backup may have better settings than it has.
   private var mayInherit: Bool
 
-  init(_ store: DefinitionStore, _ cluster: Cluster, _ keeper: FileKeeper) {
+  init(_ store: DefinitionStore, _ cluster: Cluster, _ fileWriter: ClusterFileWriter) {
     self.store = store
     self.cluster = cluster
-    self.keeper = keeper
+    self.fileWriter = fileWriter
     let (configuration, file) = (cluster.configuration, store.started)
     place = configuration.backup.isOn ? configuration.archiving(engine: file.engine).place : nil
     mayInherit = file.isBegun == true && file.nodes != nil && file.host == nil && file.region == nil
@@ -84,12 +84,12 @@ actor DefinitionBackup {
       mayInherit = false
       return false
     }
-    try await onThread(throwing: { [store, keeper] in
+    try await onThread(throwing: { [store, fileWriter] in
       let before = store.snapshot.accepted
       var file = before
       file.inherit(from: original, except: store.given)
       let known = before.settings
-      try store.change(file.settings.filter { known[$0.key] != $0.value }.mapValues { Optional($0) }, keeper)
+      try store.change(file.settings.filter { known[$0.key] != $0.value }.mapValues { Optional($0) }, fileWriter)
     })
     mayInherit = false
     cluster.post(

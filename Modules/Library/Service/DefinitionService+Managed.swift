@@ -25,7 +25,7 @@ extension DefinitionService {
       let canOverlap = await onThread { engine.adapter.whyLoginsCannotBeChecked(engine) == nil }
       let name = arguments["name"] ?? ""
       let overlap = canOverlap ? arguments["overlap"].map { Int(UInt16($0) ?? 0) } ?? 0 : 0
-      try await inTurn { [cluster] in
+      try await serialized { [cluster] in
         let isRotated = await passwords.rotation != nil || overlap > 0
         let user = MasterUser(
           name: name, password: isRotated ? nil : arguments["password"], database: arguments["database"])

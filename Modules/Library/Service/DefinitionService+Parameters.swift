@@ -71,7 +71,7 @@ extension DefinitionService {
     await withTimeLimit(milliseconds: 5000) { [cluster] in try? await cluster.writer.rows(sql) }.flatMap(\.self)
   }
   /// Runs a check of parameters or a change of secrets after those that were begun before it.
-  func inTurn<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) async throws -> T {
+  func serialized<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) async throws -> T {
     try await state.withLock { state in
       let task = Task { [before = state.lastCheck] in
         _ = await before?.result
@@ -93,9 +93,9 @@ extension DefinitionService {
       parameters[name] = file.parameters?[name] ?? parameters[name]
     }
     try await engine.adapter.checkData(allows: parameters, changed: names) { await askWriter($0) }
-    try await tryOut(parameters, engine)
+    try await runTrial(parameters, engine)
   }
-  private func tryOut(_ parameters: [String: String], _ engine: ServerEngine) async throws {
+  private func runTrial(_ parameters: [String: String], _ engine: ServerEngine) async throws {
     try await onThread(throwing: { try engine.engine.check(parameters: parameters, of: engine.cluster) })
     state.withLock { $0.checked = parameters }
   }
@@ -104,7 +104,7 @@ extension DefinitionService {
   func reviewParameters() async {
     guard let engine else { return }
     // The closure throws nothing.
-    try? await inTurn { [self] in
+    try? await serialized { [self] in
       await reviewEdits(engine)
       await reviewRestart(engine)
     }
@@ -147,7 +147,7 @@ extension DefinitionService {
     guard checked != parameters else { return report(nil, of: .restart) }
     guard now >= nextTrial else { return }
     do {
-      try await tryOut(parameters, engine)
+      try await runTrial(parameters, engine)
       report(nil, of: .restart)
     } catch {
       state.withLock { $0.nextTrial = now.advanced(byMilliseconds: Self.rechecking) }

@@ -29,7 +29,7 @@ extension DefinitionService {
         throw ManagementError(.invalidArgument, "the only argument of this operation is 'password'")
       }
       try Self.check(password: wanted)
-      try await inTurn { [cluster] in
+      try await serialized { [cluster] in
         guard let passwords, await passwords.rotation != nil, await cluster.standing.writer != nil else {
           return try await engine.changePassword(to: wanted, in: cluster)
         }
@@ -50,7 +50,7 @@ extension DefinitionService {
           .refused,
           "this directory does not run the writer; run the command again, in the primary Region if there are several")
       }
-      try await inTurn {
+      try await serialized {
         try await onThread(throwing: { try engine.engine.rotateAuthority(step, of: engine.cluster) })
       }
       await reviewCertificates(engine, now: true)

@@ -39,7 +39,7 @@ final class DefinitionService: Sendable {
   }
   let store: DefinitionStore
   let cluster: Cluster
-  let keeper: FileKeeper
+  let fileWriter: ClusterFileWriter
   let engine: ServerEngine?
   let state = Guarded(State())
   let deployment: Deployment
@@ -48,15 +48,15 @@ final class DefinitionService: Sendable {
   let applying = Guarded(())
 
   init(
-    _ store: DefinitionStore, _ cluster: Cluster, _ deployment: Deployment, _ keeper: FileKeeper,
+    _ store: DefinitionStore, _ cluster: Cluster, _ deployment: Deployment, _ fileWriter: ClusterFileWriter,
     _ engine: ServerEngine?
   ) {
     self.store = store
     self.cluster = cluster
     self.deployment = deployment
-    self.keeper = keeper
+    self.fileWriter = fileWriter
     self.engine = engine
-    backup = DefinitionBackup(store, cluster, keeper)
+    backup = DefinitionBackup(store, cluster, fileWriter)
   }
 
   /// Starts the loops, and adds the status and the operations of the definition to `hooks`.
@@ -91,7 +91,7 @@ final class DefinitionService: Sendable {
   func stop() async {
     for task in state.withLock({ $0.tasks }) { task.cancel() }
     for receiver in receivers { receiver.use(nil) }
-    guard keeper.shared?.storage.isTaken != true else { return }
+    guard fileWriter.shared?.storage.isTaken != true else { return }
     await apply()
     _ = await withTimeLimit(milliseconds: 3000) { [backup] in try? await backup.update(isLast: true) }
   }
@@ -138,11 +138,11 @@ final class DefinitionService: Sendable {
   }
   /// Sets or clears the problem of a part, and posts an event when one begins.
   func report(_ problem: String?, of part: Part) {
-    let isNews = state.withLock { state in
+    let isNew = state.withLock { state in
       defer { state.problems[part] = problem }
       return state.problems[part] == nil
     }
-    if let problem, isNews { cluster.post("definitionProblem", problem, level: .warning) }
+    if let problem, isNew { cluster.post("definitionProblem", problem, level: .warning) }
   }
 
   // MARK: This directory
@@ -152,7 +152,7 @@ final class DefinitionService: Sendable {
     await onThread { [self] in
       applying.withLock { _ in
         do {
-          try store.synchronize(keeper)
+          try store.synchronize(fileWriter)
           report(nil, of: .file)
         } catch { report("the cluster definition and cluster.json cannot be synchronized: \(error)", of: .file) }
         let snapshot = store.snapshot
@@ -235,7 +235,7 @@ final class DefinitionService: Sendable {
   func distribute() async {
     let tasks = [Task { await exchangeWithStore() }, Task { await exchangeWithPeers() }, Task { await backUp() }]
     _ = await withTimeLimit(milliseconds: 10_000) { for task in tasks { await task.value } }
-    await keeper.shared?.storeOrWarn()
+    await fileWriter.shared?.storeOrWarn()
   }
   private func receive(_ text: String) async -> String {
     if !text.isEmpty { await merge([text]) }
@@ -300,7 +300,7 @@ final class DefinitionService: Sendable {
     _ = await withTimeLimit(milliseconds: 60_000) { [self] in
       await apply()
       if let engine, await !snapshot().parameterChanges.isEmpty {
-        try? await inTurn { [self] in await reviewEdits(engine) }
+        try? await serialized { [self] in await reviewEdits(engine) }
       }
     }
     _ = await withTimeLimit(milliseconds: 10_000) { [self] in await backUp() }

@@ -73,7 +73,7 @@ final class DefinitionStore: Sendable {
       // A full disk must not prevent the start, and `synchronize(_:)` saves the state later.
       if !isNew, state != saved, saved != nil { try? state.save(in: directory) }
       state.update(&file)
-      tell(file, differsFrom: described, given: given)
+      warnAboutIgnoredOptions(file, differsFrom: described, given: given)
       if !isNew, file != described {
         try file.save(in: directory)
         try state.save(in: directory)
@@ -82,7 +82,7 @@ final class DefinitionStore: Sendable {
         State(current: state, saved: state == saved ? saved : nil, file: file), given, failover, in: directory)
     })
   }
-  private static func tell(_ file: ClusterFile, differsFrom described: ClusterFile, given: Set<String>) {
+  private static func warnAboutIgnoredOptions(_ file: ClusterFile, differsFrom described: ClusterFile, given: Set<String>) {
     let (new, old) = (file.settings, described.settings)
     for key in ClusterFile.hostSettings where given.contains(key) && new[key] != old[key] {
       LineWriter.errors.add(
@@ -114,7 +114,7 @@ final class DefinitionStore: Sendable {
     state.withLock { $0.current.record(changes, now: SystemClock.wallClock) }
   }
   /// Makes a revision of `changes`, which replace any edits of the same settings; durable on return.
-  func change(_ changes: [String: String?], _ keeper: FileKeeper) throws {
+  func change(_ changes: [String: String?], _ fileWriter: ClusterFileWriter) throws {
     try state.withLock { state in
       var next = state
       next.current.definition.change(changes, now: SystemClock.wallClock)
@@ -122,19 +122,19 @@ final class DefinitionStore: Sendable {
       state = next
     }
     // If the file cannot be written now, `synchronize(_:)` reports that and tries again.
-    try? keeper.edit { file in for (key, value) in changes { file.set(key, to: value) } }
+    try? fileWriter.edit { file in for (key, value) in changes { file.set(key, to: value) } }
   }
 
   /// Makes a revision of the edits of settings other than parameters, and writes newer revisions to `cluster.json`.
   ///
   /// - Throws: If the file is invalid, in which case its edits are not recorded, or if a file cannot be written.
-  func synchronize(_ keeper: FileKeeper) throws {
+  func synchronize(_ fileWriter: ClusterFileWriter) throws {
     try state.withLock { state in
       // A definition is stored before the file shows it, so that a crash does not turn its values into edits.
       try save(&state)
       var next = state
       var refusal: (any Error)?
-      try keeper.edit { file in
+      try fileWriter.edit { file in
         next.current.update(&file)
         next.file = file
         let changes = next.current.changes(in: file).filter { file.parameter(of: $0.key) == nil }

@@ -65,8 +65,8 @@ package struct DirectoryService: Sendable {
     terminal?.prepareProcess()
     try ClusterDirectory.prepare(directory)
     OpenFileLimit.raise()
-    let lease = try await UpLease.take(directory)
-    let shared = try await SharedDirectory.take(directory, telling: storage)
+    let lease = try await LeaseAcquisition.take(directory)
+    let shared = try await SharedDirectory.take(directory, requested: storage)
     // Until here, a signal may end the process at once, because nothing has to be stopped.
     if terminal != nil { stopping.catchSignals() }
     shared?.storage.onTaken { [stopping] in stopping.raise() }
@@ -85,7 +85,7 @@ package struct DirectoryService: Sendable {
     if let error = takeover ?? failure { throw error }
   }
   private func checked(_ file: ClusterFile) throws -> ClusterFile {
-    try UpLease.checkCopy(directory, file)
+    try LeaseAcquisition.checkCopy(directory, file)
     try file.checkKey(in: directory)
     do { if file.key != nil { try file.keyring()?.prepare() } } catch {
       throw ControlError("\(error). No data was changed")
@@ -103,18 +103,18 @@ package struct DirectoryService: Sendable {
       freeSpace = { MountCapacity(of: fleet.withLock { $0 }) }
     }
     let audit = try AuditTrail(file, in: directory)
-    let engine = try ServerEngine(file, in: directory, showsLog: showsServerLog, audit: audit, sharedRoom: freeSpace)
+    let engine = try ServerEngine(file, in: directory, showsLog: showsServerLog, audit: audit, externalFreeSpace: freeSpace)
     let access = try engine.map { try AccessService($0, file, in: directory) }
     var configuration = try configuration(of: file, engine, audit)
     try PortCheck.check(file, in: directory)
-    try await shared?.lend(to: &configuration.storage)
+    try await shared?.assignLocation(to: &configuration.storage)
     configuration.storage.onOpen = { opened in fleet.withLock { $0 = opened } }
     let recorder = try tracePath.map(LoadRecorder.init)
     let history = LoadHistoryFile(in: directory)
     if base == nil || Files.exists(history.path) { configuration.loadHistory = await history.load() }
     await ExistingBackups.warn(about: file, to: configuration.backup, in: directory)
-    let keeper = FileKeeper(file, directory: directory, shared: shared)
-    if file.isBegun == true { try await keeper.make() }
+    let fileWriter = ClusterFileWriter(file, directory: directory, shared: shared)
+    if file.isBegun == true { try await fileWriter.make() }
     // From now on, the socket reports the progress of the start and accepts a request to stop.
     let start = ClusterStart()
     defer { start.finish() }
@@ -129,7 +129,7 @@ package struct DirectoryService: Sendable {
     Task { await history.keep(cluster) }
     let recording = Task { [loads = cluster.loads] in await recorder?.record(loads) }
     defer { recording.cancel() }
-    let definition = DefinitionService(store, cluster, deployment, keeper, engine)
+    let definition = DefinitionService(store, cluster, deployment, fileWriter, engine)
     let security = SecurityService(definition, access, audit) { [stopping] in stopping.raise() }
     do {
       // The cluster has done this for a database server. It follows the start, so that a wrong key changes nothing.
@@ -171,17 +171,17 @@ package struct DirectoryService: Sendable {
   ) async throws {
     let cluster = definition.cluster
     let deployment = definition.deployment
-    let keeper = definition.keeper
+    let fileWriter = definition.fileWriter
     let file = definition.store.started
     let listeners = try await openEndpoints(definition)
-    keeper.keepFile(of: cluster)
-    let usage = UsageKeeper(cluster, directory: directory)
+    fileWriter.keepFile(of: cluster)
+    let usage = UsageRecorder(cluster, directory: directory)
     let counting = Task { await usage.run() }
     var hooks = hooks(definition, usage)
     let activity = ActivitySampler(file, in: directory, slowQueryTime: slowQueryTime)
     let sampling = MetricSampler.start(cluster, deployment, activity, directory: directory, with: &hooks)
     listeners?.serve(with: &hooks)
-    let availability = AvailabilityKeeper(cluster, deployment, directory: directory)
+    let availability = AvailabilityRecorder(cluster, deployment, directory: directory)
     await availability.start(with: &hooks)
     await definition.start(with: &hooks, passwords: security.passwords)
     await security.start(with: &hooks)
@@ -194,7 +194,7 @@ package struct DirectoryService: Sendable {
     let management = ManagementService(cluster, hooks)
     deployment.host?.use(management)
     server.serve(management)
-    let saving = Task { [events = cluster.events] in await keeper.save(cluster, after: events) }
+    let saving = Task { [events = cluster.events] in await fileWriter.save(cluster, after: events) }
     if let terminal {
       let status = if let host = deployment.host { await host.status() } else { await cluster.status() }
       await terminal.started(hooks.onStatus(status), file, definition.engine, nameServer: listeners?.nameServer)
@@ -205,7 +205,7 @@ package struct DirectoryService: Sendable {
     sampling.cancel()
     await deployment.host?.handOverBeforeStopping()
     // `save` prints its own warning.
-    if keeper.shared?.storage.isTaken != true { try? await keeper.save(cluster) }
+    if fileWriter.shared?.storage.isTaken != true { try? await fileWriter.save(cluster) }
     await proxy.stop()
     aurora?.stop()
     await availability.stop()
@@ -216,7 +216,7 @@ package struct DirectoryService: Sendable {
     counting.cancel()
     await usage.saveOrWarn()
     await saving.value
-    await keeper.shared?.storeOrWarn()
+    await fileWriter.shared?.storeOrWarn()
   }
   /// Opens the endpoints, and records their ports and the end of the first start in `cluster.json`.
   private func openEndpoints(_ definition: DefinitionService) async throws -> EndpointListeners? {
@@ -232,7 +232,7 @@ package struct DirectoryService: Sendable {
       LineWriter.errors.add("note: the volume was created with the replication policy \(policy), and keeps it")
     }
     do {
-      try await definition.keeper.change { file in
+      try await definition.fileWriter.change { file in
         file.isBegun = nil
         file.ports = ports
         file.replication = policy
@@ -244,11 +244,11 @@ package struct DirectoryService: Sendable {
     return listeners
   }
   /// Returns the hooks that every cluster has, to which the features add their own.
-  private func hooks(_ definition: DefinitionService, _ usage: UsageKeeper) -> ManagementService.Hooks {
+  private func hooks(_ definition: DefinitionService, _ usage: UsageRecorder) -> ManagementService.Hooks {
     let host = definition.deployment.host
     let region = definition.deployment.region
     var hooks = ManagementService.Hooks()
-    hooks.onChange = { try await definition.keeper.save(definition.cluster) }
+    hooks.onChange = { try await definition.fileWriter.save(definition.cluster) }
     hooks.onSaveUsage = { try await usage.save() }
     hooks.onStop = { [stopping] in stopping.raise() }
     hooks.onStatus = { status in

@@ -12,13 +12,13 @@ package final class LineWriter: Sendable {
 
   private struct State: Sendable {
     var waiting: [String] = []
-    var leftOut = 0
+    var droppedCount = 0
     var isWriting = false
 
     /// The notice that replaces dropped lines, if there are any.
     mutating func note() -> String? {
-      defer { leftOut = 0 }
-      return leftOut > 0 ? "(\(leftOut) lines were dropped because the output was not being read)" : nil
+      defer { droppedCount = 0 }
+      return droppedCount > 0 ? "(\(droppedCount) lines were dropped because the output was not being read)" : nil
     }
   }
   private let state = Mutex(State())
@@ -30,7 +30,7 @@ package final class LineWriter: Sendable {
   package func add(_ text: String) {
     let needsThread = state.withLock { state in
       guard state.waiting.count < Self.waitingMax else {
-        state.leftOut += 1
+        state.droppedCount += 1
         return false
       }
       if let note = state.note() { state.waiting.append(note) }
@@ -65,7 +65,7 @@ package func printable(_ text: String) -> String {
   String(
     String.UnicodeScalarView(
       text.unicodeScalars.map { scalar in
-        let isOrder = scalar.value < 32 && scalar != "\n" && scalar != "\t" || (127..<160).contains(scalar.value)
-        return isOrder ? "\u{FFFD}" : scalar
+        let isControl = scalar.value < 32 && scalar != "\n" && scalar != "\t" || (127..<160).contains(scalar.value)
+        return isControl ? "\u{FFFD}" : scalar
       }))
 }

@@ -8,7 +8,7 @@ import Foundation
 
 /// The operations behind `borealis proxy`.
 package enum ProxyOperation {
-  static let (setName, holdName, vouchName) = ("set-proxy", "hold-proxy", "confirm-proxy-login")
+  static let (setName, holdName, confirmLoginName) = ("set-proxy", "hold-proxy", "confirm-proxy-login")
 
   /// Adds, changes or, for nil, removes the proxy.
   ///
@@ -28,15 +28,15 @@ package enum ProxyOperation {
       var isStopped = false
       var task: Task<Void, Never>?
     }
-    private let settings: DefinitionService
+    private let definition: DefinitionService
     private let access: AccessService?
     private let supervisor: ProxySupervisor?
     private let state = Guarded(State())
 
     /// Creates the service; `part` is the `Proxy` of a Swift program, which may have a pooler of its own.
-    init(_ settings: DefinitionService, _ access: AccessService?, part: (any ClusterPart)?) {
+    init(_ definition: DefinitionService, _ access: AccessService?, part: (any ClusterPart)?) {
       var peers = ProxySupervisor.Peers()
-      if let host = settings.deployment.host {
+      if let host = definition.deployment.host {
         peers.count = { host.hostCount }
         peers.send = { hold, readersOnly in
           var arguments = ["hold": hold]
@@ -47,10 +47,10 @@ package enum ProxyOperation {
           }
         }
       }
-      self.settings = settings
+      self.definition = definition
       self.access = access
       // The engine may have no pooler.
-      supervisor = try? ProxySupervisor(settings.cluster, using: (part as? Proxy)?.pooler, peers: peers)
+      supervisor = try? ProxySupervisor(definition.cluster, using: (part as? Proxy)?.pooler, peers: peers)
     }
 
     /// Starts the proxy, whose failure does not keep the cluster from running, and adds its operations to `hooks`.
@@ -65,32 +65,32 @@ package enum ProxyOperation {
         }
         return [:]
       }
-      hooks.operations[ProxyOperation.vouchName] = { [self] arguments, _ in
+      hooks.operations[ProxyOperation.confirmLoginName] = { [self] arguments, _ in
         try DefinitionService.check(arguments, has: ["role"], mayHave: ["token"])
         return ["connecting": "\(await isConnectingHere(as: arguments["role"] ?? "", arguments["token"]))"]
       }
       access?.isProxyConnecting.current = { [self] role, token in blocking { await self.isConnecting(as: role, token) }
       }
       await follow()
-      let task = settings.repeating { [self] in await follow() }
+      let task = definition.repeating { [self] in await follow() }
       state.withLock { $0.task = task }
     }
     func stop() async {
       state.withLock { $0.task }?.cancel()
       access?.isProxyConnecting.current = nil
       // The closure throws nothing.
-      try? await settings.inTurn { [self] in
+      try? await definition.serialized { [self] in
         state.withLock { ($0.isStopped, $0.applied) = (true, nil) }
         // The open transactions of the clients get a moment to finish.
-        await settings.cluster.holdingClients { await supervisor?.stop() }
+        await definition.cluster.holdingClients { await supervisor?.stop() }
       }
     }
 
     /// Starts, changes or removes the proxy of this host; unless it `isRequired`, a failure only shows in the status.
     func apply(_ new: ProxySettings?, isRequired: Bool) async throws {
       var effective = new
-      if new?.host == nil, settings.engine?.listenNames.isEmpty == false {
-        effective?.host = settings.engine?.endpointHost
+      if new?.host == nil, definition.engine?.listenNames.isEmpty == false {
+        effective?.host = definition.engine?.endpointHost
       }
       try await supervisor?.apply(effective, isRequired: isRequired)
       state.withLock { $0.applied = new }
@@ -105,12 +105,12 @@ package enum ProxyOperation {
     /// Applies what another host or an edit of `cluster.json` has changed.
     private func follow() async {
       @Sendable func change() async -> ProxySettings?? {
-        let wanted = await settings.snapshot().accepted.proxy
+        let wanted = await definition.snapshot().accepted.proxy
         return state.withLock { $0.isStopped || $0.applied == wanted } ? .none : .some(wanted)
       }
       guard await change() != nil else { return }
       // The closure throws nothing.
-      try? await settings.inTurn { [self] in
+      try? await definition.serialized { [self] in
         guard let wanted = await change() else { return }
         state.withLock { $0.applied = wanted }
         try await apply(wanted, isRequired: false)
@@ -126,8 +126,8 @@ package enum ProxyOperation {
       if await isConnectingHere(as: role, token) { return true }
       var arguments = ["role": role]
       arguments["token"] = token
-      let replies = await settings.deployment.host?.performOnOtherHosts { _ in
-        ManagementOperation(ProxyOperation.vouchName, arguments: arguments)
+      let replies = await definition.deployment.host?.performOnOtherHosts { _ in
+        ManagementOperation(ProxyOperation.confirmLoginName, arguments: arguments)
       }
       return replies?.contains { (try? $0.result.get())?["connecting"] == "true" } == true
     }
@@ -135,7 +135,7 @@ package enum ProxyOperation {
 #else
   /// A placeholder for builds without the trait Router, which have no proxy.
   struct ProxyService: Sendable {
-    init(_ settings: DefinitionService, _ access: AccessService?, part: (any ClusterPart)?) {}
+    init(_ definition: DefinitionService, _ access: AccessService?, part: (any ClusterPart)?) {}
     func start(with hooks: inout ManagementService.Hooks) async {}
     func apply(_ new: ProxySettings?, isRequired: Bool) async throws {
       throw ControlError("a proxy needs endpoints; rebuild the program with the trait Router")

@@ -42,7 +42,7 @@ package struct ServerEngine: Sendable {
   ///   - audit: Receives the lines of the servers' audit plugins.
   package init?(
     _ file: ClusterFile, in directory: String, showsLog: Bool = false, audit: AuditTrail? = nil,
-    sharedRoom: (@Sendable () -> MountCapacity)? = nil
+    externalFreeSpace: (@Sendable () -> MountCapacity)? = nil
   ) throws {
     let kind = try EngineKind.named(file.engine)
     guard kind.isServer else { return nil }
@@ -51,8 +51,8 @@ package struct ServerEngine: Sendable {
         "this build of borealis does not include the \(kind.title) engine; rebuild it with the trait MySQL")
     }
     let path = URL(fileURLWithPath: directory).standardizedFileURL.path
-    var freeSpace = sharedRoom
-    if file.storage == nil, file.nodes == nil, sharedRoom == nil {
+    var freeSpace = externalFreeSpace
+    if file.storage == nil, file.nodes == nil, externalFreeSpace == nil {
       let copies = (BuiltInPolicies.named(file.replication) ?? AuroraPolicy()).copies
       freeSpace = { MountCapacity(ofDiskWith: path, copies: copies) }
     }

@@ -52,7 +52,7 @@ struct SettingsService: Sendable {
     hooks.operations[BlueGreen.Listeners.operationName] = { arguments, cluster in
       let new = try BlueGreen.Listeners(arguments)
       // The ports are saved first, so that a restart cannot take those of the other cluster.
-      try await definition.keeper.change { $0.ports = new?.ports }
+      try await definition.fileWriter.change { $0.ports = new?.ports }
       if new == nil { try await cluster.holdingClients { try await store(["proxy": "null"], isChecked: false) } }
       try await listeners?.move(to: new?.ports)
       if let proxy = new?.proxy { try await store(["proxy": StoredJSON.encode(proxy)], isChecked: false) }
@@ -70,7 +70,7 @@ struct SettingsService: Sendable {
   }
   /// Makes the change in this directory; nothing is stored until all checks and trials have succeeded.
   private func store(_ values: [String: String], isChecked: Bool = true) async throws {
-    try await definition.inTurn {
+    try await definition.serialized {
       let old = await definition.snapshot().accepted
       do {
         let new = try await onThread(throwing: {
@@ -79,7 +79,7 @@ struct SettingsService: Sendable {
           try new.checkChange(from: old, in: definition.store.directory)
           return new
         })
-        try await tryOut(new, replacing: old, naming: values.keys.sorted(), isChecked: isChecked)
+        try await runTrial(new, replacing: old, naming: values.keys.sorted(), isChecked: isChecked)
         try await onThread(throwing: { try save(new, replacing: old, naming: values.keys.sorted()) })
       } catch {
         let isOnlyParameters = values.keys.allSatisfy { $0.hasPrefix("parameters.") }
@@ -88,7 +88,7 @@ struct SettingsService: Sendable {
       await definition.apply()
     }
   }
-  private func tryOut(_ new: ClusterFile, replacing old: ClusterFile, naming names: [String], isChecked: Bool)
+  private func runTrial(_ new: ClusterFile, replacing old: ClusterFile, naming names: [String], isChecked: Bool)
     async throws
   {
     for setting in try new.changedNames(from: old).map(ClusterSetting.named) where setting.json(new) != nil {
@@ -108,9 +108,9 @@ struct SettingsService: Sendable {
     try definition.applying.withLock { _ in
       if names.contains(where: Self.accessSettings.contains) { try security.tryAccess(new, replacing: old) }
       let local = try names.filter { try ClusterSetting.named($0).scope == .file }
-      try definition.store.change(changes(to: new, naming: names.filter { !local.contains($0) }), definition.keeper)
+      try definition.store.change(changes(to: new, naming: names.filter { !local.contains($0) }), definition.fileWriter)
       guard !local.isEmpty else { return }
-      try definition.keeper.edit { $0 = new.applyingChanges(since: old, to: $0) }
+      try definition.fileWriter.edit { $0 = new.applyingChanges(since: old, to: $0) }
     }
   }
   /// Returns the entries of the cluster definition for some settings; an unchanged one ends a conflict between hosts.

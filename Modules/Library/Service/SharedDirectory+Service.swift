@@ -5,19 +5,19 @@ import BorealisSystem
 // The operations of a running cluster on shared storage, which block and therefore use threads of their own.
 extension SharedDirectory {
   /// Takes the storage of the cluster in a directory and reports any wait, or returns nil for local files.
-  static func take(_ directory: String, telling given: StorageAddress?) async throws -> SharedDirectory? {
-    let telling = Task {
+  static func take(_ directory: String, requested given: StorageAddress?) async throws -> SharedDirectory? {
+    let notice = Task {
       guard (try? await Task.sleep(for: .seconds(2))) != nil else { return }
       LineWriter.output.add("waiting for Ceph, or for a response from the process that last ran the cluster")
     }
-    defer { telling.cancel() }
+    defer { notice.cancel() }
     let shared = try await onThread(throwing: { () throws(ControlError) in try take(directory, given: given) })
     for warning in shared?.warnings ?? [] { LineWriter.errors.add("warning: \(warning)") }
     return shared
   }
 
   /// Makes this the location of a cluster's volume, unless its policy does not fit.
-  func lend(to described: inout Storage) async throws {
+  func assignLocation(to described: inout Storage) async throws {
     let policy = described.replication
     try await onThread(throwing: { [self] () throws(ControlError) in try check(policy) })
     described.place = place
@@ -25,9 +25,9 @@ extension SharedDirectory {
 
   /// Returns a function for the storage's free space, or nil if that is unknown; blocks.
   func watchRoom() -> (@Sendable () -> MountCapacity)? {
-    guard let room = storage.watchRoom() else { return nil }
+    guard let space = storage.watchRoom() else { return nil }
     return {
-      let (total, free) = room()
+      let (total, free) = space()
       return MountCapacity(total: total, free: free)
     }
   }

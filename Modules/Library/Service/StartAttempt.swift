@@ -8,7 +8,7 @@ import Synchronization
 /// A start of the cluster that waits for other users of its storage, and that can be canceled.
 struct StartAttempt: Sendable {
   /// How long to wait for another user of the storage, such as a statement of `borealis sql`.
-  private static let patience = Duration.seconds(20)
+  private static let timeout = Duration.seconds(20)
 
   /// Makes one attempt.
   private let attempt: @Sendable () async throws(ClusterError) -> Deployment
@@ -59,10 +59,10 @@ struct StartAttempt: Sendable {
         guard failure.advice == nil || FileManager.default.fileExists(atPath: failure.detail) else { throw error }
         // The location that is locked.
         let who = ProcessTable.holder(ofLock: failure.detail + "/lock") ?? "another process"
-        guard ContinuousClock.now - begin < Self.patience else {
+        guard ContinuousClock.now - begin < Self.timeout else {
           throw ControlError(
             """
-            \(who) is using the storage and did not exit within \(Self.patience.components.seconds) s; stop it, \
+            \(who) is using the storage and did not exit within \(Self.timeout.components.seconds) s; stop it, \
             and start the cluster again
             """
           )

@@ -34,9 +34,9 @@ package struct TemporaryClone {
       environment: ProcessInfo.processInfo.environment.filter { $0.key != ResourceGroup.variable }.map { "\($0)=\($1)" }
     )
     program.signalAtDeath = SIGTERM
-    let said = Guarded<[String]>([])
+    let lastLines = Guarded<[String]>([])
     let up = try ChildProcess(program, failing: SystemError.self) { line in
-      said.withLock { $0 = $0.suffix(19) + [line] }
+      lastLines.withLock { $0 = $0.suffix(19) + [line] }
     }
     defer {
       up.signal(SIGTERM)
@@ -46,7 +46,7 @@ package struct TemporaryClone {
     while (try? ControlClient(directory: directory)) == nil {
       guard up.waitForEnd(milliseconds: 10) == nil else {
         throw ControlError(
-          "could not start a temporary cluster from the backup:\n" + said.withLock { $0.joined(separator: "\n") }
+          "could not start a temporary cluster from the backup:\n" + lastLines.withLock { $0.joined(separator: "\n") }
             + "\nIf the log names a server parameter, override it with --parameter NAME=VALUE. If it names a "
             + "library or a version, install that on this machine. `borealis backups verify` finds damaged objects.")
       }

@@ -80,7 +80,7 @@ uint32_t borealis_crc32c_table(uint32_t seed, const void *bytes, size_t length) 
 
 // The instruction takes three cycles and can begin anew in each: three parts of a block side by side take a third of the
 // time. The parts are put together by what so many bytes of zeros do to a checksum, which is linear (M. Adler, crc32c.c).
-static uint32_t times(const uint32_t *matrix, uint32_t vector) {
+static uint32_t matrix_times(const uint32_t *matrix, uint32_t vector) {
   uint32_t sum = 0;
   for (; vector; vector >>= 1, matrix++)
     if (vector & 1) sum ^= *matrix;
@@ -93,11 +93,11 @@ static void prepare_zeros(uint32_t zeros[4][256], size_t length) {
   matrix[0] = 0x82F63B78u;
   for (int i = 1; i < 32; i++) matrix[i] = 1u << (i - 1);
   for (size_t bits = 1; bits < length * 8; bits *= 2) {
-    for (int i = 0; i < 32; i++) square[i] = times(matrix, matrix[i]);
+    for (int i = 0; i < 32; i++) square[i] = matrix_times(matrix, matrix[i]);
     memcpy(matrix, square, sizeof matrix);
   }
   for (uint32_t i = 0; i < 256; i++)
-    for (int t = 0; t < 4; t++) zeros[t][i] = times(matrix, i << (8 * t));
+    for (int t = 0; t < 4; t++) zeros[t][i] = matrix_times(matrix, i << (8 * t));
 }
 static inline uint32_t shifted(uint32_t zeros[4][256], uint32_t c) {
   return zeros[0][c & 0xff] ^ zeros[1][(c >> 8) & 0xff] ^ zeros[2][(c >> 16) & 0xff] ^ zeros[3][c >> 24];
@@ -119,7 +119,7 @@ CRC_TARGET static inline uint64_t word(const uint8_t *p) {
   memcpy(&v, p, 8);
   return v;
 }
-CRC_TARGET static inline uint32_t three(uint32_t c, const uint8_t *p, size_t part, uint32_t zeros[4][256]) {
+CRC_TARGET static inline uint32_t crc_three_parts(uint32_t c, const uint8_t *p, size_t part, uint32_t zeros[4][256]) {
   uint32_t c1 = 0, c2 = 0;
   for (size_t i = 0; i < part; i += 8) {
     c = CRC_8(c, word(p + i));
@@ -131,9 +131,9 @@ CRC_TARGET static inline uint32_t three(uint32_t c, const uint8_t *p, size_t par
 CRC_TARGET static uint32_t crc_hardware(uint32_t seed, const void *bytes, size_t length) {
   const uint8_t *p = bytes;
   uint32_t c = ~seed;
-  for (; length >= 3 * long_part; p += 3 * long_part, length -= 3 * long_part) c = three(c, p, long_part, long_zeros);
+  for (; length >= 3 * long_part; p += 3 * long_part, length -= 3 * long_part) c = crc_three_parts(c, p, long_part, long_zeros);
   for (; length >= 3 * short_part; p += 3 * short_part, length -= 3 * short_part)
-    c = three(c, p, short_part, short_zeros);
+    c = crc_three_parts(c, p, short_part, short_zeros);
   for (; length >= 8; p += 8, length -= 8) c = CRC_8(c, word(p));
   while (length--) c = CRC_1(c, *p++);
   return ~c;
@@ -242,7 +242,7 @@ int64_t borealis_next_written(int descriptor, int64_t *start) {
   enum { extents = 64 };
   union {
     struct fiemap map;
-    char room[sizeof(struct fiemap) + extents * sizeof(struct fiemap_extent)];
+    char buffer[sizeof(struct fiemap) + extents * sizeof(struct fiemap_extent)];
   } answer;
   while (at < size) {
     memset(&answer, 0, sizeof answer);
@@ -254,11 +254,11 @@ int64_t borealis_next_written(int descriptor, int64_t *start) {
     if (answer.map.fm_mapped_extents == 0) break;
     for (uint32_t i = 0; i < answer.map.fm_mapped_extents; i++) {
       const struct fiemap_extent *extent = &answer.map.fm_extents[i];
-      const uint32_t not_there = FIEMAP_EXTENT_UNWRITTEN | FIEMAP_EXTENT_DELALLOC | FIEMAP_EXTENT_UNKNOWN;
+      const uint32_t unwritten = FIEMAP_EXTENT_UNWRITTEN | FIEMAP_EXTENT_DELALLOC | FIEMAP_EXTENT_UNKNOWN;
       const uint64_t end = extent->fe_logical + extent->fe_length;
-      if (extent->fe_logical > at || extent->fe_flags & not_there) {
+      if (extent->fe_logical > at || extent->fe_flags & unwritten) {
         if (at > (uint64_t)*start) return (int64_t)at;
-        *start = (int64_t)(extent->fe_flags & not_there ? end : extent->fe_logical);
+        *start = (int64_t)(extent->fe_flags & unwritten ? end : extent->fe_logical);
       }
       at = end;
     }

@@ -51,7 +51,7 @@ extension AuditTrail {
   private func save(_ head: AuditHead) async throws {
     try await onThread(throwing: { [self] in
       try Files.write(StoredJSON.encode(head) + "\n", to: folder + "/head", mode: 0o600)
-      giveToOwner(folder + "/head")
+      assignToDirectoryOwner(folder + "/head")
     })
   }
   func sink(of chain: String, in place: BackupDestination) -> any BackupSink {
@@ -174,7 +174,7 @@ extension AuditTrail {
 
   /// Stores new records every five seconds, until the task is cancelled.
   package func keepShipping() async {
-    var nextUpkeep = Instant.zero
+    var nextMaintenance = Instant.zero
     repeat {
       do {
         try await ship()
@@ -182,9 +182,9 @@ extension AuditTrail {
       } catch {
         state.withLock { $0.shippingProblem = "audit records are not in the backup destination yet: \(error)" }
       }
-      guard SystemClock.now >= nextUpkeep else { continue }
+      guard SystemClock.now >= nextMaintenance else { continue }
       let isDone = (try? await maintainKey(rewraps: false)) != nil
-      nextUpkeep = SystemClock.now.advanced(byMilliseconds: isDone ? 21_600_000 : 60_000)
+      nextMaintenance = SystemClock.now.advanced(byMilliseconds: isDone ? 21_600_000 : 60_000)
       // A destination may forbid deletion.
       try? await removeExpired()
     } while (try? await Task.sleep(for: .seconds(5))) != nil

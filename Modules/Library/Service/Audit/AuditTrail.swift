@@ -167,15 +167,15 @@ package final class AuditTrail: Sendable {
   /// Opens or creates a file of the folder, which belongs to the directory's owner even if root creates it.
   func openOwn(_ name: String, _ flags: Int32) throws(ControlError) -> Int32 {
     if mkdir(folder, 0o700) == 0 {
-      giveToOwner(folder)
+      assignToDirectoryOwner(folder)
       do throws(SystemError) { try Files.syncNewDirectory(folder) } catch { throw ControlError("\(error)") }
     }
     let descriptor = open("\(folder)/\(name)", flags | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
     guard descriptor >= 0 else { throw ControlError("cannot write \(folder)/\(name): \(Files.reason())") }
-    giveToOwner("\(folder)/\(name)")
+    assignToDirectoryOwner("\(folder)/\(name)")
     return descriptor
   }
-  func giveToOwner(_ path: String) {
+  func assignToDirectoryOwner(_ path: String) {
     var owner = stat()
     if geteuid() == 0, stat(Files.parent(of: folder), &owner) == 0, owner.st_uid != 0 {
       _ = lchown(path, owner.st_uid, owner.st_gid)

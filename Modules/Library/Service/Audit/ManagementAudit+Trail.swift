@@ -7,7 +7,7 @@ extension ManagementAudit {
   private static let unrecorded: Set = [
     ManagementOperation.listOperations.name, "availability-record", "current-metrics", "cluster-events", "host-events",
     ManagedOperation.eventsName, SecurityOperation.checkKeyName, SecurityOperation.copySecretsName,
-    SecurityOperation.followKeyName, ProxyOperation.holdName, ProxyOperation.vouchName,
+    SecurityOperation.followKeyName, ProxyOperation.holdName, ProxyOperation.confirmLoginName,
     SecurityOperation.confirmAccessName, SecurityOperation.keepLoginsName,
   ]
 

@@ -14,7 +14,7 @@ final class BlueGreenWatch: Sendable {
     var problem: String?
   }
   /// The time between two checks, and the time without progress after which a problem is reported.
-  private static let (interval, patience) = (Duration.seconds(3), Duration.seconds(30))
+  private static let (interval, stallTimeout) = (Duration.seconds(3), Duration.seconds(30))
 
   private let cluster: Cluster
   private let directory: String
@@ -22,11 +22,11 @@ final class BlueGreenWatch: Sendable {
   private let isManaged: Bool
   private let state = Guarded(State())
 
-  init?(_ settings: DefinitionService, _ engine: ServerEngine) {
+  init?(_ definition: DefinitionService, _ engine: ServerEngine) {
     isManaged = engine.network != nil
     guard let engine = engine.engine as? PostgreSQLEngine else { return nil }
-    cluster = settings.cluster
-    directory = settings.store.directory
+    cluster = definition.cluster
+    directory = definition.store.directory
     self.engine = engine
   }
 
@@ -91,12 +91,12 @@ final class BlueGreenWatch: Sendable {
         ? "the blue/green standby \(record.standby) does not follow production; `borealis blue-green status` and the "
           + "standby's log show why"
         : "a blue/green switch has not finished; run `borealis blue-green switch` again"
-    let isNews = state.withLock { state in
-      guard .now > state.confirmedAt + Self.patience else { return false }
+    let isNew = state.withLock { state in
+      guard .now > state.confirmedAt + Self.stallTimeout else { return false }
       defer { state.problem = problem }
       return state.problem == nil
     }
-    if isNews { cluster.post("blueGreenProblem", problem, level: .warning) }
+    if isNew { cluster.post("blueGreenProblem", problem, level: .warning) }
   }
   /// Asks the writer whether the replication has worked since the last time that it did; blocks.
   private func hasProgressed(_ record: BlueGreen.Record, at address: EngineAddress) throws -> Bool {

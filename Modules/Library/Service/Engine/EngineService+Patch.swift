@@ -28,7 +28,7 @@ extension EngineService {
 
   func tryReader(isForced: Bool) async throws -> [String] {
     // A version or a parameter that has just changed may not have reached this host's servers yet.
-    await settings.apply()
+    await definition.apply()
     let instances = await localInstances()
     guard isForced || instances.contains(where: \.needsPatch) else { return [] }
     cluster.showProgress("trying the change on a temporary reader")
@@ -39,11 +39,11 @@ extension EngineService {
     return ["a temporary reader has started and answered a query"]
   }
 
-  func restartWriter(isForced: Bool, patience: Duration) async throws -> [String] {
+  func restartWriter(isForced: Bool, timeout: Duration) async throws -> [String] {
     guard let writer = await localInstances().first(where: { $0.role == "writer" }), isForced || writer.needsPatch
     else { return [] }
-    let deadline = ContinuousClock.now + patience
-    while patience > .zero, let ids = await settings.askWriter(engine.adapter.longTransactionsQuery), !ids.isEmpty {
+    let deadline = ContinuousClock.now + timeout
+    while timeout > .zero, let ids = await definition.askWriter(engine.adapter.longTransactionsQuery), !ids.isEmpty {
       let list = ids.prefix(10).map { "\($0[0])" }.joined(separator: ", ")
       guard .now < deadline else {
         throw ManagementError(

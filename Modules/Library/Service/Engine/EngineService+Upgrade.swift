@@ -6,7 +6,7 @@ import BorealisSystem
 // The part of a major upgrade that the writer's process performs; `EngineUpgrade` rehearses it first.
 extension EngineService {
   func upgrade(_ arguments: [String: String]) async throws -> [String: String] {
-    try settings.require(.majorUpgrade)
+    try definition.require(.majorUpgrade)
     guard let postgreSQL = engine.engine as? PostgreSQLEngine else { return [:] }
     guard let version = Int(arguments["version"] ?? ""), PostgreSQLInstallation.versions.contains(version) else {
       let range = PostgreSQLInstallation.versions
@@ -54,7 +54,7 @@ extension EngineService {
   /// Returns the current major version, unless something speaks against the upgrade.
   private func checkUpgrade(to version: Int, _ postgreSQL: PostgreSQLEngine) async throws -> Int {
     // The copy of a deployment is upgraded before the deployment is ready.
-    let directory = settings.store.directory
+    let directory = definition.store.directory
     if try await onThread(throwing: { try BlueGreen.Record.load(from: directory) })?.isReady == true {
       throw ManagementError(
         .refused, "the cluster is part of a blue/green deployment; run `borealis blue-green finish` first")

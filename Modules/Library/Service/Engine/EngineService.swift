@@ -21,22 +21,22 @@ final class EngineService: Sendable {
   /// What `pendingRestart` lists for a server that was started with another class or capacity range.
   private static let pendingClass = "the instance class"
 
-  let settings: DefinitionService
+  let definition: DefinitionService
   let engine: ServerEngine
   /// The operation that this process coordinates now.
   private let running = Guarded<String?>(nil)
-  var cluster: Cluster { settings.cluster }
+  var cluster: Cluster { definition.cluster }
 
-  init?(_ settings: DefinitionService) {
-    guard let engine = settings.engine else { return nil }
-    self.settings = settings
+  init?(_ definition: DefinitionService) {
+    guard let engine = definition.engine else { return nil }
+    self.definition = definition
     self.engine = engine
   }
 
   /// Adds the versions to each status, and the operations to `hooks`.
   func start(with hooks: inout ManagementService.Hooks) {
     hooks.onStatus = { [self, onStatus = hooks.onStatus] in await described(onStatus($0)) }
-    BlueGreenWatch(settings, engine)?.start(with: &hooks)
+    BlueGreenWatch(definition, engine)?.start(with: &hooks)
     hooks.operations[EngineOperation.patchName] = { [self] arguments, _ in
       try DefinitionService.check(arguments, has: ["force", "patience"])
       let step = Step(
@@ -49,7 +49,7 @@ final class EngineService: Sendable {
     }
     hooks.operations[EngineOperation.hostStepName] = handler { [self] in try await performOnThisHost($0) }
     let inRegion = RegionOperation(handler { [self] in try await performInThisRegion($0) })
-    settings.deployment.region?.operations.withLock { $0[EngineOperation.regionStepName] = inRegion }
+    definition.deployment.region?.operations.withLock { $0[EngineOperation.regionStepName] = inRegion }
   }
   private func handler(_ body: @escaping @Sendable (Step) async throws -> [String]) -> ManagementOperation.Handler {
     { arguments, _ in
@@ -107,7 +107,7 @@ final class EngineService: Sendable {
 
   /// Performs a step in each Region, the primary last, and returns what was done.
   func performInAllRegions(_ step: Step, onDone: ([String]) -> Void = { _ in }) async throws {
-    guard let region = settings.deployment.region else { return onDone(try await performInThisRegion(step)) }
+    guard let region = definition.deployment.region else { return onDone(try await performInThisRegion(step)) }
     for name in region.regionsInPatchOrder {
       cluster.showProgress("\(step.kind == .restart ? "patching" : "checking") Region \(name)")
       let operation = ManagementOperation(EngineOperation.regionStepName, arguments: step.arguments)
@@ -125,7 +125,7 @@ final class EngineService: Sendable {
     return try await done + performOnAllHosts(Step(kind: .readers, isForced: step.isForced && done.isEmpty))
   }
   private func performOnAllHosts(_ step: Step) async throws -> [String] {
-    guard let host = settings.deployment.host else { return try await performOnThisHost(step) }
+    guard let host = definition.deployment.host else { return try await performOnThisHost(step) }
     var done = try await Self.at("host \(host.name)") { try await performOnThisHost(step) }
     let operation = ManagementOperation(EngineOperation.hostStepName, arguments: step.arguments)
     for (name, result) in await host.performOnOtherHosts(within: 86_400_000, { _ in operation }) {
@@ -137,7 +137,7 @@ final class EngineService: Sendable {
     defer { if running.withLock({ $0 == nil }) { cluster.showProgress(nil) } }
     switch step.kind {
     case .trial: return try await tryReader(isForced: step.isForced)
-    case .writer: return try await restartWriter(isForced: step.isForced, patience: .seconds(min(86_400, step.number)))
+    case .writer: return try await restartWriter(isForced: step.isForced, timeout: .seconds(min(86_400, step.number)))
     case .readers, .restart: return try await restartReaders(isForced: step.isForced)
     case .findVersion:
       let found = try await onThread(throwing: { try PostgreSQLInstallation.find(version: step.number) })

@@ -9,11 +9,11 @@ import BorealisSystem
 // release. It therefore never hands its role to a Region that is about to restart.
 extension RollingUpgrade {
   /// The file that holds the generation in which this Region has lent its role as the primary to another.
-  private var loanPath: String { directory + "/upgrade.generation" }
+  private var switchbackPath: String { directory + "/upgrade.generation" }
 
   func upgradeRegion() throws(ControlError) -> String {
     let name = file.region?.name ?? ""
-    guard try !services.outdated().isEmpty || Files.exists(loanPath) else {
+    guard try !services.outdated().isEmpty || Files.exists(switchbackPath) else {
       try wait(until: "this Region responded") { _ in [] }
       return "Region \(name) already runs release \(target)."
     }
@@ -22,7 +22,7 @@ extension RollingUpgrade {
     }
     try restart()
     try wait(until: "this Region had caught up") { check throws(ControlError) in try resume(check, name) }
-    Files.removeAll(loanPath)
+    Files.removeAll(switchbackPath)
     return "Region \(name) runs release \(target) and has caught up."
   }
 
@@ -44,7 +44,7 @@ extension RollingUpgrade {
       } catch { return "Region \(region.name) is unreachable: \(error)" }
     }
     guard pending.isEmpty, isPrimary else { return pending }
-    do { try Files.write("\(global.generation + 1)\n", to: loanPath, mode: 0o644) } catch {
+    do { try Files.write("\(global.generation + 1)\n", to: switchbackPath, mode: 0o644) } catch {
       throw ControlError("\(error)")
     }
     tell("switching over to another Region for the restart")
@@ -58,7 +58,7 @@ extension RollingUpgrade {
       state == .following || state == .writing
     else { return ["Region \(name) is not following the primary yet"] }
     // After any other change of the primary, the operator has decided where it belongs.
-    guard state == .following, Files.text(of: loanPath) == "\(global.generation)\n" else {
+    guard state == .following, Files.text(of: switchbackPath) == "\(global.generation)\n" else {
       return check.startingInstances
     }
     guard check.startingInstances.isEmpty else { return check.startingInstances }

@@ -105,7 +105,7 @@ final class ActivitySampler: Sendable {
     state.withLock { state in
       var timings: [String: Timing] = [:]
       if let totals {
-        timings = Self.rises(from: state.totals?.run == instance.run ? state.totals?.timings ?? [:] : [:], to: totals)
+        timings = Self.increments(from: state.totals?.run == instance.run ? state.totals?.timings ?? [:] : [:], to: totals)
         state.totals = (instance.run, totals)
       }
       // A server does not time its commits, but each session that is seen committing stands for one second of them.
@@ -124,13 +124,13 @@ final class ActivitySampler: Sendable {
     }
   }
   /// Returns the increments, without the totals that are new or have started again.
-  private static func rises(from old: [String: Timing], to new: [String: Timing]) -> [String: Timing] {
-    var rises: [String: Timing] = [:]
+  private static func increments(from old: [String: Timing], to new: [String: Timing]) -> [String: Timing] {
+    var increments: [String: Timing] = [:]
     for (name, now) in new {
       guard let before = old[name], now.count > before.count, now.nanoseconds >= before.nanoseconds else { continue }
-      rises[name] = Timing(count: now.count - before.count, nanoseconds: now.nanoseconds - before.nanoseconds)
+      increments[name] = Timing(count: now.count - before.count, nanoseconds: now.nanoseconds - before.nanoseconds)
     }
-    return rises
+    return increments
   }
 
   /// Writes entries in the style of PostgreSQL, in which a tab begins every line that continues an entry.

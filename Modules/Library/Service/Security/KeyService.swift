@@ -9,7 +9,7 @@ import BorealisSystem
 /// A rotation first stores the new key's name beside the old one's. Whatever a crash then leaves wrapped by the old key
 /// is rewrapped at the next start. With storage machines, their roster decides the key, and every host follows it.
 actor KeyService {
-  private let settings: DefinitionService
+  private let definition: DefinitionService
   private let keyring: Keyring
   private let audit: AuditTrail
   nonisolated let watch: KeyWatch
@@ -19,10 +19,10 @@ actor KeyService {
   private var rotationProblem: String?
 
   /// Starts the checks, or returns nil if the cluster is not encrypted.
-  init?(_ settings: DefinitionService, _ audit: AuditTrail, onRevoked: @escaping @Sendable (KeyProviderError) -> Void) {
-    let cluster = settings.cluster
+  init?(_ definition: DefinitionService, _ audit: AuditTrail, onRevoked: @escaping @Sendable (KeyProviderError) -> Void) {
+    let cluster = definition.cluster
     guard let keyring = cluster.configuration.encryption as? Keyring, keyring.keyName != nil else { return nil }
-    self.settings = settings
+    self.definition = definition
     self.keyring = keyring
     self.audit = audit
     applied = cluster.fleet.machineKeys?.all.last.flatMap { $0.name == keyring.keyName ? $0 : nil }
@@ -34,12 +34,12 @@ actor KeyService {
           "keyUnavailable", "\(problem); the cluster keeps running, but could not start again", level: .error)
       }, onRevoked: onRevoked)
   }
-  private var machines: MachineKeys? { settings.cluster.fleet.machineKeys }
+  private var machines: MachineKeys? { definition.cluster.fleet.machineKeys }
   var problems: [String] { [rotationProblem].compactMap(\.self) + (machines?.problems ?? []) }
 
   /// Checks the current key at once, or a key that is about to replace it.
   func check(_ key: VolumeKey?) async throws {
-    try await onThread(throwing: { [watch, directory = settings.store.directory] in
+    try await onThread(throwing: { [watch, directory = definition.store.directory] in
       guard let key else { return try watch.check().problem.map { throw $0 } ?? () }
       try KeyName.check(key.name, isOutside: [directory])
       try key.verify(KeyName.provider(key.name))
@@ -55,15 +55,15 @@ actor KeyService {
         .refused,
         "the key \(name) has no versions; create another with `borealis key create FILE`, and pass it with --to")
     }
-    var file = await settings.snapshot().accepted
+    var file = await definition.snapshot().accepted
     file.key = name
-    let key = try await onThread(throwing: { [file, directory = settings.store.directory] in
+    let key = try await onThread(throwing: { [file, directory = definition.store.directory] in
       try file.checkKeyLocation(in: directory)
       let key = try VolumeKey(KeyName.provider(name))
       try machines?.check(key)
       return key
     })
-    for (host, result) in await settings.deployment.host?.performOnOtherHosts({ _ in SecurityOperation.check(key) })
+    for (host, result) in await definition.deployment.host?.performOnOtherHosts({ _ in SecurityOperation.check(key) })
       ?? []
     {
       guard case .failure(let error) = result, error.code == .refused else { continue }
@@ -73,9 +73,9 @@ actor KeyService {
     // A cluster can have several holds, and those for its restorable window have a prefix.
     let holds = Set(try await adopt(name).map { $0.trimmingPrefix("the window of ") }).sorted()
     applied = key
-    let others = await settings.deployment.host?.performOnOtherHosts { _ in SecurityOperation.followKey } ?? []
+    let others = await definition.deployment.host?.performOnOtherHosts { _ in SecurityOperation.followKey } ?? []
     behind += others.filter { (try? $0.result.get()) == nil }.map { "host \($0.host)" }
-    behind += await settings.cluster.status().nodes.filter { !$0.isRunning && machines == nil }.map {
+    behind += await definition.cluster.status().nodes.filter { !$0.isRunning && machines == nil }.map {
       "storage node \($0.identifier)"
     }
     return [
@@ -84,13 +84,13 @@ actor KeyService {
   }
   /// Rewraps everything of this directory, and returns the owners of the holds on its backup.
   private func adopt(_ name: String) async throws -> [String] {
-    let (cluster, keeper, directory) = (settings.cluster, settings.keeper, settings.store.directory)
-    try await onThread(throwing: { try keeper.edit { $0.setKey(name) } })
-    try await keeper.shared?.storeOnThread()
+    let (cluster, fileWriter, directory) = (definition.cluster, definition.fileWriter, definition.store.directory)
+    try await onThread(throwing: { try fileWriter.edit { $0.setKey(name) } })
+    try await fileWriter.shared?.storeOnThread()
     var holds: [String] = []
     do {
       try await onThread(throwing: { [keyring] in try keyring.rotate(to: KeyName.provider(name)) })
-      try await keeper.shared?.storeOnThread()
+      try await fileWriter.shared?.storeOnThread()
       var history = await cluster.status().backup?.history
       if history == nil { history = await onThread { BackupState.load(from: directory)?.history } }
       if let place = cluster.backupDestination, let number = history.flatMap({ UInt64($0, radix: 16) }) {

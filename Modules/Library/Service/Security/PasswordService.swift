@@ -41,7 +41,7 @@ struct PasswordRotation: Codable, Equatable, Sendable {
 /// A new password is first stored as pending on all hosts, then set in the database, and published only after every
 /// instance accepts it. Each step can be repeated, and a new writer completes an interrupted rotation.
 actor PasswordService {
-  private let settings: DefinitionService
+  private let definition: DefinitionService
   private let engine: ServerEngine
   private let secrets: ServerSecrets
   /// The writer for which the stored password was last reviewed.
@@ -50,12 +50,12 @@ actor PasswordService {
   private(set) var rotation: PasswordRotation?
   private(set) var problem: String?
 
-  init(_ settings: DefinitionService, _ engine: ServerEngine) {
-    self.settings = settings
+  init(_ definition: DefinitionService, _ engine: ServerEngine) {
+    self.definition = definition
     self.engine = engine
     secrets = engine.engine.secrets(of: engine.cluster)
   }
-  private var cluster: Cluster { settings.cluster }
+  private var cluster: Cluster { definition.cluster }
   private var superuser: String { engine.engine.options.superuser }
 
   /// Reads `rotation` from its file, and returns the pending password of an unfinished rotation.
@@ -102,7 +102,7 @@ actor PasswordService {
         "this directory does not run the writer; run the command again, in the primary Region if there are several")
     }
     guard overlap > 0 else { return }
-    try await settings.require(formatLevel: 2, for: "an overlap of two passwords")
+    try await definition.require(formatLevel: 2, for: "an overlap of two passwords")
     if let reason = await onThread({ [engine] in engine.adapter.whyLoginsCannotBeChecked(engine) }) {
       throw ManagementError(.refused, "two passwords cannot be valid, because \(reason); use --overlap 0")
     }
@@ -119,14 +119,14 @@ actor PasswordService {
     try await save { ($0.overlapSeconds, $0.intervalSeconds) = (overlap, interval ?? $0.intervalSeconds) }
     let password = try await load() ?? ServerDirectories.randomPassword()
     try await write(password, as: ServerSecrets.pendingName)
-    _ = await settings.distributeSecrets(within: .seconds(5))
+    _ = await definition.distributeSecrets(within: .seconds(5))
     return try await complete(password)
   }
   func removeSchedule() async throws -> [String] {
     try await checkWriter(overlap: 0)
     _ = try await load()
     if rotation != nil { try await save { $0.intervalSeconds = nil } }
-    return await settings.distributeSecrets(within: .seconds(5))
+    return await definition.distributeSecrets(within: .seconds(5))
   }
   /// Sets the password of a user, which is stored if that is the superuser; without an overlap, it is the only one.
   func set(_ password: String, of user: String, overlap: Int) async throws {
@@ -139,10 +139,10 @@ actor PasswordService {
 
   private func complete(_ password: String) async throws -> [String] {
     try await publish(password, of: superuser, overlap: rotation?.overlapSeconds ?? 0)
-    _ = await settings.distributeSecrets(within: .seconds(5))
+    _ = await definition.distributeSecrets(within: .seconds(5))
     try await write(nil, as: ServerSecrets.pendingName)
     cluster.post("passwordRotated", "the superuser has a new password")
-    return await settings.distributeSecrets(within: .seconds(5))
+    return await definition.distributeSecrets(within: .seconds(5))
   }
   private func publish(_ password: String, of user: String, overlap: Int) async throws {
     try await apply(password, of: user, overlap: overlap)
@@ -168,7 +168,7 @@ actor PasswordService {
   private func awaitReaders(accepting password: String, of user: String) async {
     let deadline = ContinuousClock.now + .seconds(10)
     try? await Task.sleep(for: .milliseconds(200))
-    let status = if let host = settings.deployment.host { await host.status() } else { await cluster.status() }
+    let status = if let host = definition.deployment.host { await host.status() } else { await cluster.status() }
     for instance in status.instances where instance.role != "writer" && instance.state == "available" {
       guard let address = EngineAddress(reported: instance.address) else { continue }
       while .now < deadline {
@@ -191,7 +191,7 @@ actor PasswordService {
     guard SystemClock.now >= nextRetry else { return }
     do {
       if try await nextStep(writer) != nil || hasStaleOverlap && writer != nil {
-        try await settings.inTurn { [self] in try await work(writer) }
+        try await definition.serialized { [self] in try await work(writer) }
       }
       if writer != nil { reviewedWriter = writer }
       problem = nil

@@ -16,7 +16,7 @@ final class SecurityService: Sendable {
     var preparedWriter: String?
     var revocation: KeyProviderError?
   }
-  private let settings: DefinitionService
+  private let definition: DefinitionService
   let access: AccessService?
   private let audit: AuditTrail
   private let keys: KeyService?
@@ -25,42 +25,42 @@ final class SecurityService: Sendable {
 
   /// Creates the service; `stop` is called if the key has been revoked.
   init(
-    _ settings: DefinitionService, _ access: AccessService?, _ audit: AuditTrail, stop: @escaping @Sendable () -> Void
+    _ definition: DefinitionService, _ access: AccessService?, _ audit: AuditTrail, stop: @escaping @Sendable () -> Void
   ) {
     let state = Guarded(State())
-    self.settings = settings
+    self.definition = definition
     self.access = access
     self.audit = audit
     self.state = state
-    access?.currentDefinition.current = { [store = settings.store] in store.snapshot }
-    passwords = settings.engine.map { PasswordService(settings, $0) }
-    keys = KeyService(settings, audit) { error in
+    access?.currentDefinition.current = { [store = definition.store] in store.snapshot }
+    passwords = definition.engine.map { PasswordService(definition, $0) }
+    keys = KeyService(definition, audit) { error in
       state.withLock { $0.revocation = error }
       stop()
     }
   }
-  private var cluster: Cluster { settings.cluster }
+  private var cluster: Cluster { definition.cluster }
 
   /// Starts the loops, and adds the status, the operations and the audit to `hooks`.
   func start(with hooks: inout ManagementService.Hooks) async {
     hooks.audit = ManagementAudit(recordingIn: audit)
-    settings.deployment.region?.audit.withLock { [audit = hooks.audit] in $0 = audit }
+    definition.deployment.region?.audit.withLock { [audit = hooks.audit] in $0 = audit }
     hooks.onStatus = { [self, onStatus = hooks.onStatus] in await described(onStatus($0)) }
     addKeyOperations(to: &hooks)
     addAccessOperations(to: &hooks)
-    if let engine = settings.engine { LoginKeeper(settings: settings, engine: engine).start(with: &hooks) }
+    if let engine = definition.engine { BacktrackPasswordGuard(definition: definition, engine: engine).start(with: &hooks) }
     await onThread { [self] in _ = updateAccess() }
     _ = await withTimeLimit(milliseconds: 10_000) { [self] in await reviewWriter() }
     var tasks = [Task { [audit] in await audit.keepShipping() }]
     if access != nil {
-      tasks.append(settings.repeating { [self] in await onThread { [self] in _ = updateAccess() } })
-      tasks.append(settings.repeating { [self] in await reviewWriter() })
+      tasks.append(definition.repeating { [self] in await onThread { [self] in _ = updateAccess() } })
+      tasks.append(definition.repeating { [self] in await reviewWriter() })
     }
     if let keys, cluster.fleet.machineKeys != nil {
       tasks.append(
-        settings.repeating { [settings] in
+        definition.repeating { [definition] in
           // A failure leaves this host behind, so the next round tries again.
-          if await keys.isBehind { try? await settings.inTurn { try await keys.follow() } }
+          if await keys.isBehind { try? await definition.serialized { try await keys.follow() } }
         })
     }
     state.withLock { [tasks] in $0.tasks = tasks }
@@ -112,19 +112,19 @@ final class SecurityService: Sendable {
       throw ManagementError(
         .refused, "the cluster is not encrypted; `borealis restore --key` creates an encrypted copy")
     }
-    hooks.operations[SecurityOperation.rotateKeyName] = { [settings] arguments, _ in
+    hooks.operations[SecurityOperation.rotateKeyName] = { [definition] arguments, _ in
       try DefinitionService.check(arguments, has: [], mayHave: ["key"])
-      return try await settings.inTurn { try await encrypted().rotate(to: arguments["key"]) }
+      return try await definition.serialized { try await encrypted().rotate(to: arguments["key"]) }
     }
     hooks.operations[SecurityOperation.checkKeyName] = { arguments, cluster in
       let key = arguments["key"].map { VolumeKey(name: $0, probe: arguments["probe"] ?? "") }
       do { try await encrypted().check(key) } catch { throw ManagementError(.refused, "\(error)") }
       return ["key": cluster.configuration.encryption?.keyName ?? ""]
     }
-    hooks.operations[SecurityOperation.followKeyName] = { [settings] _, _ in
+    hooks.operations[SecurityOperation.followKeyName] = { [definition] _, _ in
       // The storage machines report the new key within a moment.
       try await Task.sleep(for: .milliseconds(300))
-      try await settings.inTurn { try await encrypted().follow() }
+      try await definition.serialized { try await encrypted().follow() }
       return [:]
     }
     hooks.operations[SecurityOperation.raiseFormatLevel.name] = { _, cluster in
@@ -136,15 +136,15 @@ final class SecurityService: Sendable {
   // MARK: Access
 
   private var machineNames: [String] {
-    (settings.deployment.host?.machineNames ?? []) + (settings.deployment.region?.machineNames ?? [])
+    (definition.deployment.host?.machineNames ?? []) + (definition.deployment.region?.machineNames ?? [])
   }
   /// Applies the access rules of the definition, and returns why a server does not enforce them; blocks.
   @discardableResult
   func updateAccess() -> String? {
     guard let access else { return nil }
     var failure: String?
-    let file = settings.applying.withLock { _ in
-      let snapshot = settings.store.snapshot
+    let file = definition.applying.withLock { _ in
+      let snapshot = definition.store.snapshot
       do { try access.update(snapshot.accepted, machines: machineNames) } catch {
         failure = "a server does not enforce the allow-list or IAM authentication: \(error)"
       }
@@ -169,8 +169,8 @@ final class SecurityService: Sendable {
   }
 
   private func addAccessOperations(to hooks: inout ManagementService.Hooks) {
-    hooks.operations[SecurityOperation.rotateSecretName] = { [settings, passwords] arguments, _ in
-      try settings.require(.passwords)
+    hooks.operations[SecurityOperation.rotateSecretName] = { [definition, passwords] arguments, _ in
+      try definition.require(.passwords)
       guard let passwords else { return [:] }
       try DefinitionService.check(arguments, has: [], mayHave: ["overlap", "interval"])
       let (overlap, interval) = (
@@ -180,7 +180,7 @@ final class SecurityService: Sendable {
         throw ManagementError(
           .invalidArgument, "the overlap must be at most 30 days, and the interval at most 1000 days")
       }
-      let behind = try await settings.inTurn {
+      let behind = try await definition.serialized {
         try await interval == 0 ? passwords.removeSchedule() : passwords.rotate(overlap: overlap, interval: interval)
       }
       var results = ["behind": behind.joined(separator: ",")]
@@ -188,8 +188,8 @@ final class SecurityService: Sendable {
       (results["overlapEnds"], results["next"]) = (rotation?.overlapEnds.map(utc), rotation?.next.map(utc))
       return results
     }
-    hooks.operations[SecurityOperation.copySecretsName] = { [settings] _, _ in
-      await settings.deployment.host?.copySecretsNow()
+    hooks.operations[SecurityOperation.copySecretsName] = { [definition] _, _ in
+      await definition.deployment.host?.copySecretsNow()
       return [:]
     }
   }

@@ -5,16 +5,16 @@ import BorealisSystem
 import Foundation
 
 /// Takes the lease of a cluster's directory.
-enum UpLease {
+enum LeaseAcquisition {
   /// How long to wait for another process to exit, which takes seconds after a kill if it has gigabytes of memory.
-  private static let patience = Duration.seconds(30)
+  private static let timeout = Duration.seconds(30)
 
   /// Takes the lease, after waiting for a process that is exiting.
   ///
   /// - Throws: `.taken` if another process runs the cluster.
   static func take(_ directory: String) async throws -> ClusterLease {
     let begin = ContinuousClock.now
-    var isTold = false
+    var isReported = false
     while true {
       let found = try ClusterLease.take(directory)
       let presence = await onThread { ControlClient.presence(in: directory, seconds: 2) }
@@ -27,7 +27,7 @@ enum UpLease {
       var who = "another process"
       if case .held(let process) = ClusterLease.state(of: directory), process > 0 { who = "process \(process)" }
       let waited = ContinuousClock.now - begin
-      guard waited < patience else {
+      guard waited < timeout else {
         throw ControlError(
           """
           \(who) has locked the cluster in \(directory) and has neither responded nor exited for \
@@ -35,8 +35,8 @@ enum UpLease {
           cluster again
           """)
       }
-      if !isTold, waited > .seconds(1) {
-        isTold = true
+      if !isReported, waited > .seconds(1) {
+        isReported = true
         LineWriter.output.add("waiting for \(who) to exit, because it has locked the cluster in \(directory)")
       }
       try await Task.sleep(for: .milliseconds(50))
@@ -49,9 +49,9 @@ enum UpLease {
     let advice = "copy the directory while the cluster is stopped, or from a snapshot of the whole file system"
     let home = file.serverFolder(in: directory)
     for instance in names(in: home) {
-      for life in names(in: "\(home)/\(instance)") where Int(life) != nil {
+      for run in names(in: "\(home)/\(instance)") where Int(run) != nil {
         // A disk snapshot does not include a mount, so only a file copy of the running cluster has files here.
-        guard !names(in: "\(home)/\(instance)/\(life)/data-mount").isEmpty else { continue }
+        guard !names(in: "\(home)/\(instance)/\(run)/data-mount").isEmpty else { continue }
         throw ControlError(
           "\(directory) was copied while the cluster was running, so its files are inconsistent. Remove it, and "
             + advice)

@@ -5,7 +5,7 @@ import Foundation
 import Synchronization
 
 /// Adds a cluster's usage to `usage.json` once a minute, so a kill loses at most the last minute.
-final class UsageKeeper: Sendable {
+final class UsageRecorder: Sendable {
   private let cluster: Cluster
   private let directory: String
   /// The usage of this run that the file contains; it is locked during a write.

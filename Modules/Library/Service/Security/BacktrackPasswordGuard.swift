@@ -8,17 +8,17 @@ import BorealisSystem
 ///
 /// The current password hashes are stored with the secrets of all hosts before the volume is rewound. The next writer,
 /// wherever it starts, sets them before it admits a client, and the readers start from its data.
-struct LoginKeeper: Sendable {
-  let settings: DefinitionService
+struct BacktrackPasswordGuard: Sendable {
+  let definition: DefinitionService
   let engine: ServerEngine
 
   func start(with hooks: inout ManagementService.Hooks) {
-    settings.cluster.backtrackPreparation.current = { await prepare() }
+    definition.cluster.backtrackPreparation.current = { await prepare() }
     hooks.operations[SecurityOperation.keepLoginsName] = { arguments, _ in
       try DefinitionService.check(arguments, has: [])
       // From now on this host copies the mark of the writer's host, and later its removal.
       try await onThread(throwing: { try engine.engine.directories.keepLogins(nil, of: engine.cluster) })
-      await settings.deployment.host?.copySecretsNow()
+      await definition.deployment.host?.copySecretsNow()
       return [:]
     }
   }
@@ -27,7 +27,7 @@ struct LoginKeeper: Sendable {
     let stored = await onThread { try? engine.password() }
     // The stored password is the fallback, because a backtrack is also the remedy for a database that cannot be used.
     let statements = await withTimeLimit(milliseconds: 20_000) { () -> String? in
-      try? await engine.adapter.loginStatements(engine, in: settings.cluster)
+      try? await engine.adapter.loginStatements(engine, in: definition.cluster)
     }
     return { () async throws(ClusterError) in
       do { try await keep(statements ?? nil, unlessChangedFrom: stored) } catch {
@@ -40,10 +40,10 @@ struct LoginKeeper: Sendable {
       let isCurrent = (try? engine.password()) == stored
       try engine.engine.directories.keepLogins(isCurrent ? statements : nil, of: engine.cluster)
     })
-    await settings.keeper.shared?.storeOrWarn()
+    await definition.fileWriter.shared?.storeOrWarn()
     let operation = ManagementOperation(SecurityOperation.keepLoginsName)
     // A host that is down must not prevent a backtrack.
-    for (host, result) in await settings.deployment.host?.performOnOtherHosts({ _ in operation }) ?? [] {
+    for (host, result) in await definition.deployment.host?.performOnOtherHosts({ _ in operation }) ?? [] {
       guard case .failure(let error) = result else { continue }
       LineWriter.errors.add("warning: host \(host) may lack the password that is kept across the backtrack: \(error)")
     }

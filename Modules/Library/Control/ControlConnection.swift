@@ -2,7 +2,7 @@ import Borealis
 import BorealisSystem
 
 /// Serves one client of the control socket on its own thread, whether the cluster is starting, running or stopping.
-struct ControlReception {
+struct ControlConnection {
   private let socket: LineSocket
   private let directory: String
   private let subject: () -> ControlServer.Subject

@@ -4,7 +4,7 @@ import BorealisMachines
 import BorealisSystem
 
 /// Samples once a second whether the writer endpoint can commit, and keeps the result in `availability.json`.
-final class AvailabilityKeeper: Sendable {
+final class AvailabilityRecorder: Sendable {
   private static let operation = ManagementOperation("availability-record")
 
   private let cluster: Cluster

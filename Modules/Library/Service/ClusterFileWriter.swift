@@ -6,7 +6,7 @@ import Foundation
 import Synchronization
 
 /// Keeps `cluster.json` up to date with the cluster, and preserves the user's edits.
-final class FileKeeper: Sendable {
+final class ClusterFileWriter: Sendable {
   private struct State: Sendable {
     /// What this process knows of the cluster.
     var known: ClusterFile
