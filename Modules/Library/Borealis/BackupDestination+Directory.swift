@@ -21,7 +21,8 @@ extension BackupDestination {
     let absolutePath = absolute(path)
     let reserve = min(2 << 30, (DirectoryBackupSink.bytesOfDisk(at: absolutePath) ?? 0) / 4)
     let sink = DirectoryBackupSink(
-      at: absolutePath, capacity: capacity?.value, keepingFree: reserve, mountRecord: cluster.map { $0 + "/backup.mount" })
+      at: absolutePath, capacity: capacity?.value, keepingFree: reserve,
+      mountRecord: cluster.map { $0 + "/backup.mount" })
     return BackupDestination(absolutePath, sink: sink) { $0.hasPrefix("/") ? .directory($0) : nil }
   }
   /// The default destination of a cluster in files: the folder `backup` in its directory, up to a tenth of the disk.

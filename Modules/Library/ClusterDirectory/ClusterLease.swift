@@ -49,7 +49,9 @@ public final class ClusterLease: Sendable {
     let inodeFile = open(inodePath(in: directory), O_RDONLY | O_CLOEXEC)
     guard inodeFile >= 0 else { return false }
     defer { close(inodeFile) }
-    guard number(in: file, as: Int32.self) != nil, let recorded = number(in: inodeFile, as: UInt64.self) else { return false }
+    guard number(in: file, as: Int32.self) != nil, let recorded = number(in: inodeFile, as: UInt64.self) else {
+      return false
+    }
     return recorded != inode(of: file)
   }
 
@@ -72,7 +74,8 @@ public final class ClusterLease: Sendable {
     // The inode is written first, because with an older one the new process ID would look like a copy.
     let inodeFile = open(inodePath, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o644)
     defer { if inodeFile >= 0 { close(inodeFile) } }
-    let inodeFailure = inodeFile >= 0 ? Self.write(Self.inode(of: descriptor), to: inodeFile) : String(cString: strerror(errno))
+    let inodeFailure =
+      inodeFile >= 0 ? Self.write(Self.inode(of: descriptor), to: inodeFile) : String(cString: strerror(errno))
     if let failure = Self.write(UInt64(getpid()), to: descriptor) {
       throw ControlError("cannot write up.pid: \(failure)")
     }

@@ -108,7 +108,9 @@ final class AuroraService: Sendable {
     let run = "\(running.pid) \(cluster.openedVolume?.epoch.value ?? 0)"
     guard state.withLock({ $0.preparedWriter != run }) else { return }
     do {
-      try await definition.serialized { [engine] in try await server.installAuroraObjects(of: engine.cluster, at: address) }
+      try await definition.serialized { [engine] in
+        try await server.installAuroraObjects(of: engine.cluster, at: address)
+      }
       state.withLock { $0.preparedWriter = run }
     } catch {
       // A failover or a user's lock may be in the way.

@@ -82,7 +82,9 @@ final class DefinitionStore: Sendable {
         State(current: state, saved: state == saved ? saved : nil, file: file), given, failover, in: directory)
     })
   }
-  private static func warnAboutIgnoredOptions(_ file: ClusterFile, differsFrom described: ClusterFile, given: Set<String>) {
+  private static func warnAboutIgnoredOptions(
+    _ file: ClusterFile, differsFrom described: ClusterFile, given: Set<String>
+  ) {
     let (new, old) = (file.settings, described.settings)
     for key in ClusterFile.hostSettings where given.contains(key) && new[key] != old[key] {
       LineWriter.errors.add(

@@ -103,7 +103,8 @@ package struct DirectoryService: Sendable {
       freeSpace = { MountCapacity(of: fleet.withLock { $0 }) }
     }
     let audit = try AuditTrail(file, in: directory)
-    let engine = try ServerEngine(file, in: directory, showsLog: showsServerLog, audit: audit, externalFreeSpace: freeSpace)
+    let engine = try ServerEngine(
+      file, in: directory, showsLog: showsServerLog, audit: audit, externalFreeSpace: freeSpace)
     let access = try engine.map { try AccessService($0, file, in: directory) }
     var configuration = try configuration(of: file, engine, audit)
     try PortCheck.check(file, in: directory)

@@ -94,7 +94,9 @@ extension AuditTrail {
       guard let (records, hash) = try await onThread(throwing: { [self] in try takeRecords() }) else { break }
       try await store(records, hash: hash)
       try await onThread(throwing: { [path = folder + "/sending"] in
-        guard unlink(path) == 0 || errno == ENOENT else { throw ControlError("cannot remove \(path): \(Files.reason())") }
+        guard unlink(path) == 0 || errno == ENOENT else {
+          throw ControlError("cannot remove \(path): \(Files.reason())")
+        }
       })
     }
   }

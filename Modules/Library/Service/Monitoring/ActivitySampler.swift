@@ -105,7 +105,8 @@ final class ActivitySampler: Sendable {
     state.withLock { state in
       var timings: [String: Timing] = [:]
       if let totals {
-        timings = Self.increments(from: state.totals?.run == instance.run ? state.totals?.timings ?? [:] : [:], to: totals)
+        timings = Self.increments(
+          from: state.totals?.run == instance.run ? state.totals?.timings ?? [:] : [:], to: totals)
         state.totals = (instance.run, totals)
       }
       // A server does not time its commits, but each session that is seen committing stands for one second of them.

@@ -19,7 +19,8 @@ actor KeyService {
   private var rotationProblem: String?
 
   /// Starts the checks, or returns nil if the cluster is not encrypted.
-  init?(_ definition: DefinitionService, _ audit: AuditTrail, onRevoked: @escaping @Sendable (KeyProviderError) -> Void) {
+  init?(_ definition: DefinitionService, _ audit: AuditTrail, onRevoked: @escaping @Sendable (KeyProviderError) -> Void)
+  {
     let cluster = definition.cluster
     guard let keyring = cluster.configuration.encryption as? Keyring, keyring.keyName != nil else { return nil }
     self.definition = definition

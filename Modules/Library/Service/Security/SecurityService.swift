@@ -48,7 +48,9 @@ final class SecurityService: Sendable {
     hooks.onStatus = { [self, onStatus = hooks.onStatus] in await described(onStatus($0)) }
     addKeyOperations(to: &hooks)
     addAccessOperations(to: &hooks)
-    if let engine = definition.engine { BacktrackPasswordGuard(definition: definition, engine: engine).start(with: &hooks) }
+    if let engine = definition.engine {
+      BacktrackPasswordGuard(definition: definition, engine: engine).start(with: &hooks)
+    }
     await onThread { [self] in _ = updateAccess() }
     _ = await withTimeLimit(milliseconds: 10_000) { [self] in await reviewWriter() }
     var tasks = [Task { [audit] in await audit.keepShipping() }]
