@@ -25,7 +25,7 @@ public struct InstanceClass: Hashable, Sendable, CustomStringConvertible {
 }
 
 extension InstanceClass {
-  /// A quarter of a GiB: tests, and many clusters on one machine.
+  /// One processor, 256 MiB; for tests and for many clusters on one machine.
   public static let localSmall = InstanceClass("local.small", processors: 1, memory: .mebibytes(256))
   /// One GiB.
   public static let localMedium = InstanceClass("local.medium", processors: 2, memory: .gibibytes(1))
@@ -42,7 +42,7 @@ extension InstanceClass {
 
   /// Every class, the smallest of a family first.
   ///
-  /// Source: Aurora user guide, "Hardware specifications for DB instance classes"; `local.*` are ours, for one machine.
+  /// Source: Aurora user guide, "Hardware specifications for DB instance classes"; Borealis adds the `local.*` classes.
   public static let all: [InstanceClass] =
     [localSmall, localMedium, localLarge]
     + family("db.t3", [("medium", 2, 4), ("large", 2, 8)])
@@ -77,7 +77,7 @@ public struct InstanceCapacity: Hashable, Comparable, Sendable, CustomStringConv
     self.memory = memory
     self.processors = processors
   }
-  /// The capacity of so many Aurora capacity units; in steps of 0.5 from 0 (paused) to 256.
+  /// Creates a capacity from Aurora capacity units, rounded down to a multiple of 0.5 between 0 (paused) and 256.
   ///
   /// Source: Aurora user guide, "Using Aurora Serverless v2": one ACU is about 2 GiB of memory with the processor that
   /// goes with it; the r6g classes have 8 GiB for each processor.
@@ -87,12 +87,12 @@ public struct InstanceCapacity: Hashable, Comparable, Sendable, CustomStringConv
   }
   /// The capacity in Aurora capacity units.
   public var acu: Double { Double(memory.value) / Double(ByteCount.gibibytes(2).value) }
-  /// Page cache: three quarters of the memory, as Aurora's engines have it.
+  /// The size of the page cache, which is three quarters of the memory, as in Aurora.
   public var cacheBytes: ByteCount { ByteCount(memory.value / 4 * 3) }
-  /// Connections at a time.
+  /// The maximum number of concurrent connections.
   ///
-  /// Source: Aurora PostgreSQL's default `max_connections`, `LEAST({DBInstanceClassMemory/9531392}, 5000)`; at least
-  /// 10, so that the smallest can still be managed.
+  /// Source: Aurora PostgreSQL's default `max_connections`, `LEAST({DBInstanceClassMemory/9531392}, 5000)`. The minimum
+  /// of 10 leaves even the smallest instance enough connections for administration.
   public var connectionsMax: Int { max(10, min(5000, Int(clamping: memory.value / 9_531_392))) }
   /// Orders capacities by memory, and then by processors.
   public static func < (lhs: InstanceCapacity, rhs: InstanceCapacity) -> Bool {

@@ -22,7 +22,7 @@ public struct InstanceIdentifier: Hashable, Comparable, Sendable, ExpressibleByS
 
 /// The naming rules for clusters, instances and endpoints.
 public enum IdentifierRules {
-  /// Characters of a name, at most.
+  /// The maximum length of a name.
   ///
   /// Source: `CreateDBCluster`, DBClusterIdentifier; also the limit of a label in DNS.
   public static let charactersMax = 63

@@ -2,7 +2,7 @@
 public enum InstanceRole: String, Hashable, Sendable, Codable, CustomStringConvertible {
   /// The one instance that accepts writes.
   case writer
-  /// One of up to fifteen that only read.
+  /// One of up to fifteen read-only instances.
   case reader
   /// `writer` or `reader`.
   public var description: String { rawValue }

@@ -1,6 +1,6 @@
 /// A JSON value with the line in which it begins, for files that people edit and for request bodies.
 ///
-/// Comments and repeated names are refused, because they would be dropped without notice.
+/// Comments and repeated names are refused, because they would be lost when the program rewrites the file.
 package struct JSONValue: Sendable {
   package enum Value: Sendable {
     case null

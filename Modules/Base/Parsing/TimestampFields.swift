@@ -20,9 +20,9 @@ struct TimestampFields {
     }
   }
 
-  /// Returns the date and time as seconds from the start of 1970 on the same clock, or nil if they are incomplete.
+  /// Returns the local date and time as seconds since 1970-01-01 00:00 local time, or nil if they are incomplete.
   ///
-  /// `today` is the current time on that clock.
+  /// `today` is the current local time in the same form.
   func clockSeconds(today: Int?) throws(TimestampError) -> Int? {
     var clock = values[.clock] ?? 0
     if let half = values[.halfDay] {

@@ -17,7 +17,7 @@ extension [UInt8] {
     guard values.count == text.utf8.count, values.count % 2 == 0 else { return nil }
     self = stride(from: 0, to: values.count, by: 2).map { values[$0] << 4 | values[$0 + 1] }
   }
-  /// Returns whether the bytes contain a text that is not empty.
+  /// Returns whether the bytes contain `text`, which must not be empty.
   package func contains(text: String) -> Bool {
     let wanted = Array(text.utf8)
     return indices.contains { self[$0] == wanted[0] && self[$0...].starts(with: wanted) }

@@ -3,7 +3,7 @@
 /// Use this instead of a `Guarded` or a `Mutex` of a function type. Swift wraps a function in two more calls each time
 /// generic code passes it as `inout`, so every `withLock` would make it slower, until a call overflows the stack.
 package final class Callback<Function: Sendable>: Sendable {
-  /// As a stored property, the function keeps its representation even where the compiler specializes this class.
+  /// Generic code passes this struct instead of the function, so the function is never wrapped.
   private struct Slot: Sendable {
     var function: Function?
   }

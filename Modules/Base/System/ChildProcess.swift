@@ -17,7 +17,9 @@ package struct Program: Sendable {
   package var signalAtDeath = SIGKILL
   /// The control group in which it runs, or nil for that of this process.
   package var group: ResourceGroup?
-  /// The descriptors of its standard input, output and error; by default, it has no input and its lines are collected.
+  /// The descriptors of its standard input, output and error.
+  ///
+  /// For nil, it reads `/dev/null`, and its output goes to the `onLine` callback of `ChildProcess`.
   package var files: (input: Int32?, output: Int32, error: Int32)?
   /// Whether it keeps the terminal of this process, instead of leading a session of its own.
   package var keepsTerminal = false
@@ -90,7 +92,7 @@ package final class ChildProcess: Sendable {
       throw Failure(SystemError(.program, program.path, "could not create a pipe for the output: \(Files.reason())"))
     }
     let (output, input) = (ends[0], ends[1])
-    // The program can then open /dev/stderr.
+    // A program can open /dev/stderr only if its user owns the pipe.
     if let user = program.user { _ = fchown(input, user.user, user.group) }
     _ = WorkerThread { [self] in superviseProgram(program, input, onEnd) }
     started.wait()
@@ -131,10 +133,10 @@ package final class ChildProcess: Sendable {
     let nothing = open("/dev/null", O_RDONLY | O_CLOEXEC)
     guard nothing >= 0 else { return errno }
     defer { close(nothing) }
-    // The locale is fixed because programs parse the child's log.
+    // The locale is fixed because callers parse the child's output.
     let defaults = ["PATH=/usr/local/bin:/usr/bin:/bin", "LC_ALL=C.UTF-8", "TZ=UTC"]
     let entries = (program.hasDefaultEnvironment ? defaults : []) + program.environment
-    // The C library uses the first entry of a name, so only the last one is kept.
+    // A later entry must override an earlier one, but the C library uses the first, so duplicates are removed.
     var names: Set<Substring> = []
     let environment = Array(entries.reversed().filter { names.insert($0.prefix { $0 != "=" }).inserted }.reversed())
     return withCStrings([program.path] + program.arguments) { arguments in
@@ -194,8 +196,8 @@ package final class ChildProcess: Sendable {
       }
       if rest.count > lineMax {
         onLine(String(decoding: rest, as: UTF8.self))
-        // A tab marks the rest as a continuation line. Clients control this text, and could otherwise forge a log
-        // entry.
+        // In a server's log, a leading tab marks a continuation line. Without it, a database client could forge a log
+        // entry by having a long statement logged.
         rest = [9]
       }
     }

@@ -1,8 +1,8 @@
-/// The control groups of a process, from which follow the CPU and memory limits of its container or systemd unit.
+/// The control groups of a process, which determine the CPU and memory limits of its container or systemd unit.
 ///
 /// Source: the kernel's documents "Control Group v2", "CFS Bandwidth Control" and "Memory Resource Controller".
 package struct ControlGroup: Sendable {
-  /// The group of one controller.
+  /// The directory of the process's group for one cgroup controller, such as `cpu` or `memory`.
   package struct Directory: Equatable, Sendable {
     package var path: String
     /// The mount point of the hierarchy, above which no group is visible.

@@ -1,10 +1,10 @@
-// CBorealisSystem declares `timespec`, too, and the compiler may take it from there.
+// This import is needed because the compiler may resolve `timespec` to its declaration in CBorealisSystem.
 import CBorealisSystem
 
 /// File operations that throw `SystemError`.
 package typealias Files = FileOperations<SystemError>
 
-/// Small files that are replaced durably, and directories whose owner and mode matter.
+/// Operations that replace small files durably, and that control the owners and modes of directories.
 ///
 /// All calls block.
 package enum FileOperations<Failure: SystemFailure> {

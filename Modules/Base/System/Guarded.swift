@@ -1,4 +1,4 @@
-// CBorealisSystem declares `timespec`, too, and the compiler may take it from there.
+// This import is needed because the compiler may resolve `timespec` to its declaration in CBorealisSystem.
 import CBorealisSystem
 
 /// A value that is protected by a pthread mutex, for the hot path of commits.

@@ -1,6 +1,6 @@
 import CBorealisSystem
 
-/// Memory of the process beside its page caches.
+/// The memory that this process has obtained through `malloc`.
 package enum HeapMemory {
   /// Returns the allocator's free memory to the operating system.
   ///

@@ -1,6 +1,6 @@
 import CBorealisSystem
 
-/// Pins threads to one processor for the lifetime of this value, after which they may use all of this process's.
+/// Pins threads to one processor until this value is destroyed, and then allows all processors of this process again.
 ///
 /// This helps threads that wait for each other at every step, because waking an idle processor takes longer than the
 /// step. Pinning reduces an end-of-recovery checkpoint of 20,000 pages through a mount from 2.2 s to 1.1 s.
@@ -9,7 +9,8 @@ package struct OneProcessor: ~Copyable {
 
   /// Pins the threads with the given IDs, except those that have exited or belong to another user.
   ///
-  /// `owner` selects the processor, so that different owners usually get different processors.
+  /// `owner` is a number that identifies the set of threads, such as a process ID. It selects the processor, so that
+  /// different sets usually get different processors.
   package init(for threads: [Int32], owner: Int32) {
     self.threads = threads
     for thread in threads { _ = borealis_set_processor(thread, owner) }

@@ -1,6 +1,7 @@
 /// How many files this process, and each one that it starts, may have open.
 package enum OpenFileLimit {
-  // Enough for 30,000 clients. Darwin refuses more than its own maximum, whatever the hard limit says.
+  // The limit to request. 65,536 is enough for 30,000 clients. Darwin refuses more than 10,240, whatever the hard limit
+  // is.
   #if canImport(Darwin)
     private static let wanted: rlim_t = 10_240
   #else

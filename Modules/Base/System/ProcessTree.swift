@@ -18,7 +18,7 @@ package enum ProcessTree {
     return found
   }
   package static func parent(of pid: pid_t) -> pid_t? {
-    // `number (name) state parent …`; the name may hold anything, parentheses too.
+    // proc(5): the file begins with `pid (name) state ppid`, and the name may contain parentheses.
     guard let text = Files.text(of: "/proc/\(pid)/stat"), let end = text.lastIndex(of: ")") else { return nil }
     let fields = text[text.index(after: end)...].split(separator: " ")
     return fields.count > 1 ? pid_t(fields[1]) : nil

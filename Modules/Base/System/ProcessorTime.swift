@@ -3,12 +3,14 @@ import Synchronization
 
 /// Reads the CPU time of other threads and processes, on Linux only.
 package enum ProcessorTime {
-  /// Nanoseconds of a process with all its threads, or nil if it is gone.
+  /// Returns the CPU time of all threads of a process in nanoseconds, or nil if it has exited.
   package static func ofProcess(_ process: Int32) -> UInt64? { read(process, kind: 2) }
-  /// Nanoseconds of a thread of this process, or nil if it is gone.
+  /// Returns the CPU time of a thread of this process in nanoseconds, or nil if it has exited.
   package static func ofThread(_ thread: Int32) -> UInt64? { read(thread, kind: 6) }
 
   /// Reads the clock that clock_getcpuclockid(3) and pthread_getcpuclockid(3) would name.
+  ///
+  /// Linux encodes that clock's ID as the inverted process or thread ID, followed by three bits for its kind.
   private static func read(_ number: Int32, kind: Int32) -> UInt64? {
     #if os(Linux)
       var time = timespec()
@@ -28,7 +30,7 @@ package final class ThreadAccount: Sendable {
 
   package init() {}
 
-  /// Counts the calling thread from its beginning.
+  /// Adds the calling thread to the set, including the CPU time that it has already used.
   package func enter() { state.withLock { _ = $0.threads.insert(borealis_thread_number()) } }
   /// Adds the CPU time of the calling thread, which is about to exit, to the total.
   package func leave() {

@@ -34,11 +34,12 @@ package struct ResourceGroup: Equatable, Sendable {
       throw SystemError(.file, "/proc/self/cgroup", "no hierarchy with the cpu and memory controllers is mounted")
     }
     var root = ResourceGroup(cpu: cpu, memory: memory)
-    // The clusters of `borealis serve` inherit the `main` group into which the service has moved itself.
+    // The API service has already moved into `main`, so the cluster processes that it starts begin there.
     if root.paths.allSatisfy({ $0.hasSuffix("/" + mainName) }) {
       (root.cpu.path, root.memory.path) = (Files.parent(of: cpu.path), Files.parent(of: memory.path))
     }
-    // The group of a whole machine is never delegated. Unlike that of a container, it lacks these files.
+    // The root group of a machine must not be taken over. With cgroup v2, only that group lacks `cgroup.type`, and with
+    // v1, only that group has `release_agent`.
     for group in [root.cpu, root.memory]
     where group.isUnified ? !Files.exists(group.path + "/cgroup.type") : Files.exists(group.path + "/release_agent") {
       throw SystemError(.file, group.path, "this is the control group of the whole machine; use a container or a unit")
@@ -47,7 +48,8 @@ package struct ResourceGroup: Equatable, Sendable {
       guard mkdir("\(path)/\(mainName)", 0o755) == 0 || errno == EEXIST else {
         throw SystemError(.file, path, "cannot create a control group: \(Files.reason())")
       }
-      // With cgroup v2, a group that distributes resources must have no process of its own.
+      // With cgroup v2, a group that distributes resources must have no process of its own. A move fails if the process
+      // has exited. If a process remains, enabling the controllers below reports an error.
       for pid in Files.text(of: path + "/cgroup.procs")?.split(separator: "\n") ?? [] {
         try? write(String(pid), to: "\(path)/\(mainName)/cgroup.procs")
       }

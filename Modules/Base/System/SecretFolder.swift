@@ -1,7 +1,8 @@
 /// A folder whose secrets and logs are encrypted if it has a data key, which is wrapped in `secrets/data-key`.
 ///
-/// An encrypted text is one line that begins with a mark. Any other text is plaintext, so an operator can still write
-/// a password into its file. All calls block.
+/// An encrypted text is one line that begins with the prefix `mark`. Any other text is plaintext, so an operator can
+/// still write a password into its file. The process that runs a cluster *maintains* its folder: it keeps the wrapped
+/// key in memory, and restores the key file if that is deleted or damaged. All calls block.
 package struct SecretFolder: Equatable, Sendable {
   /// The name of the file with the wrapped data key.
   package static let keyName = "data-key"
@@ -23,6 +24,7 @@ package struct SecretFolder: Equatable, Sendable {
   package func envelope() throws(SystemError) -> [UInt8]? {
     let found = Files.text(of: keyPath).flatMap { [UInt8](hexDigits: $0.prefix { !$0.isNewline }) }
     if let known = Self.maintained.withLock({ $0[path] }) {
+      // The key in memory stays usable if the write fails, and the next call writes it again.
       if found != known, Files.exists(path) { try? store(nil) }
       return known
     }
@@ -44,7 +46,7 @@ package struct SecretFolder: Equatable, Sendable {
       maintained[path] = envelope
     }
   }
-  /// Stops maintaining the folder, and removes its files in memory.
+  /// Stops maintaining the folder, and removes the plaintext files that were created for other programs.
   package func release() {
     guard Self.maintained.withLock({ $0.removeValue(forKey: path) }) != nil else { return }
     if Files.owner(of: memory) == geteuid() { Files.removeAll(memory) }
@@ -114,14 +116,14 @@ package struct SecretFolder: Equatable, Sendable {
 
   // MARK: Files that other programs read
 
-  /// The folder in memory, whose name is derived from the real path.
+  /// The folder on tmpfs for secrets that other programs must read as plaintext, which keeps them off the disk.
   private var memory: String {
     let real = realpath(path, nil)
     defer { free(real) }
     let root = Files.owner(of: path) == 0 && Files.exists("/run") ? "/run" : "/dev/shm"
     return "\(root)/borealis-secrets-\(Self.digest(real.map { String(cString: $0) } ?? path))"
   }
-  /// FNV-1a, which is the same in every process.
+  /// Returns the FNV-1a hash of a text, which unlike `hashValue` is the same in every process.
   private static func digest(_ text: String) -> String {
     String(text.utf8.reduce(UInt64(0xcbf2_9ce4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }, radix: 16)
   }

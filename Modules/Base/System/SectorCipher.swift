@@ -1,6 +1,7 @@
 /// A cipher for files that are changed in place, which keeps offsets and encrypts each block of 16 bytes separately.
 ///
-/// `stream` separates the files that share a key. A stored block of zeros decrypts to zeros, so holes stay holes.
+/// Files that share a key use different values of `stream`, so that equal data has different ciphertext. A stored block
+/// of zeros decrypts to zeros, so the holes of a sparse file still read as zeros.
 package protocol SectorCipher: Sendable {
   /// Encrypts whole blocks in place.
   func encrypt(_ blocks: UnsafeMutableRawBufferPointer, at offset: UInt64, stream: UInt8)

@@ -1,4 +1,4 @@
-// CBorealisSystem declares `timespec`, too, and the compiler may take it from there.
+// This import is needed because the compiler may resolve `timespec` to its declaration in CBorealisSystem.
 import CBorealisSystem
 
 /// The clocks of the machine.
@@ -9,7 +9,7 @@ package enum SystemClock {
     clock_gettime(CLOCK_MONOTONIC, &t)
     return UInt64(t.tv_sec) * 1_000_000_000 + UInt64(t.tv_nsec)
   }
-  /// The monotonic time that it will be after so many milliseconds; saturates.
+  /// Returns the monotonic time `milliseconds` from now, limited so that it cannot overflow.
   static func monotonic(after milliseconds: UInt64) -> UInt64 {
     let now = monotonic
     return now + min(milliseconds, (.max - now) / 1_000_000) * 1_000_000

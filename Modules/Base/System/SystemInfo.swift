@@ -60,7 +60,7 @@ package enum SystemInfo {
 }
 
 extension SystemInfo {
-  /// Describes a local process for an audit trail, with the user who logged in if that is another one; blocks.
+  /// Describes a local process for an audit trail, including its login user if that differs, as under sudo; blocks.
   package static func describe(user: uid_t, process: pid_t) -> String {
     func name(_ user: uid_t) -> String {
       var (record, buffer) = (passwd(), [CChar](repeating: 0, count: 4096))

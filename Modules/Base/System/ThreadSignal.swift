@@ -1,4 +1,4 @@
-// CBorealisSystem declares `timespec`, too, and the compiler may take it from there.
+// This import is needed because the compiler may resolve `timespec` to its declaration in CBorealisSystem.
 import CBorealisSystem
 
 /// An auto-reset event that wakes one waiting thread.
@@ -60,7 +60,7 @@ package final class ThreadSignal: @unchecked Sendable {
   package func wait(untilMonotonic end: UInt64) -> Bool {
     var nanoseconds = end
     #if canImport(Darwin)
-      // Darwin's conditions wait by the wall clock.
+      // On Darwin, the deadline of a condition variable is a wall-clock time.
       let now = SystemClock.monotonic
       nanoseconds = SystemClock.wallClock + (nanoseconds > now ? nanoseconds - now : 0)
     #endif

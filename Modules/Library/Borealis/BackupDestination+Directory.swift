@@ -15,7 +15,9 @@ extension BackupDestination {
   public static func directory(_ path: String, capacity: ByteCount? = nil) -> BackupDestination {
     directory(path, capacity: capacity, ofClusterIn: nil)
   }
-  /// A directory whose mount point is recorded in the directory of a cluster, so that a restart notices its absence.
+  /// A directory whose mount point is recorded in the cluster directory `cluster`.
+  ///
+  /// After a restart, the record shows if the backup's file system is not mounted.
   package static func directory(_ path: String, capacity: ByteCount?, ofClusterIn cluster: String?) -> BackupDestination
   {
     let absolutePath = absolute(path)

@@ -86,7 +86,8 @@ extension Cluster {
   }
   /// Starts a cluster in files under `directory`, with six storage nodes in three zones, a writer and 0 to 15 readers.
   ///
-  /// A new volume has the policy `aurora`. An existing one may also have `fullAndTail`.
+  /// A new volume has six full segments per group (`aurora`). An existing one may also have three full and three tail
+  /// segments (`fullAndTail`).
   public static func files(
     _ identifier: String, at directory: String, readers: Int = 1
   ) async throws(ClusterError) -> Cluster {

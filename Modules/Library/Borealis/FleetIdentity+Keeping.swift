@@ -13,11 +13,13 @@ extension FleetIdentity {
     return String(cString: path)
   }
 
-  /// Restores the identity, metadata and node marker files if they are deleted while the nodes run.
+  /// Restores `volume.id`, `volume.meta` and the node markers if they are deleted while the storage nodes run.
   ///
-  /// Without them, the next start would mistake the volume for a different or new one, and nodes that have lost their
-  /// disks for new nodes. Nothing is created if the directory itself is missing, because it may have been moved. The
-  /// returned events report each restored or lost file.
+  /// Without the first two, the next start would mistake the volume for a different or new one. A marker in `nodes`
+  /// records that a node has stored data, so that a node that has lost its disk is not mistaken for a new one.
+  ///
+  /// Nothing is created if the directory itself is missing, because it may have been moved. The returned events report
+  /// each restored or lost file.
   static func keep(
     _ volume: VolumeID, _ nodes: [NodeID], _ metadataStore: FileMetadataStore, in directory: String
   ) -> [StorageFleetEvent] {

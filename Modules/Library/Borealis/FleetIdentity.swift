@@ -29,7 +29,9 @@ enum FleetIdentity {
     try NodeFiles.writeOnce(hexadecimal(value, digits: 16) + "\n", to: path, mode: 0o644)
   }
 
-  /// Returns whether the node has ever had a directory here, according to a marker file outside that directory.
+  /// Returns whether a storage node's data directory has ever been created.
+  ///
+  /// The marker file is outside that directory, so it distinguishes a node that has lost its disk from a new node.
   static func isFormatted(_ node: NodeID, in directory: String) -> Bool {
     access("\(directory)/nodes/\(node.value)", F_OK) == 0
   }

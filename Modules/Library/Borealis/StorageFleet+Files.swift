@@ -39,7 +39,7 @@ extension StorageFleet {
 
   /// Starts nodes whose volume keeps its identity and metadata in `directory`, and restores those files if deleted.
   ///
-  /// With `marksNodes`, the marks that say which nodes have a directory there are restored as well.
+  /// With `marksNodes`, it also restores the marker files that record which nodes have ever had a data directory.
   static func withMetadata(
     in directory: String, topology: [NodePlacement], configuration: StorageNodeConfiguration, marksNodes: Bool,
     openBackend: @escaping OpenBackend

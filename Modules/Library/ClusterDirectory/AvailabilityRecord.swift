@@ -1,10 +1,11 @@
 import Borealis
 import Foundation
 
-/// When the writer endpoint could and could not commit: the content of `availability.json`.
+/// The periods in which the writer endpoint could and could not commit, as stored in `availability.json`.
 ///
-/// Every host records what it observes, and merges the records of the others. Where two observations overlap, the
-/// better evidence counts, so the order of merges does not matter. Time without any observation is unobserved.
+/// Every host records what it observes, and merges the records of the others. Where two periods overlap, the higher
+/// `Observation` wins, so the order of merges does not matter. Time that no host has observed counts as neither
+/// available nor unavailable.
 package struct AvailabilityRecord: Codable, Sendable, Hashable {
   /// What was observed, from the weakest evidence to the strongest.
   package enum Observation: Int, Codable, Sendable, Comparable {
@@ -14,7 +15,9 @@ package struct AvailabilityRecord: Codable, Sendable, Hashable {
     case reportedWriter
     /// The process ran the writer, which could not commit.
     case stalled
-    /// The process ran the writer, which could commit. A replaced writer may be stalled at the same time.
+    /// The process ran the writer, which could commit.
+    ///
+    /// This outranks `stalled`, which the host of a replaced writer may record for the same time.
     case committing
 
     var isAvailable: Bool { self == .reportedWriter || self == .committing }
@@ -33,7 +36,7 @@ package struct AvailabilityRecord: Codable, Sendable, Hashable {
     package var uptime: UInt64
     /// The writer of this process.
     package var own: WriterProgress?
-    /// The epoch of a writer elsewhere, or the generation of a primary Region, that reports that it can commit.
+    /// A number that identifies the writer of another host or Region, if that writer reports that it can commit.
     package var reported: UInt64?
 
     package init(time: UInt64, uptime: UInt64, own: WriterProgress? = nil, reported: UInt64? = nil) {
@@ -44,7 +47,7 @@ package struct AvailabilityRecord: Codable, Sendable, Hashable {
     }
   }
   private static let window: UInt64 = 30 * 86_400_000
-  /// The number of periods that are kept, which only a cluster that fails all the time reaches within the window.
+  /// The maximum number of periods, which only a cluster that fails constantly reaches within 30 days.
   private static let periodsMax = 4000
   /// The longest time between two samples that counts as observed, in milliseconds.
   private static let gapMax: UInt64 = 5000
@@ -68,7 +71,7 @@ package struct AvailabilityRecord: Codable, Sendable, Hashable {
     return String(decoding: (try? encoder.encode(self)) ?? Data(), as: UTF8.self) + "\n"
   }
 
-  /// Records the time between two consecutive samples, and returns what it was; nil if it counts as unobserved.
+  /// Records and returns the observation for the time between two consecutive samples, or nil if it is unobserved.
   ///
   /// The time is available only if both samples show the same writer, and no commit has waited from one to the other.
   @discardableResult
@@ -111,11 +114,11 @@ package struct AvailabilityRecord: Codable, Sendable, Hashable {
     periods = merged.suffix(Self.periodsMax)
   }
 
-  /// Drops what has left the window, and what a clock that was wrong has recorded for the future.
+  /// Drops the periods that are older than 30 days, and those that a wrong clock has placed in the future.
   package mutating func prune(now: UInt64) {
     periods.removeAll { $0.start > now + 60_000 }
     for index in periods.indices { periods[index].end = min(periods[index].end, now + 60_001) }
-    // One earlier period remains, to show that the record covers the whole window.
+    // One older period remains, so that `summary` knows that the recording began more than 30 days ago.
     periods.removeFirst(max(0, periods.count { $0.end + Self.window < now } - 1))
   }
 

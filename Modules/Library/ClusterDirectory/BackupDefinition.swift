@@ -5,9 +5,12 @@ import Foundation
 
 /// The definition of a cluster as its backup holds it, from which a restore derives the new `cluster.json`.
 ///
-/// The key of the certificate authority and the parameters that may hold credentials are encrypted under the
-/// superuser's password. A backup has only the latest definition. That one starts on the data of any point in time,
-/// because a writer raises the parameters that its data requires.
+/// A restore creates either a *replacement*, which takes over the name, ports and secrets of the original cluster, or a
+/// *copy*, which runs beside it. The secrets and the parameters that may hold credentials are encrypted under the
+/// superuser's password.
+///
+/// A backup has only the latest definition. It also works with older data, because a writer raises parameters such as
+/// `max_prepared_transactions` to the values that its data requires.
 package struct BackupDefinition: Sendable {
   /// The stored object.
   private struct Document: Codable {
@@ -41,7 +44,7 @@ package struct BackupDefinition: Sendable {
     self.original.parameters = nil
     self.original.localParameters = nil
     if !original.engineParameters.isEmpty { self.original.parameters = original.engineParameters }
-    // This makes the keys of encrypted secrets known; without them, only those secrets are left out.
+    // This registers the keys that decrypt the secrets. If it fails, so does `readAll`, which sets `secretsProblem`.
     _ = try? original.keyring()
     let secrets = ServerSecrets(in: original.secretFolder(in: directory).path)
     do { secretFiles = try secrets.readAll() } catch {
@@ -74,7 +77,8 @@ package struct BackupDefinition: Sendable {
   package func isEquivalent(to other: BackupDefinition) -> Bool {
     func relevant(_ definition: BackupDefinition) -> (ClusterFile, [String: String]) {
       var (file, secrets) = (definition.original, definition.secretFiles)
-      // `settings` has the instances in a form that a failover does not change.
+      // A failover changes the roles in `instances`, so the instances are compared through `settings`, which ignores
+      // roles.
       (file.instances, file.isBegun, secrets["databases"]) = ([], nil, nil)
       return (file, secrets)
     }
@@ -90,7 +94,7 @@ package struct BackupDefinition: Sendable {
   /// Decrypts the secrets with the superuser's password of the original cluster; blocks.
   package mutating func unlock(password: String) throws(ControlError) {
     guard let sealed else { return }
-    // Version 1 is not authenticated, so a wrong password can also yield a text that is not JSON.
+    // Version 1 of `SealedText` is not authenticated, so a wrong password can also yield a text that is not JSON.
     guard let text = SealedText.open(sealed, password: password),
       let secrets: Secrets = try? StoredJSON.decode(text, at: "")
     else {
@@ -107,7 +111,7 @@ package struct BackupDefinition: Sendable {
     self.sealed = nil
   }
 
-  /// Makes a replacement accept only the superuser's last password, whichever one its data has.
+  /// Makes a replacement set the original's latest superuser password, even if the restored data has an older one.
   package mutating func enforcePassword() {
     if ServerSecrets.password(in: secretFiles) != nil { secretFiles[ServerSecrets.unsetMark] = "" }
   }
@@ -120,7 +124,8 @@ package struct BackupDefinition: Sendable {
     }
     // Only a managed cluster can have an endpoint without members.
     file.endpoints.removeAll { $0.only == [] }
-    // Ceph provided the redundancy of the original, or only its program has the policy.
+    // A policy that relied on Ceph's redundancy is unsafe on local files, and a custom policy exists only in the Swift
+    // program that ran the original. Both are replaced by the default.
     if original.storage != nil || original.program?.contains("replication") == true {
       file.replication = FullAndTailPolicy().name
     }
@@ -191,7 +196,7 @@ package struct BackupDefinition: Sendable {
 }
 
 extension ClusterFile {
-  /// Turns off whatever would make a copy act on behalf of its original, such as subscriptions.
+  /// Turns off the actions that a copy must not repeat for its original, such as WAL archiving and subscriptions.
   package mutating func disableActionsOfOriginal() {
     if engineKind.isServer { parameters = (parameters ?? [:]).merging(engineKind.copyParameters) { $1 } }
   }

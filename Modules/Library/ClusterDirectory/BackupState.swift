@@ -33,7 +33,9 @@ package struct BackupState: Codable, Equatable, Sendable {
 }
 
 extension ClusterFile {
-  /// The destinations that `backupSources` names; a relative path starts at `directory`.
+  /// Returns the destinations in the setting `backupSources`, in which a clone looks for the backup that it reads from.
+  ///
+  /// A relative path starts at `directory`, and a destination that cannot be opened is left out.
   package func sourceDestinations(in directory: String) -> [BackupDestination] {
     (backupSources ?? []).compactMap {
       try? BackupDestination(saved: $0.hasPrefix("/") || $0.contains("://") ? $0 : "\(directory)/\($0)")

@@ -3,14 +3,14 @@ import Foundation
 
 /// The versioned settings of a cluster, of which every host and Region has a copy.
 ///
-/// Each setting carries the time of its last change, and a merge keeps the later one. Copies therefore converge in
-/// whatever order they meet, and a copy that was not edited never overwrites a newer value.
+/// Each setting carries the time of its last change, and a merge keeps the later one. Copies therefore converge in any
+/// order of merges, and a copy that was not edited never overwrites a newer value.
 package struct ClusterDefinition: Codable, Hashable, Sendable {
   /// The last change of one setting.
   struct Entry: Codable, Hashable, Sendable {
     /// The value, or nil if the setting was removed.
     var value: String?
-    /// The revision that changed it, or 0 for a value that a directory had before it knew the definition.
+    /// The revision that changed it, or 0 for an initial value that was taken from an existing `cluster.json`.
     var revision: Int
     /// The time of the change in nanoseconds since 1970, which is always later than that of the change before.
     var time: UInt64
@@ -53,13 +53,13 @@ package struct ClusterDefinition: Codable, Hashable, Sendable {
       entries[key] = Entry(value: value, revision: next, time: max(now, (last?.time ?? 0) + 1))
     }
   }
-  /// Adds a value that any change supersedes, unless the setting is known.
+  /// Adds an initial value, which every revision supersedes, unless the setting already has an entry.
   mutating func add(initial value: String?, for key: String) {
     if entries[key] == nil { entries[key] = Entry(value: value, revision: 0, time: 0) }
   }
 }
 
-/// The encoding of documents that have a `format` of 1.
+/// Encodes and decodes JSON documents whose member `format` holds their version, which must be 1.
 package enum StoredJSON {
   /// Returns the text of a document, or nil only if there is no such file; blocks.
   package static func text(at path: String) throws(ControlError) -> String? {

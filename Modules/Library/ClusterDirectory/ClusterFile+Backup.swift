@@ -28,15 +28,15 @@ extension ClusterFile {
 
   /// Returns the value of `backupTo` for a destination that a user has specified; blocks.
   ///
-  /// Only a new destination is refused for a lack of credentials, because services repeat the option at every start.
+  /// Missing S3 credentials are an error only for a new destination. A systemd unit repeats `--backup-to` at every
+  /// start, which must succeed even while the credentials are unavailable.
   func backupLocation(for written: String) throws(ControlError) -> String {
     if let moved = movedLocation(written) { return moved }
     return written == Self.noBackup ? written : try BackupDestination(written: written).location
   }
-  /// Returns the complete location if `written` has the bucket and prefix of `backupTo`, perhaps at another endpoint.
+  /// Returns the full S3 location if `written` has the bucket and prefix of `backupTo`, whatever its S3 endpoint is.
   private func movedLocation(_ written: String?) -> String? {
     #if S3
-      // A text that is not an S3 location has not moved.
       if let given = try? S3Location(written ?? ""), let saved = try? S3Location(backupTo ?? ""),
         given.hasAddress(of: saved)
       {
@@ -86,7 +86,8 @@ extension ClusterFile {
   ///
   /// The spool starts forwarding at once, so only the process that runs the cluster may call this.
   public func addSpool(to configuration: inout ClusterConfiguration, in directory: String) {
-    // A host may not write to the destination for months, so one listing records the mount point of a directory now.
+    // A directory sink records its mount point at its first use, so that it later notices a missing mount. A host uses
+    // the sink only while it runs the writer, so this listing causes a first use now. Errors recur at the next use.
     if host != nil, let sink = configuration.backup.place?.storedSink as? DirectoryBackupSink {
       Task { _ = try? await sink.list("histories/", after: nil, limit: 1) }
     }
@@ -94,6 +95,8 @@ extension ClusterFile {
     configuration.backup.place = place.spooled(in: Self.spool(in: directory))
   }
   /// Returns whether the spool has objects that the destination lacks; blocks.
+  ///
+  /// Names that begin with `zz.` are the spool's own markers and keys.
   public static func hasSpooled(in directory: String) -> Bool {
     Files.names(in: directory + "/spool").contains { !$0.hasPrefix(".") && !$0.hasPrefix("zz.") }
   }
@@ -133,7 +136,7 @@ extension BackupDestination {
         "cannot access \(address): this program was built without the trait S3; build it with `make tool`")
     #endif
   }
-  /// A sink without objects of its own that opens any destination address.
+  /// An empty destination that only serves to open other destinations by their addresses, such as a clone's source.
   public static var ofAnyKind: BackupDestination {
     BackupDestination("any", sink: InMemoryBackupSink(capacity: 0)) {
       $0.hasPrefix("memory:") ? nil : try? BackupDestination(saved: $0)

@@ -3,7 +3,7 @@ import BorealisParsing
 import BorealisSystem
 import Foundation
 
-// The changes of settings that users request through options, `borealis set`, the console and Swift.
+// Applies and checks the changes of settings from options, `borealis set`, the web console and the Swift API.
 extension ClusterFile {
   /// The JSON of each setting that does not have its default, with each parameter as `parameters.NAME`.
   package var values: [String: String] {
@@ -64,7 +64,7 @@ extension ClusterFile {
       try assign(name, json: json)
       if setting.name == "auditSQL" { try engineKind.setStatementAudit(auditSQL == true, in: &self) }
     } catch {
-      // An address can contain a password.
+      // A URL is not shown, because it can contain a password.
       let shown = text.contains("://") ? "" : " '\(text.prefix(200))'"
       throw ControlError("invalid value\(shown) for \(option ?? name): \(error)")
     }

@@ -1,10 +1,10 @@
 import Borealis
 import Foundation
 
-// The part of `cluster.json` that belongs to the cluster definition, as a flat table of texts.
+// Converts between `cluster.json` and the flat table of keys and values in the cluster definition.
 //
-// All hosts and Regions share `parameters/NAME`, and the hosts of a cluster also share `hostSettings`. The other keys
-// begin with the name of one host or Region.
+// All hosts and Regions share the keys `parameters/NAME`, and the hosts of a cluster also share those in
+// `hostSettings`. Every other key begins with a prefix that names one host or Region.
 extension ClusterFile {
   private static var table: [ClusterSetting] { ClusterSetting.all.filter { $0.scope != .file && !$0.holdsParameters } }
   /// The settings that are the same on all hosts of a cluster, and that each Region has for itself.
@@ -16,7 +16,7 @@ extension ClusterFile {
 
   /// The parameters of the servers of this directory.
   package var engineParameters: [String: String] { (parameters ?? [:]).merging(localParameters ?? [:]) { $1 } }
-  /// Returns the key of a setting that is named as in `values`.
+  /// Returns the definition's key for a setting name such as `backupDays` or `parameters.work_mem`.
   package func key(of name: String) -> String {
     if name.hasPrefix("parameters.") { return Self.parameterPrefix + name.dropFirst(11) }
     if name.hasPrefix("localParameters.") { return site + Self.parameterPrefix + name.dropFirst(16) }
@@ -41,7 +41,7 @@ extension ClusterFile {
   private static let lastSettings = LastResult<ClusterFile, [String: String]>()
   private func listSettings() -> [String: String] {
     var values: [String: String] = [:]
-    // The instances get an order and roles that a failover does not change.
+    // The order and the roles of the instances are normalized, so that a failover does not create a revision.
     var file = self
     file.instances.sort { $0.identifier.compare($1.identifier, options: .numeric) == .orderedAscending }
     for i in file.instances.indices { file.instances[i].role = i == 0 ? .writer : .reader }
@@ -74,7 +74,9 @@ extension ClusterFile {
     try plain.configuration(in: directory, engine: nil, over: ClusterConfiguration(identifier)).validate()
   }
 
-  /// Gives a new directory the settings of the host or Region that it replaces, or else of `sibling` or any other host.
+  /// Gives a new directory the settings that the definition has for its host or Region name.
+  ///
+  /// If there are none, it takes those of `sibling` or of another host.
   ///
   /// - Parameters:
   ///   - definition: The definition of the cluster that the directory joins.
@@ -125,7 +127,9 @@ extension ClusterDefinition {
       try? JSONDecoder().decode(ProxySettings.self, from: Data($0.utf8))
     }
   }
-  /// The `serverNames` of all hosts and Regions, because any of their endpoints can lead to any server.
+  /// The additional certificate names of all hosts and Regions.
+  ///
+  /// Every server needs all of them, because an endpoint on one machine can route to a server on another.
   package var serverNames: [String] {
     entries.filter { $0.key.hasSuffix("/serverNames") }.values.compactMap(\.value).flatMap {
       (try? JSONDecoder().decode([String].self, from: Data($0.utf8))) ?? []

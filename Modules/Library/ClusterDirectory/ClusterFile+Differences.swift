@@ -2,9 +2,9 @@ import Borealis
 import Foundation
 
 extension ClusterFile {
-  /// Returns a sentence for each setting in which this file differs from `original`.
+  /// Returns a sentence for each setting in which a restored cluster differs from `original`.
   ///
-  /// The encoded files are compared, so a setting is reported even if it has no sentence of its own.
+  /// The settings in `summary` have their own wording. All others are compared as JSON, so none is overlooked.
   func differences(from original: ClusterFile) -> [String] {
     let changed = zip(summary, original.summary).filter { $0.value != $1.value }
     var sentences = changed.map { new, old in "\(new.subject) \(new.value); the original had \(old.value)." }
@@ -34,7 +34,9 @@ extension ClusterFile {
     return sentences
   }
 
-  /// The JSON of each setting, without the defaults and without the names that follow from the cluster's name.
+  /// The JSON of each setting that does not have its default.
+  ///
+  /// Instances are identified by position, because their names change with the cluster's name.
   private var encodedSettings: [String: String] {
     var file = self
     let ordered = instances.filter { $0.role == .writer } + instances.filter { $0.role != .writer }

@@ -34,7 +34,7 @@ extension ClusterFile {
     var merged = found
     let values = values
     for name in changedNames(from: before) where !["ports", "endpoints", "instances"].contains(name) {
-      // Both files are valid, so each of their values is.
+      // This cannot fail, because the value comes from a file that has already been validated.
       try? merged.assign(name, json: values[name] ?? "null")
     }
     if let ports {
@@ -74,7 +74,9 @@ extension ClusterFile {
     }
     return merged + new.filter { entry(like: $0, in: before) == nil && entry(like: $0, in: found) == nil }
   }
-  /// A failover may have promoted an instance that is no longer in the file.
+  /// Ensures that the merged file has exactly one writer.
+  ///
+  /// It has none if a failover has promoted an instance that the user has meanwhile removed from the file.
   private mutating func keepOneWriter(as running: ClusterFile) {
     guard instances.count(where: { $0.role == .writer }) != 1 else { return }
     guard !instances.isEmpty else { return instances = running.instances }

@@ -4,7 +4,7 @@ import BorealisKeyServices
 import BorealisSystem
 import Foundation
 
-/// The names of keys on the command line and in `cluster.json`.
+/// Resolves the names of encryption keys on the command line and in `cluster.json`.
 package enum KeyName {
   package static let forms = "file:PATH, credential:NAME, kms:KEY or vault:MOUNT/KEY"
   /// The keyrings of this process by the names of their keys, so that each data key is unwrapped only once.
@@ -38,7 +38,7 @@ package enum KeyName {
   package static func keyring(_ key: String?, others: [String]) throws(ControlError) -> Keyring {
     let (provider, providers) = (try key.map(provider), try others.map(provider))
     return keyrings.withLock { known in
-      // A keyring changes its key in a rotation.
+      // A cached keyring no longer matches its names once a rotation has changed its key.
       if let found = known[[key] + others], found.keyName == key { return found }
       let keyring = Keyring(key: provider, otherKeys: providers)
       known[[key] + others] = keyring
@@ -57,7 +57,7 @@ package enum KeyName {
 }
 
 extension ClusterFile {
-  /// The former keys and those of source backups, followed by the current key.
+  /// The keys that are only used for decryption, followed by the current key.
   package var keyNames: [String] { (otherKeys ?? []) + [key].compactMap(\.self) }
   /// Returns the cluster's keys, through which this process can then read its secrets and logs; nil if it has none.
   @discardableResult

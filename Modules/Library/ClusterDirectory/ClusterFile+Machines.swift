@@ -15,7 +15,9 @@ extension ClusterFile {
     bundle.map { $0.hasPrefix("/") ? $0 : "\(directory)/\($0)" }
   }
 
-  /// Returns the location on storage machines, where only a first start creates a volume.
+  /// Returns the location of a volume on storage machines.
+  ///
+  /// Only the cluster's first start may create the volume, so that a lost volume is never replaced by an empty one.
   func place(on nodes: [String], in directory: String) -> StorageLocation {
     let place = StorageLocation.nodes(
       nodes, security: security(in: directory), metadataStore: FileMetadataStore(directory: directory),
@@ -60,7 +62,7 @@ extension ClusterFile {
   }
   /// The address on which the endpoints and servers of a host or a Region listen, or nil for any other cluster.
   package var listeningHost: String? { (host?.listen ?? region?.listen).flatMap { try? TCPAddress($0).host } }
-  /// The names by which clients reach the address `listen`, with the one to show them first.
+  /// The names and addresses by which clients reach the address in `listen`; connection strings use the first.
   package var listenNames: [String] {
     guard let listen, listeningHost == nil else { return [] }
     guard listen == "0.0.0.0" else { return [listen] }
@@ -110,7 +112,9 @@ extension ClusterFile {
       }
     }
   }
-  /// Returns `listeningHost` as other machines reach it, if the cluster has certificates for them; blocks.
+  /// Returns the address on which the servers of a host or a Region listen; blocks.
+  ///
+  /// With mutual TLS, a host name that resolves to loopback here is replaced by an address that other machines reach.
   package func serverHost(in directory: String) -> String? {
     guard let listeningHost, case .mutualTLS = security(in: directory) else { return listeningHost }
     let others = (nodes ?? []) + (region?.followed ?? [])
@@ -132,7 +136,7 @@ package func etcdStore(_ endpoints: [String], bundle: String?) throws(ControlErr
 #endif
 
 extension TCPOptions.Security {
-  /// The name in options and files.
+  /// Selects the mode from the options `--bundle` and `--insecure`, or from the settings with those names.
   package init(bundle: String?, isInsecure: Bool) {
     self = bundle.map { .mutualTLS(bundle: $0) } ?? (isInsecure ? .insecure : .loopback)
   }

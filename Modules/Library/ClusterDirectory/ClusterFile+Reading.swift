@@ -3,7 +3,8 @@ import BorealisParsing
 import BorealisSQLShell
 import Foundation
 
-// Whatever is not understood in `cluster.json` is refused with its line, because the next change would remove it.
+// Parses `cluster.json`, and reports each error with its line. Unknown keys are errors, because the cluster would
+// silently drop them when it next rewrites the file.
 extension ClusterFile {
   /// The valid values of the settings and members whose value is a keyword.
   private static var choices: [String: [String]] {

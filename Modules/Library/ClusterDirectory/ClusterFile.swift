@@ -11,7 +11,7 @@ public struct ClusterFile: Sendable, Hashable {
     public var identifier: String
     /// `writer` or `reader`.
     public var role: InstanceRole
-    /// Its class, range or size, in the syntax of `BuiltInScalers`.
+    /// Its instance class, serverless capacity range or memory size, as the option `--class` accepts it.
     public var size: String
     /// Its promotion tier.
     public var tier: Int
@@ -59,11 +59,11 @@ public struct ClusterFile: Sendable, Hashable {
     public var name: String
     /// Its `host:port` address; the endpoints of a server engine listen on the same host.
     public var listen: String
-    /// The addresses through which it has joined, separated by commas; nil if it has created the database.
+    /// The comma-separated addresses of the Regions through which it has joined, or nil for the first Region.
     public var follow: String?
     /// The key and certificates for connections to other Regions; nil if those of the cluster are used.
     public var bundle: String?
-    /// Whether it waits for another Region when it starts as the primary; nil for no.
+    /// Whether it waits for contact with a secondary Region when it starts as the primary; nil means false.
     public var waitsForSecondary: Bool?
 
     /// Describes a Region.
@@ -145,7 +145,7 @@ public struct ClusterFile: Sendable, Hashable {
   ///
   /// It has no effect on a database that exists.
   public var initialVersion: Int?
-  /// Whether write transactions of SQLite run on the nearest instance; nil for no.
+  /// Whether SQLite readers also accept write transactions, which the writer validates and commits; nil means false.
   public var multipleWriters: Bool?
   /// Whether large scans run in parallel; nil for no.
   public var parallelQuery: Bool?
@@ -163,9 +163,9 @@ public struct ClusterFile: Sendable, Hashable {
   public var pageSize: Int?
   /// The backend from `PluginRegistry` that stores the volume, as `NAME` or `NAME:ARGUMENT`; nil for local files.
   public var backend: String?
-  /// The settings whose values only the Swift program that runs the cluster can supply.
+  /// The names of the settings for which an embedding Swift program supplies objects, such as a custom backend.
   package var program: [String]?
-  /// The JSON of the declared settings that have no property.
+  /// The JSON of the settings in `ClusterSetting.all` that have no property of this type.
   var otherSettings: [String: String] = [:]
   /// The key of the DNS server in `ports`, which no endpoint can have as its name.
   public static let nameServer = "name server"
@@ -233,14 +233,16 @@ public struct ClusterFile: Sendable, Hashable {
   /// Records the instances, endpoints and ports that a running cluster has now.
   public mutating func update(from status: ClusterStatus, _ customEndpoints: [CustomEndpoint]) {
     let before = instances
-    // The reader scaler adds its readers again, but one that an endpoint names must exist from the start.
+    // Readers from auto scaling are not saved, because the scaler adds them again. The exceptions are a promoted one,
+    // and one that a custom endpoint lists, which must exist when the cluster starts.
     let named = Set(status.endpoints.flatMap { ($0.staticMembers ?? []) + ($0.excludedMembers ?? []) })
     let kept = status.instances.filter { $0.isScaled != true || $0.role == "writer" || named.contains($0.identifier) }
     instances = kept.map { instance in
       func name(_ text: String?) -> String? {
         text.flatMap { try? BuiltInScalers.capacity(named: $0) }.flatMap { BuiltInScalers.name(of: $0) }
       }
-      // A user's spelling is kept. A scaler without a name is recorded by its memory.
+      // The user's spelling of an unchanged size is kept. A custom scaler has no text form, so its memory size is
+      // saved.
       let written = before.first { $0.identifier == instance.identifier }?.size
       let size = name(written) == instance.size ? written : name(instance.size)
       return Instance(
@@ -267,7 +269,9 @@ public struct ClusterFile: Sendable, Hashable {
     }
   }
 
-  /// Refuses a name other than the one that has the secrets, because the database would reject a new password.
+  /// Refuses a cluster that was renamed only in `cluster.json`.
+  ///
+  /// Its secrets are in a folder with the old name, so it would generate a new password that the database rejects.
   private func checkName(in directory: String) throws(ControlError) {
     let servers = engineKind.folder(in: directory)
     let names = ((try? FileManager.default.contentsOfDirectory(atPath: servers)) ?? []).filter {
@@ -348,7 +352,8 @@ public struct ClusterFile: Sendable, Hashable {
     if base == nil || program?.contains("replication") != true {
       volume.replication = try PluginRegistry.policy(replication)
     }
-    // The first start in a directory may find a volume that an earlier release has created with its default policy.
+    // Unlike an explicit policy, `.standard` also opens an existing volume with the former default policy, which a new
+    // directory may find on remote storage.
     if isBegun == true, volume.replication is FullAndTailPolicy { volume.replication = .standard }
     volume.place.backupBeside = { .beside(directory) }
     volume.spares = spares

@@ -1,7 +1,7 @@
 import Foundation
 import BorealisSystem
 
-/// The file `up.pid`, which tells whether a process runs the cluster in a directory.
+/// The lock file `up.pid`, called the lease, which shows whether a process runs the cluster in a directory.
 ///
 /// `borealis up` locks the file and writes its process ID to it, so an ID without a lock means that the process was
 /// killed. A graceful stop or `borealis down` empties the file.
@@ -66,12 +66,12 @@ public final class ClusterLease: Sendable {
     guard flock(file, LOCK_EX | LOCK_NB) == 0 else { return nil }
     return lease
   }
-  /// Records that the cluster should be running, and returns whether that was already recorded.
+  /// Writes this process's ID to the file, and returns whether it still had the ID of a process that was killed.
   ///
   /// - Throws: An error if the file cannot be written; after a kill, the cluster then counts as stopped.
   public func mark() throws(ControlError) -> Bool {
     let wasMarked = Self.number(in: descriptor, as: Int32.self) != nil
-    // The inode is written first, because with an older one the new process ID would look like a copy.
+    // The inode is written first, because `isCopy` would be true for a new process ID with an outdated inode.
     let inodeFile = open(inodePath, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o644)
     defer { if inodeFile >= 0 { close(inodeFile) } }
     let inodeFailure =
@@ -83,6 +83,8 @@ public final class ClusterLease: Sendable {
     return wasMarked
   }
   /// Records that the cluster is stopped.
+  ///
+  /// If this fails, the cluster counts as killed, which only makes commands more cautious.
   public func clear() {
     _ = ftruncate(descriptor, 0)
     unlink(inodePath)
@@ -94,7 +96,7 @@ public final class ClusterLease: Sendable {
     guard ftruncate(file, 0) == 0, pwrite(file, text, text.count, 0) == text.count else {
       return String(cString: strerror(errno))
     }
-    // If this fails, only a power loss can lose the number.
+    // A failed flush matters only after a power loss, when the cluster would count as stopped instead of killed.
     _ = fsync(file)
     return nil
   }

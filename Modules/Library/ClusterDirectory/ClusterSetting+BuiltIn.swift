@@ -69,7 +69,7 @@ extension ClusterSetting {
       "parallelQuery", \.parallelQuery, .region, .restart, copy: .restore, since: "0.3.0", default: "false",
       "Whether large scans run in parallel.", needs: .parallelQuery, formatLevel: 3,
       apply: { if $0 == true { ParallelQuery().add(to: &$1) } else { $1.features.hasParallelQuery = false } }),
-    // The addresses that receive data come from the operator, and never from a backup.
+    // Models are never restored, because a tampered backup could otherwise send query data to any URL.
     Self(
       "models", \.models, .region, .restart, copy: .never, since: "0.3.0",
       "The models that SQL can call, each as `KIND:URL,OPTION=VALUE,…`.", needs: .models, formatLevel: 3,
@@ -148,7 +148,7 @@ extension ClusterSetting {
       "The destinations to which the source backup of a clone or a restore has moved (`--backup-source`)."),
   ]
   private static let security = [
-    // Keys come from the operator, and never from a backup.
+    // Key names are never restored, because a tampered backup could otherwise choose the new cluster's key.
     Self(
       "key", \.key, .file, .command("borealis key rotate"), copy: .never, since: "0.3.0",
       "The key of an encrypted cluster."),
@@ -212,7 +212,8 @@ extension ClusterSetting {
 }
 
 extension Decodable {
-  /// The value of a required setting as an optional one, which ignores nil.
+  /// The value as an optional, so that required and optional settings have one type of key path; setting nil does
+  /// nothing.
   fileprivate var required: Self? {
     get { self }
     set { self = newValue ?? self }

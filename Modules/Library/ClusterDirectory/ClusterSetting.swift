@@ -4,16 +4,16 @@ import Foundation
 
 /// The declaration of one key of `cluster.json`.
 ///
-/// The file, `--set`, `borealis set`, the console, the cluster definition, restores and the reference page all follow
-/// from the declarations in `ClusterSetting.all`.
+/// The declarations in `ClusterSetting.all` determine how each setting is parsed, changed, shared between hosts,
+/// restored from a backup and documented.
 package struct ClusterSetting: Sendable {
-  /// Which directories have the same value.
+  /// Which cluster directories share a setting's value.
   package enum Scope: Sendable {
     /// All hosts and Regions.
     case database
     /// All hosts of a cluster; each Region has its own value.
     case region
-    /// Each host and Region has its own value, which a new directory gets back from the cluster definition.
+    /// Each host and Region has its own value, which the cluster definition keeps in case its directory is lost.
     case host
     /// The value is not part of the cluster definition.
     case file
@@ -25,7 +25,7 @@ package struct ClusterSetting: Sendable {
     case creation
     /// Only this command changes the setting.
     case command(String)
-    /// Borealis keeps the value, and no difference in it is reported.
+    /// Borealis maintains the value; `borealis set` does not list it, and a restore does not report a change in it.
     case bookkeeping
 
     package var text: String {
@@ -38,7 +38,10 @@ package struct ClusterSetting: Sendable {
       }
     }
   }
-  /// The kinds of copy, each of which keeps the settings of the later ones, too.
+  /// Which clusters that are created from a backup inherit a setting.
+  ///
+  /// With `replacement`, only a restore that takes the place of the original does. With `restore`, every restore does,
+  /// and with `clone`, clones do as well.
   package enum Copy: Comparable, Sendable { case never, replacement, restore, clone }
   /// The values that a file may contain.
   package enum Values: Sendable {
@@ -76,12 +79,12 @@ package struct ClusterSetting: Sendable {
   let setJSON: @Sendable (String?, inout ClusterFile) throws -> Void
   let encode: @Sendable (ClusterFile, inout KeyedEncodingContainer<Key>) throws -> Void
   let decode: @Sendable (KeyedDecodingContainer<Key>, inout ClusterFile) throws -> Void
-  /// Converts a user's text to JSON, if the text has a form of its own.
+  /// Converts a user's text to JSON, for a setting with a special syntax such as `7d`.
   let parse: (@Sendable (String, ClusterFile) throws -> String)?
   /// Checks the value and applies it to a configuration; it may block.
   let apply: @Sendable (ClusterFile, inout ClusterConfiguration) throws -> Void
 
-  /// Declares a setting; without `property`, the file stores the value under `name` by itself.
+  /// Declares a setting; if `property` is nil, the value is kept in `ClusterFile.otherSettings`.
   package init<Value: Codable & Sendable>(
     _ name: String, _ property: WritableKeyPath<ClusterFile, Value?>?, _ scope: Scope,
     _ effect: Effect, copy: Copy, since firstRelease: String, default unset: String = "none", _ help: String,
@@ -89,7 +92,7 @@ package struct ClusterSetting: Sendable {
     parse: (@Sendable (String, ClusterFile) throws -> Value)? = nil,
     apply: @escaping @Sendable (Value?, inout ClusterConfiguration) throws -> Void = { _, _ in }
   ) {
-    // A key path to a property is immutable.
+    // Sharing the key path between threads is safe, because it is immutable.
     nonisolated(unsafe) let path = property ?? \ClusterFile.[stored: name]
     let key = Key(stringValue: name)
     let isRequired = ClusterFile.blank[keyPath: path] != nil
@@ -124,11 +127,11 @@ package struct ClusterSetting: Sendable {
     let near = NearestWord.of(head, among: all.map(\.name)).map { "did you mean '\($0)'?" }
     throw ControlError("unknown setting '\(head.prefix(64))'; \(near ?? "`borealis set DIRECTORY` lists them")")
   }
-  /// Whether each member is a server parameter, which is versioned by itself.
+  /// Whether the value is a table of server parameters, each of which has its own entry in the cluster definition.
   var holdsParameters: Bool { name == "parameters" || name == "localParameters" }
   /// Copies the value from one file to another.
   func take(from source: ClusterFile, into file: inout ClusterFile) {
-    // The JSON of a value always decodes.
+    // This cannot fail, because the JSON was just encoded from the same type.
     try? setJSON(json(source), &file)
   }
 }

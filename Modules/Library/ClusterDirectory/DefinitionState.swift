@@ -1,14 +1,15 @@
 import BorealisSystem
 
-/// One directory's copy of the cluster definition, and what `cluster.json` said when the two were last compared.
+/// One directory's copy of the cluster definition, which is stored in `definition.json`.
 ///
-/// A setting in which the file differs from that record is an edit, and becomes a revision. Any other setting follows
-/// the definition. The state is stored in `definition.json`.
+/// The state also remembers the values that `cluster.json` had when the two were last synchronized. A setting that has
+/// since changed in `cluster.json` is an *edit*, and becomes a revision. Every other setting in that file is
+/// overwritten with the definition's value.
 package struct DefinitionState: Codable, Equatable, Sendable {
   private var format = 1
   /// The newest definition that this directory knows.
   package var definition = ClusterDefinition()
-  /// The settings of `cluster.json` without the edits that have not become a revision.
+  /// The values of `cluster.json` at the last synchronization, against which edits are detected.
   private var seen: [String: String]
   /// The shared settings that were command-line options at the last start; an empty text stands for the default.
   private var options: [String: String] = [:]
@@ -17,7 +18,8 @@ package struct DefinitionState: Codable, Equatable, Sendable {
 
   /// Creates the state of a directory that has none, because it is new or was written by an earlier release.
   ///
-  /// Its settings are not edits, so they yield to any revision. Only a new directory's own settings are edits.
+  /// The file's values do not count as edits, so any revision overrides them. The exceptions are the settings of a new
+  /// directory that apply only to its own host or Region.
   package init(_ file: ClusterFile) {
     seen = file.settings.filter { file.isBegun != true || !$0.key.hasPrefix(file.site) }
   }
@@ -53,14 +55,15 @@ package struct DefinitionState: Codable, Equatable, Sendable {
     }
   }
 
-  /// Returns the value that a setting is to have here.
+  /// Returns the value that a setting must have in this directory.
   ///
-  /// If directories had different values before they knew the definition, each keeps its own until one is edited.
+  /// Revision 0 marks an initial value that has never been edited. Hosts can have different initial values, and each
+  /// keeps its own until the first edit.
   private func value(of key: String) -> String? {
     guard let entry = definition.entries[key] else { return seen[key] }
     return entry.revision == 0 ? seen[key] ?? entry.value : entry.value
   }
-  /// The keys of the shared settings in which this directory has kept a value that differs from another's.
+  /// Returns the keys of the shared settings whose initial value here differs from that of another host or Region.
   package func conflicts(in file: ClusterFile) -> [String] {
     definition.entries.filter {
       file.has($0.key) && !$0.key.hasPrefix(file.site) && value(of: $0.key) != $0.value.value
@@ -93,7 +96,7 @@ package struct DefinitionState: Codable, Equatable, Sendable {
 
   /// Reverts the shared settings that a host's command line only repeats from its last start.
   ///
-  /// A service passes the same options at every start, which must not undo a later revision.
+  /// A systemd unit passes the same options at every start, which must not undo a later revision.
   package mutating func ignoreRepeatedOptions(_ given: Set<String>, in file: inout ClusterFile) {
     let (last, settings) = (options, file.settings)
     options = [:]

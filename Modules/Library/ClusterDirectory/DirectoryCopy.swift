@@ -3,7 +3,7 @@ import BorealisSQLShell
 import BorealisSystem
 import Foundation
 
-/// The files that another host needs to take over: `cluster.json`, the servers' secrets and `usage.json`.
+/// The files of a cluster directory that are kept in shared storage, so that another machine can take over the cluster.
 struct DirectoryCopy: Codable, Equatable, Sendable {
   var format = 1
   /// Distinguishes this cluster from an earlier or later one in the same location.
@@ -14,7 +14,7 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
   var secrets: [String: String] = [:]
   /// The text of `usage.json`, or nil if it does not exist yet.
   var usage: String?
-  /// The text of `definition.json`; nil before there is one.
+  /// The text of `definition.json`, the directory's copy of the cluster definition, or nil if it does not exist yet.
   var definition: String?
 
   init() {}
@@ -53,7 +53,8 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     {
       usage = text
     }
-    // This is read first: beside an older cluster.json, a newer state would make that file's values count as edits.
+    // definition.json is read first. If it were newer than the copy of cluster.json, the outdated values in
+    // cluster.json would be mistaken for a user's edits, and would undo the latest revision.
     let state = Files.text(of: DefinitionState.path(in: directory))
     guard let text = Self.cluster(in: directory), let file = try? ClusterFile.read(Data(text.utf8), path: ""),
       file.storage != nil

@@ -12,11 +12,11 @@ package struct EngineKind: Sendable {
   package let dialect: StatementReader.Dialect
   /// The port on which clients expect the engine, or nil if it runs inside the cluster's process.
   package var defaultPort: UInt16?
-  /// The parameters that keep a copy of a cluster from acting on behalf of the original.
+  /// The parameters that keep a restored copy from repeating the original's external actions, such as WAL archiving.
   package var copyParameters: [String: String] = [:]
   /// The name of the engine's own log, if the engine writes it to the volume in addition to the data pages.
   package var logName: String?
-  /// The statement that gives a new connection of `borealis sql` the settings of an ordinary client.
+  /// The statement that resets the cluster's internal session settings on a connection of `borealis sql`.
   package var shellSetup: String?
   /// The engine's name in the RDS API.
   package var rdsName: String?
@@ -77,7 +77,8 @@ package struct EngineKind: Sendable {
     for (name, value) in auditParameters { parameters[name] = isOn ? (wasOn ? parameters[name] : nil) ?? value : nil }
     let libraries = listed(parameters["shared_preload_libraries"] ?? "")
     guard isOn, dialect == .postgresql, !libraries.contains("pgaudit") else { return }
-    // The trial start that follows shows whether the cluster's own version has the library.
+    // Any installed version passes this check. A server is test-started with changed parameters before they are saved,
+    // which shows whether the cluster's own version has the library.
     let bases = (try [PostgreSQLInstallation.find()] + PostgreSQLInstallation.all()).map {
       Files.parent(of: $0.directory)
     }

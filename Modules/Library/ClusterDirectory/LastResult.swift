@@ -2,7 +2,7 @@ import Synchronization
 
 /// Remembers the last result of a pure function.
 ///
-/// A running cluster compares `cluster.json` with its definition every second, and nearly always finds the same file.
+/// This avoids parsing `cluster.json` again, which a running cluster reads every second and which rarely changes.
 final class LastResult<Input: Equatable & Sendable, Output: Sendable>: Sendable {
   private let last = Mutex<(input: Input, output: Output)?>(nil)
 

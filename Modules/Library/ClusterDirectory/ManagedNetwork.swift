@@ -10,7 +10,8 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package static let instanceHosts = 10...25
   /// The last bytes of the addresses of the readers that auto scaling adds.
   package static let scaledHosts = 31...45
-  /// The numbers that stand for the proxy's two endpoints in `HostPorts`.
+  /// The keys for the connection proxy's two endpoints in `HostPorts.ports`, whose other keys are last bytes of
+  /// addresses.
   package static let proxyHosts = (writer: 251, reader: 252)
   /// The end of every DNS name.
   package static let nameSuffix = ".rds.amazonaws.com"
@@ -21,7 +22,7 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package var port: UInt16
   /// The last byte of the address of each custom endpoint and instance, by name.
   package var hosts: [String: Int]
-  /// Whether the cluster runs only for its storage, so that no endpoint has an address; nil for no.
+  /// Whether the cluster runs only to keep its volume open, so that no endpoint has an address; nil means false.
   package var isClosed: Bool?
   /// The identifiers that users have given the instances, by the last byte of their address.
   package var identifiers: [String: String]?
@@ -29,7 +30,9 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package var dnsNames: [String]?
   /// The size from which the cluster's tables cannot grow, in bytes; nil for no limit.
   package var storageLimit: UInt64?
-  /// Set if the directory is one host in a service of several machines, whose gateways listen on the addresses.
+  /// The API service, if it spans several machines.
+  ///
+  /// The cluster then does not listen on the addresses itself. The service's *gateways* do, and forward to the hosts.
   package var service: Service?
 
   /// What a host knows about a service of several machines.

@@ -5,7 +5,7 @@ import BorealisS3
 import BorealisSystem
 import Foundation
 
-/// A model as `KIND:URL,OPTION=VALUE,…` describes it.
+/// A machine learning model that SQL can call, parsed from a text of the form `KIND:URL,OPTION=VALUE,…`.
 struct ModelDescription {
   /// Returns the models of the setting `models`; blocks while it reads their keys.
   static func models(_ texts: [String: String]) throws(ControlError) -> [InferenceModel] {

@@ -2,7 +2,7 @@ public import Borealis
 import BorealisSystem
 import Synchronization
 
-/// Gives your implementations of the five protocols names, by which options and `cluster.json` choose them.
+/// Gives your plugins the names by which command-line options and `cluster.json` select them.
 ///
 /// Register them before `BorealisCommand.main()` or `Deployment.start`. A registration lasts as long as the process.
 public enum PluginRegistry {

@@ -11,7 +11,7 @@ public enum PointInTimeParser {
     zone), 14:03 (today), 'yesterday 14:03', the output of `date`, @SECONDS since 1970, lsn:8123311, or snapshot:NAME
     """
 
-  /// Parses a point in time; a local time means what it means to the C library, and so to `date`.
+  /// Parses a point in time, with local times in the time zone of the C library, which `date` also uses.
   public static func point(_ written: String, now: Date = Date()) throws(ControlError) -> PointInTime {
     try point(written, now: now, local: .local)
   }
@@ -75,7 +75,7 @@ public enum PointInTimeParser {
         \(choices.joined(separator: " or ")), or add an offset such as +02:00
         """)
     }
-    // A fraction stands for the end of its last digit, so that a commit's printed time selects that commit.
+    // A fraction is padded with nines. Commit times are printed truncated, and must still select their commit.
     let nanoseconds = parsed.fraction.isEmpty ? 0 : UInt64((parsed.fraction + "999999999").prefix(9)) ?? 0
     return .time(UInt64(seconds) * 1_000_000_000 + nanoseconds)
   }

@@ -3,7 +3,8 @@ import BorealisParsing
 import BorealisSQLShell
 import Foundation
 
-// The file of a price book, in which unknown keys are refused because a misspelled price would give a wrong bill.
+// Reads and writes a price book, the JSON file with the prices for cost estimates. Unknown keys are refused, because a
+// misspelled price would give a wrong estimate.
 extension PriceBook {
   private static let settings = ["format", "name", "date", "currency", "source", "standard", "ioOptimized"]
   private static let prices = [

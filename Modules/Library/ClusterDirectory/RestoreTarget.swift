@@ -8,7 +8,7 @@ import Foundation
 /// calls block.
 package final class RestoreTarget {
   private static let stagingName = "restore.incomplete"
-  /// The names that are being moved up, one in each line, so that the next attempt can remove them.
+  /// The file that lists the entries being moved out of the subdirectory, so that a later attempt can remove them.
   private static let movedName = ".moved"
   private static let holdName = ".hold"
 
@@ -35,7 +35,7 @@ package final class RestoreTarget {
   /// Throws if a directory contains anything but `lost+found` and the files of an interrupted attempt.
   package static func checkIsEmpty(_ directory: String) throws(ControlError) {
     var own = ["lost+found", stagingName] + movedNames(in: directory)
-    // A `borealis up` that was refused, for example in a service, leaves its lease behind.
+    // A `borealis up` that failed, for example in a systemd unit, leaves its lock files behind.
     if ClusterLease.state(of: directory) == .none { own += ["up.pid", "up.inode"] }
     guard Files.names(in: directory).allSatisfy(own.contains) else {
       throw ControlError("cannot create the cluster: \(directory) is not empty; specify a new directory")

@@ -2,23 +2,23 @@ import Borealis
 import BorealisSystem
 import Foundation
 
-/// The directory of a cluster whose volume is in shared storage, while this process holds that storage.
+/// The directory of a cluster whose volume is in shared storage, while this process has locked that storage.
 ///
-/// The storage has a `DirectoryCopy` for the next host, and `stored.json` records that copy as this host last saw it.
-/// If the copy is unchanged at a start, the directory and its edits take precedence. If another host has changed the
-/// copy, the copy takes precedence. All calls block.
+/// The storage holds a copy of the directory's settings and secrets (`DirectoryCopy`), with which another machine can
+/// take over. The local file `stored.json` records that copy as this machine last saw it. If the copy is unchanged at a
+/// start, the directory and its edits take precedence, and otherwise the copy does. All calls block.
 package final class SharedDirectory: Sendable {
   /// The storage of the volume.
   package let storage: any SharedStorage
-  /// The warnings of the start.
+  /// The warnings about local edits that were replaced by the copy.
   package let warnings: [String]
   private let directory: String
-  /// The copy in the storage; it is locked during a change.
+  /// The copy in the storage, and whether the storage is known to have it; the lock is held during a write.
   private let stored: Guarded<(copy: DirectoryCopy, isConfirmed: Bool)>
 
   private static func lastSeenPath(in directory: String) -> String { directory + "/stored.json" }
 
-  /// Takes the storage of the cluster in a directory and updates the directory, or returns nil for local files.
+  /// Locks the shared storage of a directory's cluster and updates the directory, or returns nil for local files.
   ///
   /// - Parameter given: The requested storage, which the directory need not name yet.
   /// - Throws: `.taken` if a running process holds the storage, or an error if the directory has another cluster.
@@ -59,13 +59,13 @@ package final class SharedDirectory: Sendable {
     }
   }
 
-  /// Takes an empty storage, in which a volume with `policy` will be created for a new directory.
+  /// Locks an empty location, in which a volume with `policy` will be created for a new directory.
   package static func takeEmpty(
     _ address: StorageAddress, for directory: String, _ policy: any ReplicationPolicy
   ) throws(ControlError) -> SharedDirectory {
     let occupied = ControlError("\(address.text) already contains a volume; choose another name with rados:POOL/NAME")
     let storage = try convertingErrors(address.connect)
-    // This is also checked before the lock is requested, which would fence a holder that is only unresponsive.
+    // This is checked before locking too, because taking the lock would fence a cluster that is briefly unresponsive.
     guard try convertingErrors(storage.metadata) == nil else { throw occupied }
     try convertingErrors { () throws(StorageBackendError) in
       try storage.check(policy)
@@ -108,7 +108,7 @@ package final class SharedDirectory: Sendable {
     stored = Guarded((copy, true))
   }
 
-  /// Writes the files that another host has changed or that are missing, and returns warnings.
+  /// Writes the files that another machine has changed or that are missing, and returns warnings.
   private static func bring(_ directory: String, upTo copy: DirectoryCopy, since lastSeen: DirectoryCopy?) throws
     -> [String]
   {
@@ -141,7 +141,7 @@ package final class SharedDirectory: Sendable {
     return warnings
   }
 
-  /// Starts the volume's nodes; the storage stays held when they stop.
+  /// Starts the volume's storage nodes; the shared storage stays locked when they stop.
   package func fleet(_ described: Storage) throws(StorageBackendError) -> StorageFleet {
     try storage.fleet(policy: described.replication, spares: described.spares, configuration: described.nodes) {}
   }

@@ -24,11 +24,11 @@ package protocol SharedStorage: Sendable {
     policy: any ReplicationPolicy, spares: Int, configuration: StorageNodeConfiguration,
     atStop: @escaping @Sendable () -> Void
   ) throws(StorageBackendError) -> StorageFleet
-  /// Returns a nonblocking function for the total and free space of one copy, or nil if that is unknown.
+  /// Returns a nonblocking function that reports the total and free space per copy of the volume, or nil if unknown.
   func watchRoom() -> (@Sendable () -> (total: ByteCount, free: ByteCount))?
   /// Returns the text of the last `writeNotes`, or nil if there is none.
   func readNotes() throws(StorageBackendError) -> String?
-  /// Replaces a text that is kept beside the volume; durable on return.
+  /// Replaces the notes, a text beside the volume that holds the cluster's settings and secrets; durable on return.
   func writeNotes(_ text: String) throws(StorageBackendError)
   /// Removes the volume and the notes.
   func remove() throws(StorageBackendError)
@@ -47,7 +47,7 @@ package struct StorageAddress: Sendable {
   /// Connects without locking anything; blocks.
   package let connect: @Sendable () throws(StorageBackendError) -> any SharedStorage
 
-  /// Parses an address; `zonePools` applies only to a new volume.
+  /// Parses an address; `zonePools` names a Ceph pool for each zone, and applies only to a new volume.
   package init(_ written: String, zonePools: [String] = []) throws(ControlError) {
     guard written.hasPrefix("rados:") else {
       throw ControlError("invalid storage location '\(written)'; specify rados:POOL or rados:POOL/NAME")
@@ -58,7 +58,7 @@ package struct StorageAddress: Sendable {
         throw ControlError(error)
       }
       options.zonePools = zonePools
-      // Only the tool comes here, and it has no exit handlers.
+      // The exit handlers of librados are unsafe while connections are open, and `borealis` needs no exit handler.
       RADOSExit.skipDestructors()
       text = options.address
       connect = { [options] () throws(StorageBackendError) in try RADOSVolume(options) }
@@ -79,7 +79,9 @@ package struct StorageAddress: Sendable {
     }
   }
 
-  /// A cluster must not start empty because its host is configured for another Ceph cluster.
+  /// Returns the error for a volume that should exist.
+  ///
+  /// Creating it instead would start an empty database on a machine that is configured for the wrong Ceph cluster.
   static func missingVolume(_ address: String) -> StorageBackendError {
     StorageBackendError(
       .cannotOpen, operation: "open", file: nil, detail: "the volume of this cluster is missing from \(address)",

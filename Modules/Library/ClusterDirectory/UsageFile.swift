@@ -2,7 +2,7 @@ import Borealis
 import BorealisSystem
 import Foundation
 
-/// The file `usage.json`, which has the cluster's usage for each day.
+/// The file `usage.json`, which records each day's use of compute, storage and I/O for cost estimates.
 package struct UsageFile: Codable, Sendable, Hashable {
   /// The number of days that are kept, which covers 13 months.
   private static let daysMax = 400

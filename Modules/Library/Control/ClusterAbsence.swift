@@ -27,7 +27,7 @@ enum ClusterAbsence {
           : "\(directory) belongs to user \(owner), so only \(owner) can inspect or change a cluster in it")
     }
     let state = ClusterLease.state(of: directory)
-    // This is also the case before the first `cluster.json` is written.
+    // The lock file is checked first, because a new cluster takes it before it writes `cluster.json`.
     if case .held(let process) = state {
       let who = process > 0 ? "process \(process)" : ProcessTable.holder(ofLock: ClusterLease.path(in: directory))
       return ControlError(
@@ -73,7 +73,7 @@ public enum ProcessTable {
   /// Returns the letter of a process's state, such as `T` for a stopped one, or nil if it is unknown.
   static func state(of process: Int32) -> Character? {
     let text = try? String(contentsOfFile: "/proc/\(process)/stat", encoding: .utf8)
-    // "4711 (name, which may have brackets) S …"
+    // The file has the form "4711 (name) S …", and the name may contain parentheses.
     return text?.split(separator: ")").last?.first { $0 != " " }
   }
   /// Describes the holder of a file lock, as in "process 4711 (borealis sql …)", or returns nil if it is unknown.

@@ -1,6 +1,8 @@
 import BorealisClusterDirectory
 
-/// The statements of a script as one text, because encoding a thousand texts as JSON takes longer than running them.
+/// A batch of SQL statements, which is sent as one concatenated string and a list of lengths.
+///
+/// Encoding a thousand separate strings as JSON would take longer than running the statements.
 struct ControlBatch {
   var statements: [String]
 

@@ -2,9 +2,9 @@ import Borealis
 import BorealisClusterDirectory
 import Foundation
 
-/// The outcome of an operation, which the `done` line of the request `operation` holds as JSON.
+/// The results or the error of a management operation, which the control socket sends as JSON in `ControlReply.done`.
 ///
-/// An error travels here and not in an `error` line, so that it keeps its code and its reason.
+/// `ControlReply.error` is not used for the error, because it cannot carry all fields of a `ManagementError`.
 private struct OperationOutcome: Codable {
   var results: [String: String]?
   var error: ManagementError?
@@ -32,7 +32,7 @@ extension ControlClient {
       switch rejection {
       case nil: throw ManagementError(.failed, error.description, reason: .outcomeUnknown)
       case ControlServer.changing: throw ManagementError(.refused, error.description)
-      // Only a release without operations rejects the request itself.
+      // Any other `ControlReply.error` comes from an earlier release that does not know the request `operation`.
       default: throw .unsupported(operation, by: "the process that runs the cluster")
       }
     }
@@ -44,7 +44,7 @@ extension ControlClient {
 }
 
 extension ManagementService {
-  /// Performs the operation of an `operation` request, and returns the text of the `done` line.
+  /// Performs a JSON-encoded operation, and returns its encoded `OperationOutcome`.
   func answer(operation text: String) async -> String {
     guard let operation = try? JSONDecoder().decode(ManagementOperation.self, from: Data(text.utf8)) else {
       return json(OperationOutcome(error: ManagementError(.invalidArgument, "the operation cannot be decoded")))

@@ -34,13 +34,13 @@ public final class ControlClient {
       answer = try socket.read(ControlReply.self)
       socket.limitReads(seconds: 0)
     } catch {
-      // Without a timeout, the error means that the process has just exited.
+      // Any error other than a timeout means that the process has just exited.
       if error.isTimeout { throw timeoutError(seconds) }
     }
     switch answer {
     case nil: throw ControlError("the process that ran the cluster in \(directory) is shutting down", .changing)
     case .error(let text, ControlServer.changing, _, _) where !duringStart: throw ControlError(text, .changing)
-    // An error is an answer too, because earlier releases do not know this request.
+    // Any other error also shows that the process responds; earlier releases reject `hello` as unknown.
     default: break
     }
   }

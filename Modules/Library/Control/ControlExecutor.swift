@@ -53,8 +53,8 @@ public final class ControlExecutor: SQLExecutor {
     }
     if isBroken {
       client = try ControlClient(directory: directory)
-      // The outcome of an interrupted commit is unknown. Any other transaction is lost, and its remaining statements
-      // must not be committed.
+      // If the connection broke during COMMIT, the transaction is over, with an unknown outcome. Any other open
+      // transaction was rolled back. `lost` makes the cluster refuse its remaining statements, which would autocommit.
       isInTransaction = isInTransaction && TransactionBoundary(last) != .commit
       instance = try client.ask(
         ControlRequest("connect", ["endpoint": endpoint, "lost": isInTransaction ? "yes" : "no"]))
@@ -69,8 +69,8 @@ public final class ControlExecutor: SQLExecutor {
     guard isInterrupted else {
       return SQLiteError(code: 9, message: error.description, sql: sql, isOutcomeUnknown: true)
     }
-    // Within a transaction nothing is committed. A query of SQLite changes nothing; one of a server may call a
-    // function that does.
+    // The outcome is known if the statement cannot have committed anything. That holds inside a transaction, and for a
+    // SELECT on SQLite. On a server engine, a SELECT can call a function that writes.
     let isQuery =
       sql.drop { $0.isWhitespace }.prefix(6).lowercased() == "select"
       && (try? ClusterFile.load(from: directory))?.engineKind.isServer != true
@@ -134,7 +134,7 @@ public final class ControlExecutor: SQLExecutor {
     }
     return (done, failure)
   }
-  /// Returns the number in `SQLITE_BUSY (5)`, or the unchanged code of another engine.
+  /// Converts an error reply, whose code is either a SQLSTATE or a SQLite code such as `SQLITE_BUSY (5)`.
   private static func error(_ text: String, _ code: String, _ sql: String, isOutcomeUnknown: Bool) -> any Error {
     guard !code.hasPrefix("SQLSTATE") else { return EngineFailure(text: text, isOutcomeUnknown: isOutcomeUnknown) }
     let digits = code.drop { $0 != "(" }.dropFirst().prefix { $0.isNumber }

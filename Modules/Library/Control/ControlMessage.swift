@@ -38,10 +38,12 @@ public enum ControlReply: Codable, Sendable, Hashable {
   case statement(changes: Int?, isInTransaction: Bool)
   /// What an import has copied.
   case imported(tables: Int, rows: Int, bytes: Int)
-  /// The request has succeeded, with the name of the reader that it created or of the instance that it found.
+  /// The request has succeeded; the text is its result, such as the name of a new reader, or is empty.
   case done(String)
-  /// The request has failed: the reason, a statement's error code, whether its outcome is unknown, and whether a
-  /// transaction is open, which includes a lost one that the client has not ended.
+  /// The request has failed.
+  ///
+  /// `code` is the error code of a statement. `isInTransaction` is also true if the transaction was rolled back by a
+  /// lost connection and the client has not yet ended it.
   case error(text: String, code: String, isOutcomeUnknown: Bool, isInTransaction: Bool)
 }
 
@@ -55,7 +57,7 @@ public enum ControlValue: Codable, Sendable, Hashable {
 
   private enum Key: String, CodingKey { case real, blob }
 
-  /// The same value.
+  /// Converts from a `SQLValue`.
   public init(_ value: SQLValue) {
     switch value {
     case .null: self = .null
@@ -65,7 +67,7 @@ public enum ControlValue: Codable, Sendable, Hashable {
     case .blob(let value): self = .blob(value)
     }
   }
-  /// The same value.
+  /// The value as a `SQLValue`.
   public var sqlValue: SQLValue {
     switch self {
     case .null: .null
@@ -83,7 +85,7 @@ public enum ControlValue: Codable, Sendable, Hashable {
         return
       }
       let digits = Array(try object.decode(String.self, forKey: .blob).utf8)
-      // The low four bits of a digit are its value, and those of a letter in either case are nine less.
+      // The low four bits of an ASCII digit are its value. For the letters a to f in either case, nine must be added.
       func value(_ digit: UInt8) -> UInt8 { (digit & 15 + (digit > 57 ? 9 : 0)) & 15 }
       self = .blob((0..<digits.count / 2).map { value(digits[2 * $0]) << 4 | value(digits[2 * $0 + 1]) })
       return

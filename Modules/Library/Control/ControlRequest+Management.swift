@@ -2,10 +2,11 @@ import Borealis
 import Foundation
 import BorealisClusterDirectory
 
-// Converts between typed requests and the lines of the socket, which stay compatible with earlier releases.
+// Converts between `ManagementRequest` and the command names and string arguments of the control socket. The names and
+// arguments must not change, because the client and the cluster may run different releases.
 
 extension ControlRequest {
-  /// Creates the line for `request`.
+  /// Encodes a management request.
   public init(_ request: ManagementRequest) {
     func line(_ command: String, _ arguments: [String: String?]) -> ControlRequest {
       ControlRequest(command, arguments.compactMapValues { $0 })
@@ -33,12 +34,12 @@ extension ControlRequest {
     case .fault(let fault, let target): self = line("chaos", ["fault": fault.rawValue, "target": target])
     case .stop: self.init("stop")
     case .saveUsage, .archive, .backtrack, .global:
-      // A request that no earlier release knows is sent in its typed form.
+      // These requests have no command name of their own, and are sent as JSON.
       self.init("request", ["json": String(decoding: (try? JSONEncoder().encode(request)) ?? Data(), as: UTF8.self)])
     }
   }
 
-  /// Returns the management request of this line.
+  /// Decodes the management request.
   func management() throws(ControlError) -> ManagementRequest {
     switch command {
     case "status": return .status

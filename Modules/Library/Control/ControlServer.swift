@@ -9,7 +9,7 @@ public final class ControlServer: Sendable {
   /// The error code that means that the cluster is starting or stopping.
   static let changing = "changing"
 
-  /// The service that handles requests.
+  /// The phase of the cluster, with the object that answers requests in that phase.
   enum Subject: Sendable {
     case starting(ClusterStart, onStop: @Sendable () -> Void)
     case running(ManagementService)
@@ -48,12 +48,12 @@ public final class ControlServer: Sendable {
     self.subject = Mutex(subject)
     path = ClusterDirectory.socketPath(in: directory)
     if ControlClient.isRunning(directory) { throw ControlError("another process runs the cluster in \(directory)") }
-    // The socket remains from a process that has exited.
+    // A socket file that exists here was left by a process that has exited.
     unlink(path)
     let (made, failure) = ControlServer.makeListener(at: path)
     listener = made
     if let failure {
-      // `deinit` closes it.
+      // All properties are initialized, so `deinit` runs and closes the listener.
       throw ControlError("cannot listen on \(path): \(String(cString: strerror(failure)))")
     }
     thread.withLock { $0 = WorkerThread { [weak self, listener] in ControlServer.accept(listener) { self } } }
@@ -88,7 +88,7 @@ public final class ControlServer: Sendable {
     }
   }
 
-  /// Takes requests to the service from now on: its cluster has been started.
+  /// Passes all further requests to `service`, once its cluster has started.
   public func serve(_ service: ManagementService) {
     subject.withLock { $0 = .running(service) }
     keepSocket(for: service.cluster)
@@ -112,7 +112,7 @@ public final class ControlServer: Sendable {
   }
 
   private static func accept(_ listener: Int32, _ server: () -> ControlServer?) {
-    // After it is closed, its descriptor may be reused.
+    // The listener must not be used after `stop`, because its descriptor number may have been reused.
     while server()?.isClosed.load(ordering: .acquiring) == false {
       let descriptor = acceptNext(listener)
       guard descriptor >= 0 else {

@@ -2,7 +2,8 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisComputeEngine
 
-// The statements and the transaction of a client.
+// Runs the SQL statements of a client of the control socket, and tracks its transaction. A transaction is *lost* if its
+// database connection breaks, as in a failover, while the client stays connected.
 extension ControlSession {
   /// The maximum numbers of rows and bytes in one line of a reply.
   private static let (rowsPerLine, bytesPerLine) = (256, 1 << 20)
@@ -33,7 +34,7 @@ extension ControlSession {
     }
     return connection
   }
-  /// The cluster's engine, or nil if it is an application's own.
+  /// The cluster's engine, or nil for a custom `ComputeEngine`.
   private var engineKind: EngineKind? {
     try? EngineKind.named(cluster.configuration.engine?.name ?? EngineKind.standard.name)
   }
@@ -58,7 +59,7 @@ extension ControlSession {
     connection = new
     return new
   }
-  /// Waits while this host checks that the connection's writer has not been replaced; false if it may have been.
+  /// Waits for the writer lease if it has expired, and returns false if the connection's writer may have been replaced.
   private func mayUse(_ open: any SQLConnection) -> Bool {
     let (cluster, instance) = (cluster, open.instance)
     guard cluster.isHeld(instance) else { return true }
@@ -99,14 +100,14 @@ extension ControlSession {
     let begin = ContinuousClock.now
     let changes: Int?
     do { changes = try run(text, parameters, on: connection) } catch {
-      // The error is final, even if the instance keeps running.
+      // A connection that has reported its loss is never reused, even if its instance keeps running.
       if (error as? SQLError)?.code == .connectionLost { connection.close() }
       updateTransaction(text, on: connection, failure: error)
       throw error
     }
     updateTransaction(text, on: connection)
     try socket.write(ControlReply.statement(changes: changes, isInTransaction: transaction != .none))
-    // A statement that was quick has not scanned much, and asking would double its time.
+    // The result describes what Parallel Query has saved. That takes another query, so quick statements skip it.
     guard cluster.configuration.features.hasParallelQuery, engineKind?.isServer == false,
       .now > begin + .milliseconds(2),
       ["select", "with"].contains(StatementKind.firstWord(of: text))
@@ -138,11 +139,11 @@ extension ControlSession {
       }
       if !part.isEmpty { try socket.write(ControlReply.rows(part)) }
     }
-    // Only SQLite knows this query; with another engine it would fail and abort the transaction.
+    // Only SQLite has `changes()`; with another engine, the query would fail and abort the transaction.
     guard isFirst, engineKind?.isServer == false, ControlSession.changesRows(sql) else {
       return nil
     }
-    // The statement has completed, whatever happens to its instance now.
+    // The statement has already succeeded, so a failure to count its rows must not be reported as its error.
     let counted = try? wait { try await connection.rows("SELECT changes()", parameters: []) }
     return try counted?.first?.get(0, as: Int.self)
   }
@@ -167,20 +168,21 @@ extension ControlSession {
       transaction = isOpen ? .open : .none
       return
     }
-    // A lost connection has no state.
+    // A broken connection cannot report its transaction state, so the state is derived from the statement.
     switch TransactionBoundary(sql) {
     case .commit?, .rollback?: transaction = .none
     case .begin? where failure == nil: transaction = .open
     default:
       guard transaction == .open, let failure else { return }
-      // Only a commit can have an unknown outcome.
+      // An unknown outcome means that the statement was a commit, which ends the transaction either way.
       transaction = (failure as? SQLError)?.isOutcomeUnknown == true ? .none : .lost
     }
   }
 
   /// Refuses statements after a transaction was lost, so that its remainder is not committed by itself.
   ///
-  /// As in PostgreSQL after an error, this lasts until the client ends the transaction or knowingly begins another one.
+  /// This lasts until the client sends COMMIT or ROLLBACK, or sends BEGIN after it has been told of the loss.
+  ///
   /// - Returns: True if the statement has ended the transaction, and false if it begins another one and must be run.
   private func endLost(_ sql: String) throws -> Bool {
     let boundary = TransactionBoundary(sql)

@@ -46,7 +46,7 @@ final class ControlSession {
     } else if let reason = (error as? ManagementError)?.reason {
       code = reason.rawValue
     }
-    // The client has the statement.
+    // The statement is left out of the message, because the client prints it itself.
     let text = (error as? SQLError).map { "\($0.withoutStatement)" } ?? "\(error)"
     return .error(
       text: text, code: code, isOutcomeUnknown: isUnknown, isInTransaction: transaction != .none)
@@ -56,7 +56,7 @@ final class ControlSession {
     let (cluster, arguments) = (cluster, request.arguments)
     switch request.command {
     case "hello":
-      // The cluster itself answers, because a live process proves little.
+      // This call goes through the `Cluster` actor, so that a cluster that hangs does not appear responsive.
       _ = try wait { await cluster.failoverReports }
       return ""
     case "events":
@@ -68,7 +68,7 @@ final class ControlSession {
       connection?.close()
       endpoint = arguments["endpoint"] ?? "cluster"
       let new = try connect(endpoint)
-      // A client that has lost a transaction with an earlier connection must end it first.
+      // If a disconnection has rolled back the client's transaction, statements are refused until the client ends it.
       transaction = arguments["lost"] == "yes" ? .lost : .none
       if transaction == .lost { new.close() }
       connection = transaction == .lost ? nil : new
@@ -87,7 +87,7 @@ final class ControlSession {
     }
   }
 
-  /// Takes a request to the service, and its reply to the client.
+  /// Passes a request to the management service, and sends its reply to the client.
   private func manage(_ request: ManagementRequest) throws -> String {
     let service = service
     switch try waitReportingProgress({ try await service.handle(request) }) {
@@ -104,7 +104,7 @@ final class ControlSession {
     }
   }
 
-  /// Waits like `wait`, and reports the cluster's current operation to the client every few seconds.
+  /// Blocks until `body` has finished, and reports the cluster's current activity to the client every two seconds.
   private func waitReportingProgress<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
     let work = Work { [caller = socket.caller] in
       try await ManagementAudit.$caller.withValue(caller) { try await body() }
@@ -131,7 +131,7 @@ final class ControlSession {
     try socket.write(ControlReply.imported(tables: report.tables, rows: report.rows, bytes: report.bytes))
   }
 
-  /// Waits like `wait`, but only while the client is connected.
+  /// Blocks until `body` has finished; if the client disconnects, it cancels `body` and closes `connection`.
   func whileConnected<T: Sendable>(
     _ connection: (any SQLConnection)?, _ body: @escaping @Sendable () async throws -> T
   ) throws -> T { try socket.whileOpen(connection, body) }

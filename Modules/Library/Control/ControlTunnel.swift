@@ -4,7 +4,7 @@ import Foundation
 
 /// A control socket whose requests are answered by a process on another machine.
 ///
-/// Each request travels alone, so the socket has no SQL sessions and no streams of events.
+/// Each request is delivered on a new connection there, so SQL sessions and streams of events are not supported.
 package final class ControlTunnel: Sendable {
   private let listener: Int32
   private let path: String
@@ -27,7 +27,7 @@ package final class ControlTunnel: Sendable {
           usleep(10_000)
           continue
         }
-        // A client that has left needs no reply.
+        // An error means that the client has disconnected or sent an invalid request, and only ends its connection.
         _ = WorkerThread("control tunnel") { try? Self.serve(LineSocket(descriptor: descriptor), forward) }
       }
       close(made)
@@ -66,7 +66,7 @@ package final class ControlTunnel: Sendable {
     var replies: [String] = []
     while let reply = try socket.readLine(), replies.count < 100_000 {
       replies.append(String(decoding: reply, as: UTF8.self))
-      // The reply may be one of a later release, which the caller can read.
+      // A line that cannot be decoded is passed on too, because the client may run a later release that knows it.
       switch try? JSONDecoder().decode(ControlReply.self, from: Data(reply)) {
       case .done, .error: return replies
       default: continue

@@ -3,9 +3,9 @@ import Foundation
 import Synchronization
 import BorealisSystem
 
-/// A connected local socket that carries lines; used by one thread at a time, blocking.
+/// A connected Unix socket that carries one JSON message per line; calls block, and are for one thread at a time.
 final class LineSocket {
-  /// The maximum size of a request in bytes; a reply is as long as its longest row.
+  /// The maximum size of a request in bytes; replies have no limit, because one row can have any size.
   ///
   /// This exceeds the longest statement with its escapes (`ControlExecutor.statementMax`).
   private static let requestMax = 1 << 30
@@ -84,7 +84,7 @@ final class LineSocket {
   var caller: String { peer.map { SystemInfo.describe(user: $0.user, process: $0.process) } ?? "a local process" }
   private var peer: (process: Int32, user: UInt32)? {
     #if canImport(Glibc) || canImport(Musl)
-      // Process, user and group.
+      // The tuple has the layout of `struct ucred`: the process, user and group IDs.
       var credentials: (Int32, UInt32, UInt32) = (0, 0, 0)
       var size = socklen_t(MemoryLayout.size(ofValue: credentials))
       guard getsockopt(descriptor, SOL_SOCKET, SO_PEERCRED, &credentials, &size) == 0, credentials.0 > 0 else {

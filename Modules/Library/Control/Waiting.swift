@@ -9,7 +9,7 @@ import Synchronization
 extension LineSocket {
   /// Sends the past events, and then new ones for as long as the client is connected.
   ///
-  /// An event that occurs in between is in both lists, and is sent once.
+  /// The caller subscribes to `stream` before it reads `past`, so an event can be in both. It is sent only once.
   func write(_ past: [ClusterEvent], then stream: AsyncStream<ClusterEvent>?) throws {
     for event in past { try write(event: event) }
     guard let stream else { return }
@@ -20,14 +20,14 @@ extension LineSocket {
       }
     }
   }
-  /// Reports a statement's progress; a disconnected client is detected elsewhere.
+  /// Reports a statement's progress; an error is ignored, because sending the statement's result then fails too.
   func write(progress text: String) {
     try? write(ControlReply.event(time: SystemClock.wallClock, level: "info", text: text))
   }
   private func write(event: ClusterEvent) throws(ControlError) {
     try write(ControlReply.event(time: event.time, level: event.level.rawValue, text: event.description))
   }
-  /// Waits like `wait`, but cancels the task and closes its connection if the client disconnects.
+  /// Blocks until `body` has finished; if the client disconnects, it cancels `body` and closes `connection`.
   func whileOpen<T: Sendable>(
     _ connection: (any SQLConnection)?, _ body: @escaping @Sendable () async throws -> T
   ) throws -> T {

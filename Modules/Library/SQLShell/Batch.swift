@@ -1,6 +1,6 @@
 /// Statements of a script that are sent together, because a dump has one for each row and round trips would dominate.
 struct Batch {
-  /// The limit saves most round trips, and keeps the loss from an interruption small.
+  /// The limits save most round trips, and bound the statements whose outcome is unknown after an interruption.
   private static let (countMax, bytesMax) = (1000, 1 << 20)
 
   var statements: [StatementReader.Statement] = [] {

@@ -47,7 +47,9 @@ struct CSVReader {
     guard let part = try more() else { return isOver = true }
     bytes += part
   }
-  /// Spreadsheets use semicolons in locales with a decimal comma, and some declare that in a line of its own.
+  /// Detects the separator from the next line.
+  ///
+  /// Spreadsheets use semicolons in locales with a decimal comma, and some declare that in a first line `sep=;`.
   private mutating func findSeparator() {
     let head = Array(bytes[at...].prefix(6))
     if head.count >= 5, head.starts(with: Array("sep=".utf8)), head.count == 5 || isLineEnd(head[5]) {

@@ -1,4 +1,4 @@
-/// The catalog of the current database of MySQL or MariaDB.
+/// The queries of MySQL's and MariaDB's `information_schema` behind the shell's commands `.tables` and `.indexes`.
 struct MySQLCatalog: ServerCatalog {
   let dumpProgram = "mysqldump or mariadb-dump"
   let clientAdvice = "the prompt of the mysql client; run borealis sql in a terminal without --mode"

@@ -89,7 +89,7 @@ package struct MySQLScript {
     }
     var head = [first]
     while head.count < 16, let token = tokens.next() { head.append(token) }
-    // A dump without comments is recognized by the version conditions in these statements.
+    // A dump that was made without its header comment is recognized by version comments such as `/*!40101 … */`.
     if tokens.hasCodeComment { isDump = true }
     if isDump, let database = Self.database(in: head, of: bytes) {
       isSkipping = Self.systemDatabases.contains(database)

@@ -14,7 +14,8 @@ struct MySQLTokens: Sequence, IteratorProtocol {
 
   /// Returns the end of the `/*!12345` or `/*M!123456` at `start`, or nil if that is an ordinary comment.
   ///
-  /// No server runs the version 999999, which mariadb-dump uses for the command that enables its client's sandbox.
+  /// A server of at least that version executes the comment's contents. The version 999999 counts as an ordinary
+  /// comment, because mariadb-dump uses it for a command that is meant only for the client.
   static func codeMarker(in bytes: [UInt8], at start: Int) -> Int? {
     guard let marker = ["/*!", "/*M!"].first(where: { bytes[start...].starts(with: $0.utf8) }) else { return nil }
     let version = bytes[(start + marker.utf8.count)...].prefix { (48...57).contains($0) }

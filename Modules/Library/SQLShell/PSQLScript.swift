@@ -1,4 +1,4 @@
-/// Converts a script for this shell to one for psql, by replacing each dot command with a psql command.
+/// Converts a script for `borealis sql` to one for psql, by replacing dot commands such as `.tables` with psql's own.
 ///
 /// All other bytes are unchanged, because they may have another encoding or be data for `COPY … FROM stdin`.
 public struct PSQLScript {
@@ -13,7 +13,7 @@ public struct PSQLScript {
 
   /// Creates a converter.
   ///
-  /// - Parameter owner: The role that runs the script, which keeps its password so that the script can reconnect.
+  /// - Parameter owner: The role that runs the script; changes of its password are dropped so that it can reconnect.
   public init(owner: String? = nil) { self.owner = owner }
 
   /// Returns the text for psql of one line of the script.
@@ -92,7 +92,7 @@ public struct PSQLScript {
     else { return nil }
     return Self.command(words) ?? Self.refusal("line \(number): \(name) is not supported in a PostgreSQL script")
   }
-  /// Returns a command that fails in psql with the line's number, and thereby ends the script.
+  /// Returns a statement that raises an error with `text`, and thereby ends the script.
   private static func refusal(_ text: String) -> String {
     "DO \(SQLDump.quoted("BEGIN RAISE EXCEPTION USING MESSAGE = \(SQLDump.quoted(text)); END"));"
   }

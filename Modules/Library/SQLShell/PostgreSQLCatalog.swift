@@ -1,4 +1,4 @@
-/// The queries of PostgreSQL's catalog that correspond to those of `sqlite_master`.
+/// The queries of PostgreSQL's system catalogs behind the shell's commands `.tables` and `.indexes`.
 struct PostgreSQLCatalog: ServerCatalog {
   let dumpProgram = "pg_dump"
   let clientAdvice = "psql; run borealis sql without --mode"

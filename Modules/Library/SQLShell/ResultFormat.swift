@@ -145,7 +145,7 @@ struct ResultWriter {
     switch value {
     case .null: "null"
     case .integer(let value): "\(value)"
-    // JSON has no infinity, but this number is read as one. NaN cannot be written.
+    // JSON has neither NaN nor infinity. NaN becomes null, and infinity becomes 1e999, which parsers read as infinity.
     case .real(let value) where value.isNaN: "null"
     case .real(let value): value.isInfinite ? (value < 0 ? "-1e999" : "1e999") : "\(value)"
     case .text(let value): json(value)

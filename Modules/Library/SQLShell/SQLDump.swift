@@ -51,7 +51,8 @@ struct SQLDump {
     for row in tables {
       guard case .text(let name) = row[0], case .text(let sql) = row[1] else { continue }
       if name == "sqlite_sequence" {
-        // This table outlives the tables that use it, and exists only after one of them has been created.
+        // SQLite creates this table with the first AUTOINCREMENT table, so without one the new database will not have
+        // it.
         guard hasSequences else { continue }
         try write("DELETE FROM sqlite_sequence;\n")
       } else if name.hasPrefix("sqlite_stat") {
@@ -148,7 +149,8 @@ struct SQLDump {
   private static func real(_ value: Double) -> String {
     if value.isInfinite { return value < 0 ? "-1e999" : "1e999" }
     let shortest = "\(value)"
-    // SQLite does not round the last digits of a literal exactly, which does not matter with 19 digits.
+    // SQLite's parser can misround the shortest form if that has over 15 digits. With 19 digits, it gets the exact
+    // value.
     if shortest.utf8.count(where: { (48...57).contains($0) }) <= 15 { return shortest }
     return String(format: "%.18e", value)
   }

@@ -70,7 +70,8 @@ extension SQLShell {
       throw error
     }
   }
-  /// Reads the column names of a new table, after `skipped` lines or else after a title.
+  /// Reads the column names of a new table, after skipping `skipped` lines, or for nil any title lines above the
+  /// header.
   private func header(_ reader: inout CSVReader, skipping skipped: Int?, _ path: String) throws -> [String]? {
     let title = skipped == nil ? try reader.preview().titleRecords : 0
     for _ in 0..<(skipped ?? title) {

@@ -1,7 +1,7 @@
 import BorealisSQLite
 import Foundation
 
-// Paths in statements, which SQLite would resolve on the volume although users mean local files.
+// Handles the paths in `VACUUM INTO` and `ATTACH`, which SQLite resolves on the volume although users mean local files.
 extension SQLShell {
   /// Returns the name under which a database on a volume opens a local file.
   static func address(of path: String) -> String {
@@ -9,7 +9,7 @@ extension SQLShell {
     let plain = CharacterSet(charactersIn: "/._-").union(.alphanumerics)
     return "file:" + (whole.addingPercentEncoding(withAllowedCharacters: plain) ?? whole) + "?vfs=unix"
   }
-  /// Rewrites a statement so that its backup goes to a local file, as with `sqlite3`; others are unchanged.
+  /// Rewrites `VACUUM INTO` so that its backup goes to a local file, as with `sqlite3`; other statements are unchanged.
   ///
   /// - Throws: An error if the file cannot be determined, because the backup would silently go to the volume.
   func localized(_ sql: String) throws -> String {
@@ -29,7 +29,7 @@ extension SQLShell {
     let target: String
     switch DatabaseName(name) {
     case .file(let path, let options):
-      // SQLite gives a new file the mode of the first `modeof` file, and this one has mode 0600 in every process.
+      // `modeof` gives the new file the permissions of another file. /proc/self/mem always has the private mode 0600.
       let privateMode = access("/proc/self/mem", F_OK) == 0 ? ["modeof=/proc/self/mem"] : []
       target = ([Self.address(of: path)] + options + privateMode).joined(separator: "&")
     case .ofChosenVFS: target = name
@@ -44,7 +44,7 @@ extension SQLShell {
       depth += token == "(" ? 1 : token == ")" ? -1 : 0
       return depth > 0 || !token.isKeyword("as")
     }
-    // ATTACH treats a bare name as a text, whereas SELECT does not.
+    // ATTACH accepts an identifier as a file name. `text(of:in:)` cannot evaluate one, so it is taken literally.
     let alone = target.count == 1 ? target.first?.trimmingCharacters(in: CharacterSet(charactersIn: "\"`[]")) : nil
     guard let name = (try? text(of: target, in: sql)) ?? alone, case .file(let path, _) = DatabaseName(name),
       FileManager.default.fileExists(atPath: path)

@@ -145,9 +145,10 @@ public final class SQLShell {
 
   // MARK: Statements
 
-  /// Returns whether a statement may be batched.
+  /// Returns whether a statement may be sent together with others in one request.
   ///
-  /// After a lost connection it is unknown which statements were committed, so they must not be repeated.
+  /// After a lost connection, it is unknown which statements of a batch were committed, and continuing could repeat
+  /// some. Batches are therefore used only inside a transaction, or if an error ends the script.
   private func canBatch(_ statement: StatementReader.Statement) -> Bool {
     statement.isPlainInsert && !isTimed && !isEchoing && !showsChanges && (stopsAtErrors || executor.isInTransaction)
   }
@@ -191,7 +192,7 @@ public final class SQLShell {
       }
     }
     writer?.end()
-    // A cluster sends the columns with the first row.
+    // A running cluster sends no columns for an empty result, so no `ResultWriter` has printed the empty array.
     if writer == nil, format == .json, SQLShell.returnsRows(sql) { output("[]\n") }
     if showsChanges, writer == nil, let changes = summary.changes, changes > 0 {
       output("\(changes) row\(changes == 1 ? "" : "s") changed\n")

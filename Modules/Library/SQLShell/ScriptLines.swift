@@ -8,7 +8,7 @@ public struct ScriptLines {
   private var text = ScriptText()
   private var ending = Ending.unknown
   private var bytes: [UInt8] = []
-  /// The start of the next line, and the position up to which it has no end.
+  /// The start of the next line, and the position up to which no line end has been found.
   private var (start, scanned) = (0, 0)
   private var isOver = false
 

@@ -6,7 +6,7 @@ import Foundation
 public struct ScriptText {
   private enum Encoding { case unknown, utf8, utf16(isBigEndian: Bool) }
   private var encoding = Encoding.unknown
-  /// The bytes that cannot be converted yet: the first ones, or part of a character.
+  /// The bytes that cannot be converted yet, because the encoding is still unknown or a character is incomplete.
   private var rest: [UInt8] = []
 
   /// Creates a converter that detects the encoding from the first bytes.
@@ -22,7 +22,7 @@ public struct ScriptText {
     if case .utf8 = encoding { return part }
     rest += part
     if case .unknown = encoding {
-      // A typed line can be shorter than a byte-order mark.
+      // Detection needs four bytes, but a shorter line from a terminal must not wait for more input.
       guard rest.count >= 4 || rest.last == 10 || isLast else { return [] }
       encoding = Self.encoding(of: rest)
       let mark = Self.marks.first { rest.starts(with: $0) } ?? []

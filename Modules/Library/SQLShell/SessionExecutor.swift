@@ -63,7 +63,7 @@ public final class SessionExecutor: SQLExecutor {
     // Only a new database accepts another page size, and not one that was emptied or whose first transaction failed.
     try session.execute("PRAGMA page_size = \(pageSize)")
     let ownSize = try count("PRAGMA page_size")
-    // The check is repeated for commits of other sessions, and `copy` detects any later ones.
+    // Another session may have committed since the first check. `copy` detects commits after this one.
     try checkIsEmpty(path, replacing)
     let emptyVersion = replacing ? nil : dataVersion
     if pageSize != ownSize {
@@ -91,8 +91,9 @@ public final class SessionExecutor: SQLExecutor {
     _ = sqlite3_file_control(session.handle, "main", SQLITE_FCNTL_DATA_VERSION, &version)
     return version
   }
-  /// The file size, which is 0 for a database that was never written, even if a failed first commit has changed its
-  /// data version.
+  /// The size of the database file.
+  ///
+  /// A size of 0 proves that the database is still empty, even if a failed commit has changed `dataVersion`.
   private var fileSize: Int64 {
     var file: UnsafeMutablePointer<sqlite3_file>?
     var size: Int64 = 0
@@ -121,9 +122,10 @@ public final class SessionExecutor: SQLExecutor {
   ///
   /// - Parameter version: The data version that may be replaced, or nil for any.
   private func copy(_ source: SQLiteSession, over version: UInt32?) throws {
-    // A single step would copy the database without a check for other commits.
+    // An empty source is skipped, because the first step below would overwrite the database before `version` is
+    // checked.
     if version != nil, try source.query("PRAGMA page_count")[0][0] == 0 { return }
-    // The VFS reports no progress here, and COMMIT returns when everything is durable.
+    // With the intent `.undeclared`, the VFS returns from the commit only when it is durable.
     var intent = SQLiteIntent.undeclared.rawValue
     _ = sqlite3_file_control(session.handle, "main", SQLiteFileControl.intent, &intent)
     guard let backup = sqlite3_backup_init(session.handle, "main", source.handle, "main") else {
@@ -144,7 +146,7 @@ public final class SessionExecutor: SQLExecutor {
   private func failure(_ code: Int32) -> SQLiteError {
     var message = String(cString: sqlite3_errstr(code))
     if code == SQLITE_FULL, let cause = session.lastCause { message += ": \(cause)" }
-    // The commit was submitted but not confirmed, so its outcome is unknown.
+    // The code SQLITE_IOERR_FSYNC means that the commit was submitted but not confirmed, so its outcome is unknown.
     return SQLiteError(code: code, message: message, isOutcomeUnknown: code == SQLITE_IOERR | 4 << 8)
   }
 }

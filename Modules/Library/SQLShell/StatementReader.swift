@@ -151,7 +151,7 @@ public struct StatementReader {
     case .lineComment:
       let end = bytes[at...].firstIndex(of: lineEnd)
       skip((end.map { $0 + 1 } ?? bytes.count) - at)
-      // In all engines, only a line feed ends a comment.
+      // The engines end a line comment only at a line feed, so a carriage return that ends the line is replaced.
       if let end { bytes[end] = 10 }
       if end != nil { quote = .none }
     case .blockComment(let depth):
@@ -164,7 +164,7 @@ public struct StatementReader {
       if current == 39 { quote = .none }
       skip(current == 92 ? 2 : 1)
     case .quoted(let end):
-      // A doubled quote ends one piece and begins the next.
+      // A doubled quote needs no special case, because it is read as two adjacent quoted texts.
       let found = bytes[at...].firstIndex(of: end)
       skip((found.map { $0 + 1 } ?? bytes.count) - at)
       if found != nil { quote = .none }
@@ -240,7 +240,8 @@ public struct StatementReader {
       return
     }
     if word == "begin" { hasBody = true }
-    // PostgreSQL's triggers have no body, because they call a function.
+    // A trigger in PostgreSQL's syntax has EXECUTE instead of a body, so waiting for END would consume the whole
+    // script.
     if word == "execute", state == StatementReader.inTrigger, !hasBody {
       state = StatementReader.inStatement
     } else {

@@ -5,12 +5,15 @@ import BorealisPostgreSQL
 import BorealisSystem
 
 /// Lets the servers of a managed cluster answer the queries with which Aurora's drivers find its instances.
+///
+/// The drivers call SQL functions such as `aurora_replica_status()`. This service installs those functions, and writes
+/// the *topology file* from which they read the instances, their roles and their lag.
 final class AuroraService: Sendable {
   private struct State: Sendable {
     var tasks: [Task<Void, Never>] = []
     /// The contents of the topology file.
     var written: String?
-    /// The run of the writer whose databases have Aurora's functions.
+    /// The process ID and volume epoch of the writer in which the functions were last installed.
     var preparedWriter: String?
     /// The contents of `ports.json`.
     var ports: HostPorts?
@@ -47,7 +50,7 @@ final class AuroraService: Sendable {
   }
   func stop() { for task in state.withLock({ $0.tasks }) { task.cancel() } }
 
-  /// Writes `ports.json` if its contents have changed; blocks.
+  /// Writes the local ports to `ports.json`, from which the API service learns where to forward clients; blocks.
   private func publish(ports open: [String: UInt16], of status: ClusterStatus, in network: ManagedNetwork) {
     var new = HostPorts()
     let available = status.instances.filter { $0.state == "available" }
@@ -59,13 +62,13 @@ final class AuroraService: Sendable {
     new.ports[ManagedNetwork.proxyHosts.reader] = EngineAddress(reported: status.proxy?.readerAddress)?.port
     state.withLock { state in
       let path = HostPorts.path(in: definition.store.directory)
-      // After a failure, the next round tries again.
+      // A failed write is repeated by the next call, within a second.
       guard state.ports != new, (try? Files.write(StoredJSON.encode(new), to: path, mode: 0o600)) != nil else { return }
       state.ports = new
     }
   }
 
-  /// Writes the file that Plugins/AccessLibrary/topology.c describes, if its contents have changed.
+  /// Writes the topology file if its contents have changed; Plugins/AccessLibrary/topology.c describes its format.
   private func publishTopology() async {
     let status = await cluster.status()
     let open = await listeners?.ports ?? [:]
@@ -94,13 +97,13 @@ final class AuroraService: Sendable {
       }
       state.withLock { [lines] state in
         guard state.written != lines.joined() else { return }
-        // After a failure, as on a full disk, the next round tries again.
+        // A failed write, as on a full disk, is repeated by the next call.
         state.written =
           engine.engine.directories.write(topology: lines.joined(), of: engine.cluster) ? lines.joined() : nil
       }
     }
   }
-  /// Creates the functions in a database that lacks them, such as one that was rewound or created by a former release.
+  /// Installs the functions once for each new writer, because a backtrack or an earlier release may have left none.
   private func prepareWriter() async {
     guard let server = engine.engine as? PostgreSQLEngine, let address = await cluster.standing.writer?.address,
       let running = server.parameters.servers.first(where: { $0.address == address })
@@ -113,7 +116,7 @@ final class AuroraService: Sendable {
       }
       state.withLock { $0.preparedWriter = run }
     } catch {
-      // A failover or a user's lock may be in the way.
+      // The installation can fail during a failover or on a user's lock, so it is retried after a delay.
       try? await Task.sleep(for: .seconds(10))
     }
   }

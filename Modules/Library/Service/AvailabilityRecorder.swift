@@ -30,7 +30,7 @@ final class AvailabilityRecorder: Sendable {
     hooks.onStatus = { [self] status in
       var status = await onStatus(status)
       let now = SystemClock.wallClock / 1_000_000
-      // The time since the last sample is about to be observed, so the period ends at that sample.
+      // The summary ends at the last sample, because the time since then would otherwise count as unobserved.
       status.availability = state.withLock { state in
         state.record.summary(now: state.last.flatMap { now &- $0.time < 5000 ? $0.time : nil } ?? now)
       }
@@ -54,7 +54,8 @@ final class AvailabilityRecorder: Sendable {
 
   private func sample() async {
     var (own, reported) = (await cluster.writerProgress, deployment.host?.reportedWriterEpoch)
-    // A host notices that it is cut off from the storage nodes before its connections to them time out.
+    // If the host knows of no writer that reaches a write quorum, its own writer cannot commit either. That writer
+    // itself notices this only when its connections to the storage nodes time out.
     if deployment.host != nil, reported == nil { own?.isReady = false }
     if let global = deployment.region?.status {
       let isHeldBack = global.areCommitsWaiting && !global.regions.contains { $0.state == .following }

@@ -8,7 +8,7 @@ import Foundation
 
 // Creates the directory of a restored or cloned cluster. All calls block.
 extension BackupSource {
-  /// Creates a cluster that shows `point`, without copying any pages or starting it.
+  /// Creates a cluster with the data as of `point`, without copying any pages or starting it.
   ///
   /// If the process is killed, the directory contains no cluster, and the call can be repeated.
   ///
@@ -20,8 +20,8 @@ extension BackupSource {
   ///   - storage: The location of the volume, if `described` names one.
   ///   - expires: When the hold on the backup expires, in nanoseconds since 1970.
   ///   - replaced: The definition whose secrets the cluster takes over, if it replaces its original.
-  ///   - lost: Commits that follow `point` and that the backup lacks.
-  /// - Returns: The origin of the volume, and the destination's error if it has rejected the hold.
+  ///   - lost: Commits after `point` that the backup lacks, from files that storage nodes have saved.
+  /// - Returns: The new volume's reference to the backup, and the error if the hold could not be written.
   package func makeCluster(
     _ described: ClusterFile, in directory: String, at point: ArchivedPoint, isCopied: Bool,
     storage: StorageAddress? = nil, expires: UInt64 = .max, replacing replaced: BackupDefinition? = nil,
@@ -62,7 +62,7 @@ extension BackupSource {
       try target.commit()
       return held
     } catch {
-      // The original error matters more than a failed cleanup.
+      // A failed cleanup is only a warning, so that the original error is the one that is thrown.
       do { try shared?.storage.remove() } catch { onNote("warning: the unfinished volume was not removed: \(error)") }
       release(hold: hold)
       target.discard()
@@ -87,7 +87,8 @@ extension BackupSource {
     }
   }
 
-  /// Throws if there is evidence that the backup's cluster still runs, because two clusters would then act as one.
+  /// Throws if the backup's cluster appears to be running, because clients could then write to it and to its
+  /// replacement.
   ///
   /// An idle cluster on another machine cannot be detected.
   package func checkOriginalIsStopped(before new: ClusterFile) throws {

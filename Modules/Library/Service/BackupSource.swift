@@ -12,9 +12,9 @@ import Foundation
 package struct BackupSource: Sendable {
   /// What is known about the last commit of the backup's cluster.
   private enum End {
-    /// Only the backup itself tells.
+    /// Nothing is known beyond what the backup contains.
     case unknown
-    /// The cluster is running, and has not archived its latest commits on request.
+    /// The cluster is running, and has not confirmed that its latest commits are archived.
     case running
     /// The running cluster has archived everything up to here.
     case archived(BackupEnd)
@@ -30,7 +30,7 @@ package struct BackupSource: Sendable {
   let onNote: Listener
   /// The cluster's file, if its directory was named.
   package let file: ClusterFile?
-  /// The destinations to which the backups that this one depends on have moved.
+  /// Further destinations to search if this is the backup of a clone, which depends on the backup of its source.
   let sources: [BackupDestination]
   /// The names of the keys that open the backup and those that it depends on, with its own key last.
   let keyNames: [String]
@@ -105,7 +105,8 @@ package struct BackupSource: Sendable {
     }
     var own = status?.backup?.history ?? state?.history
     let named = try name.map { try Self.find($0, in: place, onNote) }
-    // A host's own backup is selected by name while the writer runs on another host.
+    // The directory's state is ignored if the named backup is not its own. It is also ignored if each host has a
+    // separate backup, because the writer may now archive to that of another host.
     if let named, named.identifier != own || file.host != nil && file.backupTo == nil {
       history = named
       return
@@ -113,7 +114,8 @@ package struct BackupSource: Sendable {
     directory = written
     end = status == nil ? Self.end(of: file, state, in: written) : .running
     if status != nil, let point {
-      // A commit that is already stored does not wait for a backup that is stalled.
+      // Only `.latest`, or a history that is not known yet, requires this request. An earlier point may already be in
+      // the backup, so it does not wait for an archiver that is stalled.
       let isNeeded = point == .latest || status?.backup?.history == nil && own == nil
       do {
         let archived = try Self.archive(in: written, seconds: isNeeded ? 0 : 3)
@@ -162,7 +164,9 @@ package struct BackupSource: Sendable {
     if let end = state?.end { return .stopped(LSN(end)) }
     return ClusterFile.hasSpooled(in: directory) ? .incomplete("\(directory)/spool is not empty") : .unknown
   }
-  /// A host's own backup ends where the writer has left that host, which must not pass for the cluster's latest state.
+  /// Refuses or warns about a host's local backup while that host does not run the writer.
+  ///
+  /// Such a backup lacks all commits since the writer moved to another host.
   private static func checkHost(
     _ file: ClusterFile, _ status: ClusterStatus?, in directory: String, isRefused: Bool, _ onNote: Listener
   ) throws {
@@ -194,7 +198,7 @@ package struct BackupSource: Sendable {
     case .unknown: return try search()
     case .archived(let archived): return try search(head: archived.head, complete: archived.time)
     case .stopped(let lsn):
-      // Another machine may have taken over a volume that is not in the directory.
+      // If the volume is on remote storage, another machine may have committed more since this directory stopped.
       let isFinal = file?.storage == nil && file?.nodes == nil
       return try search(reaching: lsn, complete: isFinal ? SystemClock.wallClock : nil)
     case .incomplete(let reason):
@@ -206,6 +210,7 @@ package struct BackupSource: Sendable {
         its last commits, or specify lsn:\(found.commit.lsn) for the last commit in the backup (\(utc(found.commit.time)))
         """)
     case .running:
+      // If the point is not found, the search is repeated below, after the latest commits are archived.
       if point != .latest, let found = try? search() { return found }
       let archived: BackupEnd
       do { archived = try Self.archive(in: directory ?? "", seconds: 0) } catch {
@@ -218,7 +223,7 @@ package struct BackupSource: Sendable {
   package func lastArchivedCommit() throws -> ArchivedPoint { try resolve(.latest, .unknown) }
 
   package func card() throws -> HistoryCard { try wait { try await history.card() } }
-  /// Returns the key of a copy for which the user has specified none: that of the backup, if it is encrypted.
+  /// Returns the default key for a cluster that is restored from this backup: the backup's key, if it is encrypted.
   package func inheritedKey() throws -> String? { try card().isEncrypted ? keyNames.last : nil }
   package func summary() throws -> BackupSummary {
     defer { reportWarnings() }
@@ -236,7 +241,7 @@ package struct BackupSource: Sendable {
   /// Returns the definition of the backup's cluster, or nil if neither its directory nor the backup has one.
   package func definition() throws -> BackupDefinition? {
     if let file, let directory {
-      // Secrets that cannot be decrypted must not pass for absent ones.
+      // A wrong key must be an error here, because the secrets would otherwise be left out of the definition.
       try file.checkKey(in: directory)
       return BackupDefinition(file, in: directory)
     }

@@ -2,7 +2,9 @@ import Borealis
 
 /// The management operation behind `borealis detach`.
 package enum CloneDetachment {
-  /// Makes a clone copy its inherited pages; the result `inherits` is `false` once it has none.
+  /// Makes a clone copy the pages that it still reads from its source's backup.
+  ///
+  /// The result `inherits` is `false` once the clone no longer depends on that backup.
   package static let operation = ManagementOperation("detach-clone", runsOnWriterHost: true)
 
   static let handler: ManagementOperation.Handler = { arguments, cluster in

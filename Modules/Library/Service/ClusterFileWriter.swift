@@ -8,19 +8,19 @@ import Synchronization
 /// Keeps `cluster.json` up to date with the cluster, and preserves the user's edits.
 final class ClusterFileWriter: Sendable {
   private struct State: Sendable {
-    /// What this process knows of the cluster.
+    /// The settings as the running cluster last saved them, against which its next changes are determined.
     var known: ClusterFile
     /// The contents of the file when it was last read.
     var written: ClusterFile
   }
   private let state: Mutex<State>
   private let directory: String
-  /// Keeps a copy for the next host, if the volume is in shared storage.
+  /// Copies the file to shared storage, if the volume is there, so that another machine can take over.
   let shared: SharedDirectory?
   private let isCopyBehind = Atomic(false)
   private let isRetrying = Atomic(false)
 
-  /// - Parameter file: The settings with which the cluster was started.
+  /// Creates a writer for a cluster that was started with the settings in `file`.
   init(_ file: ClusterFile, directory: String, shared: SharedDirectory? = nil) {
     self.shared = shared
     state = Mutex(State(known: file, written: file))
@@ -99,7 +99,8 @@ final class ClusterFileWriter: Sendable {
       edit(&edited)
       if edited != found { try edited.save(in: directory) }
       state.written = edited
-      // If the file is ever rewritten from `known`, the values of the start would count as edits.
+      // `known` replaces a file that has become invalid, so it must include this edit, which would otherwise be undone.
+      // Its instances, endpoints and ports continue to describe what is running.
       let running = state.known
       state.known = edited
       state.known.instances = running.instances
@@ -128,7 +129,7 @@ final class ClusterFileWriter: Sendable {
   func save(_ cluster: Cluster, after events: AsyncStream<ClusterEvent>) async {
     for await event in events {
       switch event.kind {
-      // This includes a new reader that could not be started.
+      // A new reader that fails to start also posts `instanceRemoved`. `save` reports and retries its own failures.
       case .failoverCompleted, .instanceRemoved: try? await save(cluster)
       default: break
       }

@@ -2,7 +2,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisMachines
 
-// The parts of a status that the cluster itself does not know.
+// Adds information to a status that `Cluster` lacks: Regions, connection strings and machines.
 extension ClusterStatus {
   /// Adds the Regions of the global database.
   mutating func describeRegions(_ global: GlobalStatus) {
@@ -30,7 +30,7 @@ extension ClusterStatus {
     }
   }
 
-  /// Describes the fleet for a process of release 0.2.0, from its status and a probe of etcd; blocks for seconds.
+  /// Adds the machines, hosts and etcd members to a status that release 0.2.0 has sent; blocks for seconds.
   ///
   /// That release does not report the machines of its hosts and failover controllers. `borealis join` names a host
   /// after its zone, which identifies the machine. Any other host may be an application, which cannot run the writer.

@@ -17,7 +17,9 @@ actor DefinitionBackup {
   private var nextRetry = Instant.zero
   /// The update in progress.
   private var running: Task<Bool, any Error>?
-  /// Whether the directory is new and its volume may not be, so the backup may have better settings than it has.
+  /// Whether this is a new directory on remote storage nodes, which may replace a lost directory.
+  ///
+  /// The definition in the backup must then be adopted instead of overwritten.
   private var mayInherit: Bool
 
   init(_ store: DefinitionStore, _ cluster: Cluster, _ fileWriter: ClusterFileWriter) {
@@ -32,7 +34,7 @@ actor DefinitionBackup {
   /// Stores the definition if it has changed or its object is gone.
   ///
   /// - Parameter isLast: Whether the cluster is stopping, so a failed attempt is repeated without delay.
-  /// - Returns: False if the outcome of the last attempt still stands.
+  /// - Returns: True if nothing remains to be stored, and false if the update was skipped or postponed.
   func update(isLast: Bool = false) async throws -> Bool {
     while let running { _ = await running.result }
     guard let place, isLast || SystemClock.now >= nextRetry else { return false }
@@ -55,7 +57,7 @@ actor DefinitionBackup {
     let isStored = stored?.definition.isEquivalent(to: current) == true
     guard !isStored || !isLast && SystemClock.now >= nextCheck else { return isStored }
     let status = await cluster.status()
-    // Of several hosts, only the writer's one writes to the backup.
+    // In a multi-host cluster, only the host that runs the writer writes to the backup.
     guard current.original.host == nil || status.instances.contains(where: { $0.role == "writer" }),
       let number = status.backup?.history.flatMap({ UInt64($0, radix: 16) })
     else {
@@ -65,7 +67,7 @@ actor DefinitionBackup {
     let history = BackupHistory(number, in: place)
     nextCheck = SystemClock.now.advanced(byMilliseconds: Self.verifying)
     if isStored {
-      // The backup reports by itself that its destination is unreachable.
+      // A failed listing is repeated at the next check, and the backup's status reports an unreachable destination.
       guard let names = try? await BackupDefinition.names(in: history), names.last != stored?.name else { return true }
       stored = nil
     }

@@ -21,7 +21,8 @@ extension DefinitionService {
     hooks.operations[ManagedOperation.masterUserName] = { [self] arguments, _ in
       try Self.check(arguments, has: ["name"], mayHave: ["password", "database", "overlap"])
       try Self.check(password: arguments["password"])
-      // The rotation was already accepted, so a server that cannot have two passwords gets only the new one.
+      // The API service has already accepted the request, so it must not fail here. If the server cannot accept two
+      // passwords at once, the password changes without an overlap.
       let canOverlap = await onThread { engine.adapter.whyLoginsCannotBeChecked(engine) == nil }
       let name = arguments["name"] ?? ""
       let overlap = canOverlap ? arguments["overlap"].map { Int(UInt16($0) ?? 0) } ?? 0 : 0

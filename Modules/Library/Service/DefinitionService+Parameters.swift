@@ -47,9 +47,9 @@ package struct ParameterReport: Codable, Sendable {
   }
 }
 
-// A change of parameters becomes a revision only after a server has started with it.
+// Validates changes of parameters, which become a revision only after a temporary server has started with them.
 extension DefinitionService {
-  /// The time before a check that could not be made is repeated, and between checks of the password, in milliseconds.
+  /// The milliseconds before a failed check of parameters is retried, and between checks of the password.
   private static let rechecking: UInt64 = 60_000
 
   func parameterReport() async -> ParameterReport {
@@ -88,7 +88,7 @@ extension DefinitionService {
     for (key, value) in changes { file.set(key, to: value) }
     var parameters = file.engineParameters
     let names = changes.keys.compactMap(file.parameter(of:))
-    // Other hosts will use a shared value that a local one hides here.
+    // The new shared value is tested even if `localParameters` overrides it here, because other hosts will use it.
     for name in names where changes[ClusterFile.key(ofParameter: name)] != nil {
       parameters[name] = file.parameters?[name] ?? parameters[name]
     }
@@ -103,12 +103,12 @@ extension DefinitionService {
   /// Checks the edits of parameters in `cluster.json`, the parameters that wait for a restart, and the password file.
   func reviewParameters() async {
     guard let engine else { return }
-    // The closure throws nothing.
+    // `serialized` only passes on errors of the closure, which throws none.
     try? await serialized { [self] in
       await reviewEdits(engine)
       await reviewRestart(engine)
     }
-    // The master user of a managed cluster may change its password at any time.
+    // A managed cluster is not checked, because its master user may change its password in SQL at any time.
     if engine.network == nil { await reviewPassword(engine) }
     await reviewCertificates(engine)
   }

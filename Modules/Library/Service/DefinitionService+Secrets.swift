@@ -20,7 +20,7 @@ package enum SecretOperation {
   }
 }
 
-// The certificates and the superuser's password of a running cluster of servers.
+// Rotates the superuser's password and maintains the certificates of a running cluster with a server engine.
 extension DefinitionService {
   func addSecretOperations(to hooks: inout ManagementService.Hooks, _ passwords: PasswordService?) {
     hooks.operations[SecretOperation.passwordName] = { [self] arguments, _ in
@@ -76,6 +76,7 @@ extension DefinitionService {
     await distribute()
     let deadline = ContinuousClock.now + time
     while true {
+      // The replies are not needed, because the next call finds the hosts that have failed.
       _ = await deployment.host?.performOnOtherHosts { _ in SecurityOperation.copySecrets }
       let behind = await deployment.host?.hostsWithOtherSecrets() ?? []
       guard !behind.isEmpty, .now < deadline, (try? await Task.sleep(for: .milliseconds(100))) != nil else {

@@ -6,9 +6,11 @@ import BorealisSystem
 
 /// Applies the cluster definition to a running cluster, and sends it to etcd, other hosts and Regions, and the backup.
 ///
-/// Each of those runs in its own loop, so that one that is unreachable does not delay the others.
+/// Each destination has its own loop, so that an unreachable one does not delay the others. An *edit* is a user's
+/// change of `cluster.json` that is not a revision yet. Edits of parameters are first checked by starting a temporary
+/// server with them. A *live* setting takes effect without a restart.
 final class DefinitionService: Sendable {
-  /// The parts of the work that can each have a problem.
+  /// The tasks of this service, each of which can report one problem in the status.
   enum Part: CaseIterable {
     case file, edits, reload, restart, settings, peers, store, backup, password, certificates, authority
   }
@@ -22,19 +24,19 @@ final class DefinitionService: Sendable {
     var refused: (changes: [String: String?], until: Instant?)?
     /// The parameters with which a server is known to start on this machine.
     var checked: [String: String]?
-    /// When parameters that wait for a restart may be tried again after a failure.
+    /// The earliest time for repeating a failed check of the parameters that wait for a restart.
     var nextTrial = Instant.zero
-    /// The last check of parameters that was begun; the next one waits for it.
+    /// The last task that `serialized` has queued; the next one waits for it.
     var lastCheck: Task<Void, any Error>?
     /// The definition that the cluster store had at the last contact.
     var stored: ClusterDefinition?
-    /// The last check of the superuser's password file, and when it is repeated.
+    /// The superuser's password that was last verified against the database, and when it is verified again.
     var password: (text: String, until: Instant)?
     /// When the servers' certificates are checked next.
     var nextCertificateCheck = Instant.zero
     /// The file whose live settings were applied last, or nil for that of the start.
     var applied: ClusterFile?
-    /// The settings that wait for a restart, and why they would make it fail.
+    /// The settings that wait for a restart, and the error if applying the settings has failed or would fail.
     var waiting: (names: [String], problem: String?) = ([], nil)
   }
   let store: DefinitionStore
@@ -93,6 +95,7 @@ final class DefinitionService: Sendable {
     for receiver in receivers { receiver.use(nil) }
     guard fileWriter.shared?.storage.isTaken != true else { return }
     await apply()
+    // An unreachable backup must not delay the stop. The next start stores the definition again.
     _ = await withTimeLimit(milliseconds: 3000) { [backup] in try? await backup.update(isLast: true) }
   }
   private var receivers: [DefinitionReceiver] {
@@ -174,10 +177,10 @@ final class DefinitionService: Sendable {
       // An unchanged scaler keeps its measurements and cooldowns.
       let hasNewScaler = file.changedNames(from: applied).contains { ["readerScaling", "readerClass"].contains($0) }
       blocking { [cluster, configuration] in await cluster.update(from: configuration, replacingScaler: hasNewScaler) }
-      // The readers stay if they cannot be removed now, and the status lists them.
+      // If auto scaling was turned off, this removes its readers. After a failure, they only keep running.
       if hasNewScaler { Task { [cluster] in try? await cluster.removeScaledReaders() } }
     } catch { problem = "a setting was not applied, because \(error)" }
-    // The cluster itself records the ports that it has chosen.
+    // `ports` is excluded, because it also changes when the cluster records the ports that it already uses.
     let changed = ClusterSetting.all.filter {
       $0.effect == .restart && $0.name != "ports" && $0.json(file) != $0.json(store.started)
     }
@@ -206,7 +209,7 @@ final class DefinitionService: Sendable {
     guard let live = engine?.engine.parameters else { return store.record(snapshot.parameterChanges) }
     var file = snapshot.accepted
     let edits = state.withLock { state in
-      // Only those that the file still has.
+      // Edits that the user has since reverted, or that have become a revision, are dropped.
       let edits = (state.startEdits ?? snapshot.parameterChanges).filter { snapshot.changes[$0.key] == .some($0.value) }
       state.startEdits = edits
       return edits
@@ -226,7 +229,10 @@ final class DefinitionService: Sendable {
 
   // MARK: Other copies
 
-  /// A host of a service sends its changes at once, and otherwise compares its copy only every five seconds.
+  /// Whether to exchange the definition with etcd and the peers in this second.
+  ///
+  /// An API service on several machines runs many hosts, so those exchange an unchanged definition only every five
+  /// seconds.
   private var isExchangeDue: Bool {
     engine?.network?.service == nil || state.withLock { $0.stored?.revision != $0.revision }
       || (SystemClock.now.nanoseconds / 1_000_000_000 + UInt64(getpid())) % 5 == 0
@@ -250,7 +256,8 @@ final class DefinitionService: Sendable {
   }
   /// Returns the part of a definition that this process exchanges with other Regions.
   ///
-  /// The keys of hosts do not name their Region, so a Region of several hosts exchanges only the shared parameters.
+  /// A multi-host Region exchanges only the shared parameters. Its other entries are not qualified by the name of the
+  /// Region, and would collide with those of another Region.
   private func betweenRegions(_ text: String) -> String {
     guard deployment.host != nil, let definition = try? ClusterDefinition(text, at: "") else { return text }
     return definition.sharedParameters.text
@@ -305,7 +312,7 @@ final class DefinitionService: Sendable {
     }
     _ = await withTimeLimit(milliseconds: 10_000) { [self] in await backUp() }
   }
-  /// Stores the definition as soon as a new backup exists, so that its first restorable moment has one.
+  /// Tries to store the definition every 50 ms during the first second, so that a new backup has one from its start.
   private func backUpFirst() async {
     for _ in 0..<20 where (try? await Task.sleep(for: .milliseconds(50))) != nil { await backUp() }
   }

@@ -4,6 +4,10 @@ import BorealisMachines
 import BorealisSystem
 
 /// Keeps `definition.json` and `cluster.json` of a running directory consistent; its instance methods block.
+///
+/// `definition.json` holds this directory's copy of the cluster definition. A value that has changed in `cluster.json`
+/// since the last synchronization is a user's *edit*, and becomes a revision. Revisions from other hosts are written to
+/// `cluster.json`.
 final class DefinitionStore: Sendable {
   private struct State: Sendable {
     var current: DefinitionState
@@ -17,7 +21,7 @@ final class DefinitionStore: Sendable {
   /// The state at one moment.
   struct Snapshot: Sendable {
     let definition: ClusterDefinition
-    /// The directory's file as the definition describes it.
+    /// The settings in effect: `cluster.json` with all revisions, and without the edits in `changes`.
     let accepted: ClusterFile
     /// The edits of `cluster.json` that have not become a revision.
     let changes: [String: String?]
@@ -54,10 +58,11 @@ final class DefinitionStore: Sendable {
     }
     return try await onThread(throwing: { [followed] in
       ClusterFile.restrictAccess(in: directory)
-      // Every local user can write to an etcd without TLS, and a definition can run programs and redirect the backup.
+      // Every local user can write to an etcd without TLS, so it is trusted only with `--insecure`. A forged definition
+      // could redirect the backup, or run programs through parameters such as `archive_command`.
       let isStoreTrusted = described.bundle != nil || described.insecure == true
       let failover = isStoreTrusted ? try described.hostOptions(in: directory)?.failover : nil
-      // A host starts without the cluster store, and receives the definition as soon as it or a peer responds.
+      // A host must start even if etcd is unreachable. It receives the definition later, from etcd or another host.
       let text = followed?.0 ?? (try? failover?.definition(of: described.identifier))
       let newest = text.flatMap { try? ClusterDefinition($0, at: "") } ?? ClusterDefinition()
       var file = described
@@ -67,7 +72,8 @@ final class DefinitionStore: Sendable {
       let saved = isNew ? nil : try DefinitionState.load(from: directory)
       var state = saved ?? DefinitionState(file)
       state.ignoreRepeatedOptions(given, in: &file)
-      // The first update completes one that a crash interrupted, whose changes must not count as edits.
+      // A crash may have left only one of the two files updated. They are reconciled before the merge, so that the
+      // difference is not mistaken for an edit.
       state.update(&file)
       state.definition.merge(newest)
       // A full disk must not prevent the start, and `synchronize(_:)` saves the state later.
@@ -132,7 +138,7 @@ final class DefinitionStore: Sendable {
   /// - Throws: If the file is invalid, in which case its edits are not recorded, or if a file cannot be written.
   func synchronize(_ fileWriter: ClusterFileWriter) throws {
     try state.withLock { state in
-      // A definition is stored before the file shows it, so that a crash does not turn its values into edits.
+      // definition.json is written first. After a crash, values that only cluster.json had would be mistaken for edits.
       try save(&state)
       var next = state
       var refusal: (any Error)?

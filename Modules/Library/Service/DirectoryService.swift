@@ -11,14 +11,14 @@ import BorealisSystem
 /// It locks the directory, starts a `Deployment`, starts the features, and serves the control socket.
 package struct DirectoryService: Sendable {
   private let directory: String
-  /// The report for a terminal, or nil if the cluster is part of a Swift program, whose process is left alone.
+  /// Prints progress and events; nil inside a Swift program, whose output and signal handlers must not be affected.
   private let terminal: TerminalReport?
   private let stopping = StopSignal(catchingSignals: false)
   /// The configuration of a Swift program, which supplies the parts that `cluster.json` cannot describe.
   var base: ClusterConfiguration?
   /// Whether every line of the servers' logs is printed, instead of only the failures.
   package var showsServerLog = false
-  /// The file to which the load is appended, or nil if it is not recorded.
+  /// The file to which the load of the instances is appended each second, or nil if it is not recorded.
   package var tracePath: String?
   /// The shared storage that was requested, or nil for the one in `cluster.json`.
   package var storage: StorageAddress?
@@ -26,7 +26,7 @@ package struct DirectoryService: Sendable {
   package var givenSettings: Set<String> = []
   /// The duration from which a statement of SQLite is logged.
   package var slowQueryTime = Duration.seconds(1)
-  /// Whether this process or the kernel forwards the connections of the endpoints, or nil to choose automatically.
+  /// True if this process relays the endpoints' connections, false if the kernel forwards them, and nil for automatic.
   package var isRelayed: Bool?
 
   /// Describes the service; in the foreground, it prints what happens and stops on a signal.
@@ -60,7 +60,7 @@ package struct DirectoryService: Sendable {
   }
   private typealias Listener = @Sendable (Deployment, ManagementService) -> Void
 
-  /// Holds the directory and its shared storage while the cluster runs.
+  /// Keeps the directory and its shared storage locked while the cluster runs.
   private func run(_ describe: @escaping @Sendable () throws -> ClusterFile, onRunning: Listener) async throws {
     terminal?.prepareProcess()
     try ClusterDirectory.prepare(directory)
@@ -70,7 +70,7 @@ package struct DirectoryService: Sendable {
     // Until here, a signal may end the process at once, because nothing has to be stopped.
     if terminal != nil { stopping.catchSignals() }
     shared?.storage.onTaken { [stopping] in stopping.raise() }
-    // A cluster that was killed stays marked as running if its next start fails.
+    // A process ID that remains in `up.pid` marks a cluster as killed. A failed start must not erase that mark.
     var keepsMark = true
     var failure: (any Error)?
     do {
@@ -133,7 +133,8 @@ package struct DirectoryService: Sendable {
     let definition = DefinitionService(store, cluster, deployment, fileWriter, engine)
     let security = SecurityService(definition, access, audit) { [stopping] in stopping.raise() }
     do {
-      // The cluster has done this for a database server. It follows the start, so that a wrong key changes nothing.
+      // This sets up the encryption of SQLite's logs; a server engine does so during its start. It follows the start,
+      // so that no file is changed with a key that does not open the volume.
       if engine == nil, file.key != nil { try file.keyring()?.protect(file.secretFolder(in: directory)) }
       try await serve(definition, security, server, onRunning: onRunning)
     } catch {
@@ -147,7 +148,7 @@ package struct DirectoryService: Sendable {
     -> ClusterConfiguration
   {
     var configuration = try file.configuration(in: directory, engine: engine?.engine, over: base)
-    // `ProxyService` runs the proxy, so that it can change.
+    // `ProxyService` runs the proxy instead of the cluster, so that its settings can change without a restart.
     configuration.proxy = nil
     configuration.deploymentParts = []
     if engine == nil, file.auditSQL == true {
@@ -156,7 +157,8 @@ package struct DirectoryService: Sendable {
       configuration.engine = audited
     }
     try configuration.validate()
-    // The range itself is valid everywhere, so only its pause is refused.
+    // A capacity range from 0 ACU asks for pausing. A cluster that cannot pause still scales, so it only gets a
+    // warning.
     do { if file.instances.contains(where: { $0.size.contains(" 0-") }) { try file.require(.pause) } } catch {
       LineWriter.errors.add("warning: \(error)")
     }
@@ -227,7 +229,7 @@ package struct DirectoryService: Sendable {
       listeners = try await EndpointListeners(definition.deployment, engine, file, in: directory, isRelayed: isRelayed)
     }
     let ports = definition.engine?.network == nil ? await listeners?.ports ?? file.ports : file.ports
-    // The volume may be older than the directory.
+    // A new directory may have opened an existing volume on remote storage, which keeps its own policy.
     let policy = definition.cluster.configuration.storage.replication.name
     if policy != file.replication {
       LineWriter.errors.add("note: the volume was created with the replication policy \(policy), and keeps it")
@@ -272,7 +274,7 @@ package struct DirectoryService: Sendable {
 }
 
 extension MountCapacity {
-  /// The space for one copy on other machines; a backend that reports none is taken to have 1 TiB.
+  /// Takes the space per copy of the volume from remote storage nodes, or assumes 1 TiB if none is reported.
   fileprivate init(of fleet: StorageFleet?) {
     let space = fleet?.remote?.room ?? (.tebibytes(1), .tebibytes(1))
     self.init(total: space.total, free: space.free)

@@ -6,7 +6,9 @@ import BorealisRouter
 import BorealisSystem
 
 #if Router
-  /// Keeps the endpoints of a cluster of servers listening.
+  /// Opens and closes the listening sockets of a cluster's endpoints, for a server engine.
+  ///
+  /// Each socket is a *route*, whose connections the router forwards to an instance.
   ///
   /// A cluster that `borealis serve` manages gives each endpoint and instance its own address from `network.json`. Any
   /// other cluster gives each endpoint a port on one address, and runs a DNS server.
@@ -38,7 +40,8 @@ import BorealisSystem
         guard let name = file.listeningHost, name != engine.endpointHost, engine.network == nil else { return nil }
         return TCPAddress(host: name, port: 0).ownLoopback
       }
-      // The kernel forwards only within this machine, and for fewer clusters than a service may run.
+      // Forwarding in the kernel works only within this machine, and for fewer clusters than the API service may run.
+      // In the other cases, this process relays the bytes itself.
       let needsRelay = isRelayed == true || engine.network != nil || file.listeningHost ?? file.listen != nil
       let forwarding: Forwarding = needsRelay ? .relay : isRelayed == nil ? .automatic : .kernel
       router = try await EndpointRouter.start(cluster, [], forwarding: forwarding) { error in
@@ -123,7 +126,7 @@ import BorealisSystem
       }
       return (endpoints + cluster.instances.map { cluster.instance($0) }).compactMap { endpoint in
         network.host(of: "\(endpoint.endpoint)").map {
-          // In a service of several machines, the gateways listen on the addresses and connect to these ports.
+          // An API service on several machines listens on the addresses itself, and forwards to any port chosen here.
           guard network.service == nil else { return route(endpoint, host: engine.endpointHost, port: 0) }
           return route(endpoint, host: "\(network.prefix).\($0)", port: network.port)
         }
@@ -169,7 +172,7 @@ import BorealisSystem
     private func failure(_ what: String, _ error: RouterError, _ advice: String, isDatagram: Bool = false)
       -> ControlError
     {
-      // The router's error has only the text of the system's error code.
+      // The advice depends on the `errno`, which the router's error lacks, so the port is bound again to get it.
       let port = error.address.split(separator: ":").last.flatMap { UInt16($0) }
       let code = port.flatMap { PortCheck.failure($0, isDatagram: isDatagram) } ?? EADDRINUSE
       let other = engine.network == nil ? advice : "give the cluster another port"

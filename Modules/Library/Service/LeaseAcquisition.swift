@@ -4,7 +4,7 @@ import BorealisControl
 import BorealisSystem
 import Foundation
 
-/// Takes the lease of a cluster's directory.
+/// Acquires the `ClusterLease`, the lock file that lets only one process run a cluster directory.
 enum LeaseAcquisition {
   /// How long to wait for another process to exit, which takes seconds after a kill if it has gigabytes of memory.
   private static let timeout = Duration.seconds(30)
@@ -50,7 +50,8 @@ enum LeaseAcquisition {
     let home = file.serverFolder(in: directory)
     for instance in names(in: home) {
       for run in names(in: "\(home)/\(instance)") where Int(run) != nil {
-        // A disk snapshot does not include a mount, so only a file copy of the running cluster has files here.
+        // `data-mount` is the mount point of a running server's data directory. It is empty in a disk snapshot, so
+        // files in it prove that the directory was copied file by file while the volume was mounted.
         guard !names(in: "\(home)/\(instance)/\(run)/data-mount").isEmpty else { continue }
         throw ControlError(
           "\(directory) was copied while the cluster was running, so its files are inconsistent. Remove it, and "

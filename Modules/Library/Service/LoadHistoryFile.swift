@@ -1,9 +1,9 @@
 import Borealis
 import BorealisSystem
 
-/// Keeps the load history of a cluster with a predictive scaler in `load-history.csv`, so that it survives a restart.
+/// Keeps the past load of a cluster in `load-history.csv`, from which a predictive scaler forecasts after a restart.
 ///
-/// The file is an ordinary load trace. Nothing but the forecast depends on it, so a failure is only a warning.
+/// The file has the format of `LoadTrace`. Only the forecast depends on it, so a failure is only a warning.
 struct LoadHistoryFile: Sendable {
   let path: String
 

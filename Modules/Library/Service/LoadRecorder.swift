@@ -3,7 +3,7 @@ import BorealisClusterDirectory
 import BorealisSystem
 import Foundation
 
-/// Appends the load of a cluster to a trace, a line for each instance and second.
+/// Appends the load of a cluster to a CSV file, the *trace*, with one line for each instance and second.
 struct LoadRecorder: Sendable {
   private let path: String
   private let file: FileHandle
@@ -24,7 +24,7 @@ struct LoadRecorder: Sendable {
       throw ControlError("--record-load: cannot write \(path): \(error.localizedDescription)")
     }
   }
-  /// A full disk or a loss of power may have left a part of a line.
+  /// Removes an incomplete last line, which a full disk or a power loss may have left.
   private func dropUnfinishedLine() throws {
     let end = try file.seekToEnd()
     try file.seek(toOffset: end - min(end, 4096))

@@ -4,7 +4,11 @@ import BorealisClusterDirectory
 import BorealisSystem
 import Foundation
 
-/// The lost commits that storage nodes have saved, merged so that a restore can apply them.
+/// Merges the files of lost commits that storage nodes have saved, so that a restore can apply them.
+///
+/// Commits are *lost* if a recovery has annulled them although they were acknowledged, which takes more failures than
+/// the quorum tolerates. A node that still has them saves their log records to a file, or page images if it has already
+/// coalesced those records.
 package struct LostCommitFiles {
   private struct Change {
     let header: RecordHeader
@@ -30,7 +34,8 @@ package struct LostCommitFiles {
     after = first.after
     let start = headers.map(\.coalescedThrough).reduce(first.after, max)
     all.sort { $0.header.lsn < $1.header.lsn }
-    // Page images have the epoch 0. The log is needed from the point where the most advanced node has coalesced it.
+    // Page images, which have the epoch 0, cover the changes up to `start`. From there, the back-links of the log
+    // records must form an unbroken chain, whose last CPL is the last commit that can be restored.
     var (reached, end): (LSN, RecordHeader?) = (start, nil)
     for change in all where change.header.epoch > .zero && change.header.previousInVolume == reached {
       reached = change.header.lsn
@@ -73,7 +78,7 @@ package struct LostCommitFiles {
     } catch { throw ControlError("\(path) is damaged or is not a file of lost commits (\(error))") }
   }
 
-  /// Returns a file as an unencrypted node would have written it; the keys of the backup must have been opened.
+  /// Returns the plaintext of a file; an encrypted one needs the keys that opening the backup has registered.
   private static func decrypted(_ data: Data, at path: String) throws(ControlError) -> Data {
     let start = try? data.withUnsafeBytes { raw in
       var reader = ByteReader(raw, structure: "lostCommits")
@@ -100,7 +105,7 @@ package struct LostCommitFiles {
     return plain
   }
 
-  /// Writes the changes to a volume that shows the commit `after`.
+  /// Writes the changes to a volume that has been restored to the commit `after`.
   ///
   /// A page image replaces whatever the earlier changes have made of its page, so the order of LSNs is sufficient.
   func apply(to volume: Volume) throws {
@@ -126,9 +131,10 @@ package struct LostCommitFiles {
 }
 
 extension BackupSource {
-  /// Finds the backup that the lost commits continue; nil if that is this one, or if there is none.
+  /// Returns the identifier of another backup history that contains the commit before the lost ones.
   ///
-  /// A cluster begins a new backup when it finds that its backup has commits which its volume lacks.
+  /// A cluster begins a new history when its backup has commits that its volume lacks, so the commit may be in an
+  /// earlier one. The result is nil if this history contains the commit, or if none does.
   package func earlierBackup(for lost: LostCommitFiles) throws -> String? {
     let (cluster, after, place) = (try card().cluster, lost.after, history.place)
     let found = try blocking { () async throws(BackupError) -> [String] in

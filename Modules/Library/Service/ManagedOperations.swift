@@ -23,7 +23,8 @@ package enum ManagedOperation {
     (arguments["password"], arguments["database"]) = (password, database)
     return ManagementOperation(masterUserName, arguments: arguments)
   }
-  /// Applies the identifiers and the DNS names in `network.json`.
+  /// Makes the cluster reread the instance identifiers and DNS names that the API service has written to
+  /// `network.json`.
   package static let names = ManagementOperation("managed-names")
   /// Restarts the server of an instance in its current role, and returns when it is available again.
   package static func reboot(instance: String) -> ManagementOperation {

@@ -25,7 +25,7 @@ extension PostgreSQLAdapter {
     let connection = try await cluster.writer.connect()
     defer { connection.close() }
     func run(_ sql: String) async throws { _ = try await connection.execute(sql, parameters: [SQLValue]()) }
-    // The master user can create functions in `public`, which a superuser must not call.
+    // `public` is left out of the search path, because the master user's functions there would run as the superuser.
     try await run("SET search_path = pg_catalog, pg_temp")
     try await run("SET default_transaction_read_only = off")
     let role = try await connection.rows(

@@ -39,7 +39,8 @@ package struct MergedEvents: Codable, Sendable {
   private init(of host: ClusterHost, after position: String?) {
     var events = host.cluster.recentEvents
     if let time = position.flatMap({ UInt64($0) }) {
-      // The clock may have been set back, so the order of the list counts where it still has that event.
+      // The clock may have been set back, so times are compared only if the last reported event is no longer in the
+      // list.
       let index = events.lastIndex { $0.time == time }
       events = index.map { Array(events[($0 + 1)...]) } ?? events.filter { $0.time > time }
     }
@@ -74,7 +75,8 @@ package struct MergedEvents: Codable, Sendable {
         merged.omissions.append("the events of host \(name) are missing, because it did not answer")
       }
     }
-    // A host is forgotten after ten minutes of silence.
+    // A host that has been unreachable for ten minutes is no longer asked. With fewer than the usual two other hosts,
+    // the machines without a known host are therefore reported.
     if replies.count < 2 {
       merged.omissions += host.machinesWithoutHost.map { "no host on machine \($0) is known, so events may be missing" }
     }

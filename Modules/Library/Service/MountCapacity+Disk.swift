@@ -2,7 +2,7 @@ import Borealis
 import Foundation
 
 extension MountCapacity {
-  /// The space for each copy on the disk of the nodes' directory.
+  /// Takes the total and free space of the disk that holds `directory`, divided among the volume's copies on that disk.
   package init(ofDiskWith directory: String, copies: Int = AuroraPolicy().copies) {
     let copies = UInt64(copies)
     let found = try? FileManager.default.attributesOfFileSystem(forPath: directory)

@@ -8,7 +8,7 @@
   import BorealisSystem
   import Foundation
 
-  /// The parts of the service that are specific to MySQL and MariaDB.
+  /// The operations for running a cluster directory that are specific to MySQL and MariaDB.
   struct MySQLAdapter: ServerAdapter {
     static var mysql: MySQLAdapter { MySQLAdapter(flavor: .mysql) }
     static var mariadb: MySQLAdapter { MySQLAdapter(flavor: .mariadb) }
@@ -34,7 +34,7 @@
     }
     func makeLogFilter() -> @Sendable (InstanceIdentifier, String) -> Bool {
       { _, line in
-        // A reader tries once a second to reach a writer that is gone.
+        // A reader logs an error every second while its writer is down, so only the first attempt is shown.
         if line.contains("This was attempt "), !line.contains("This was attempt 1/") { return false }
         return line.contains("[ERROR]") || line.contains("[Borealis]")
       }
@@ -55,11 +55,11 @@
     }
     func command(_ server: ServerEngine, _ address: EngineAddress, connectionString: String?) -> String {
       let client = MySQLInstallation.client(.shell, for: flavor)
-      // The options depend on the client, and another directory's client may not be the one in the user's PATH.
+      // MySQL's and MariaDB's clients take different options, so a client outside /usr/bin is named by its full path.
       let program = String((client?.path ?? flavor.name).trimmingPrefix("/usr/bin/"))
       let words = [program] + server.mySQLLogin(address, client: client?.flavor ?? flavor) + [database(of: server)]
       let line = "MYSQL_PWD=\(server.passwordExpression) " + words.map { ShellWord.quoted($0) }.joined(separator: " ")
-      // The client takes only one host.
+      // The command-line client takes only one host, so the connection string with all hosts is shown as well.
       return line + (connectionString.map { "\n  \($0)" } ?? "")
     }
 
@@ -95,15 +95,15 @@
       return problems
     }
 
-    /// The master user lacks the privilege for `SET PERSIST`.
     var longTransactionsQuery: String {
       """
       SELECT trx_mysql_thread_id FROM information_schema.innodb_trx
       WHERE trx_mysql_thread_id > 0 AND trx_started < NOW() - INTERVAL 1 SECOND
       """
     }
+    /// No parameter can be overridden in the database, because the master user lacks the privilege for `SET PERSIST`.
     var overriddenParametersQuery: String? { nil }
-    /// No parameter that a user may set depends on the data.
+    /// Does nothing, because the stored data restricts none of the parameters that users may set.
     func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async {}
 
     #if Router

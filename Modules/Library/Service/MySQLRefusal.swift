@@ -1,9 +1,12 @@
 #if MySQL && Router
   import BorealisRouter
 
-  /// Sends a MySQL client the error `ER_SERVER_SHUTDOWN` (1053) with a reason, in place of the server's greeting.
+  /// Sends a MySQL client an error with the reason for its refusal, in place of the server's greeting.
   package final class MySQLRefusal: RefusalDialogue {
-    /// ER_HOST_NOT_PRIVILEGED, or ER_SERVER_SHUTDOWN, after which clients try again.
+    /// The error code.
+    ///
+    /// A client whose address is denied gets `ER_HOST_NOT_PRIVILEGED` (1130). Any other gets `ER_SERVER_SHUTDOWN`
+    /// (1053), which clients treat as temporary.
     private let code: UInt16
     /// The longest message that the client libraries keep, in bytes.
     private static let messageBytesMax = 511

@@ -7,7 +7,7 @@ import BorealisSystem
 enum PortCheck {
   /// Refuses a cluster whose endpoints could not listen.
   static func check(_ file: ClusterFile, in directory: String) throws(ControlError) {
-    // A host creates no server before its endpoints listen.
+    // Hosts, Regions and managed clusters use other addresses, and report a conflict when they open their endpoints.
     guard file.engineKind.isServer, file.listeningHost == nil, !ManagedNetwork.exists(in: directory) else { return }
     guard file.listen == nil else { return try file.checkListeningAddress() }
     let names = ["cluster", "reader"] + file.endpoints.map(\.name) + [ClusterFile.nameServer]
@@ -38,7 +38,7 @@ enum PortCheck {
     let tried = socket(AF_INET, isDatagram ? datagram : stream, 0)
     guard tried >= 0 else { return nil }
     defer { close(tried) }
-    // The endpoints use this option too, because a closed connection keeps its port for a minute.
+    // The endpoints set SO_REUSEADDR too, so connections in TIME_WAIT must not make the port count as used.
     var isShared: Int32 = 1
     if !isDatagram { setsockopt(tried, SOL_SOCKET, SO_REUSEADDR, &isShared, socklen_t(MemoryLayout<Int32>.size)) }
     var address = sockaddr_in()
@@ -50,7 +50,7 @@ enum PortCheck {
         bind(tried, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
       }
     }
-    // Two sockets can be bound to a port, but only one can listen.
+    // With SO_REUSEADDR, `bind` can succeed for two sockets, so `listen` is tested as well.
     guard bound != 0 || !isDatagram && listen(tried, 1) != 0 else { return nil }
     return errno
   }

@@ -9,7 +9,7 @@ import BorealisRouter
 import BorealisSystem
 import Foundation
 
-/// The parts of the service that are specific to PostgreSQL.
+/// The operations for running a cluster directory that are specific to PostgreSQL.
 struct PostgreSQLAdapter: ServerAdapter {
   func makeEngine(_ settings: ServerSettings) throws -> any DatabaseServerEngine {
     var options = PostgreSQLOptions()
@@ -30,7 +30,7 @@ struct PostgreSQLAdapter: ServerAdapter {
     let lastTries = Guarded<[String: Substring]>([:])
     return { instance, line in
       guard ["FATAL:", "PANIC:", "borealis WARNING:"].contains(where: { line.contains($0) }) else { return false }
-      // A reader tries ten times a second to reach a writer that is gone.
+      // A reader logs this error ten times a second while its writer is down, so repetitions are hidden.
       guard let text = line.range(of: "could not connect to the primary").map({ line[$0.lowerBound...] }) else {
         return true
       }
@@ -39,7 +39,7 @@ struct PostgreSQLAdapter: ServerAdapter {
   }
 
   func connectionString(_ server: ServerEngine, _ addresses: [EngineAddress], hasMachineNames: Bool) -> String {
-    // A client that waits for a machine without power gives up after 5 s when it connects, and after 15 s otherwise.
+    // If a machine stops responding, a connection attempt fails after 5 s, and an open connection after 15 s.
     let timeouts = " connect_timeout=5 keepalives_idle=10 keepalives_interval=5 tcp_user_timeout=15000"
     return server.libpqTarget(addresses, hasMachineNames: hasMachineNames) + (server.isOfHost ? timeouts : "")
   }
@@ -74,7 +74,8 @@ struct PostgreSQLAdapter: ServerAdapter {
   }
   func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async throws
   {
-    // Without a writer this check is skipped, which is safe: a writer raises what its data requires.
+    // This refuses limits that are too low for the existing replication slots and prepared transactions. Skipping it
+    // without a writer is safe, because a starting writer raises such limits to what its data requires.
     guard changed.contains(where: DataRequirements.names.contains), let row = await ask(DataRequirements.query)?.first
     else { return }
     try DataRequirements(slots: row.get(0), logicalSlots: row.get(1), preparedTransactions: row.get(2))

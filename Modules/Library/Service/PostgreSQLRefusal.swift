@@ -6,9 +6,11 @@
   import BorealisRouter
   import BorealisSystem
 
-  /// Answers a PostgreSQL client's startup packet with the error `cannot_connect_now` (57P03) and a reason.
+  /// Answers a PostgreSQL client's startup packet with an error that says why it is refused.
   ///
-  /// libpq tries the next host of its list after this error, but not after a closed connection, a refusal of TLS, or an
+  /// A client whose address is denied gets the SQLSTATE 28000, and any other gets `cannot_connect_now` (57P03).
+  ///
+  /// libpq tries the next host of its list after 57P03, but not after a closed connection, a refusal of TLS, or an
   /// error in place of the TLS handshake. The dialogue therefore completes the handshake with the certificate of one of
   /// this host's servers. It never asks for a password.
   final class PostgreSQLRefusal: RefusalDialogue, @unchecked Sendable {

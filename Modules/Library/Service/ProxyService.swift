@@ -21,7 +21,10 @@ package enum ProxyOperation {
 }
 
 #if Router
-  /// Runs the proxy that the cluster definition describes, and holds the clients of all hosts together.
+  /// Runs the connection proxy that the cluster definition describes.
+  ///
+  /// Before a planned restart or failover, it asks the proxies of all hosts to *hold* their clients, which then wait
+  /// between two transactions instead of losing their connections.
   final class ProxyService: Sendable {
     private struct State: Sendable {
       var applied: ProxySettings?
@@ -49,7 +52,7 @@ package enum ProxyOperation {
       }
       self.definition = definition
       self.access = access
-      // The engine may have no pooler.
+      // This fails if the engine has no pooler, and the cluster then runs without a proxy.
       supervisor = try? ProxySupervisor(definition.cluster, using: (part as? Proxy)?.pooler, peers: peers)
     }
 
@@ -78,7 +81,7 @@ package enum ProxyOperation {
     func stop() async {
       state.withLock { $0.task }?.cancel()
       access?.isProxyConnecting.current = nil
-      // The closure throws nothing.
+      // `serialized` only passes on errors of the closure, which throws none.
       try? await definition.serialized { [self] in
         state.withLock { ($0.isStopped, $0.applied) = (true, nil) }
         // The open transactions of the clients get a moment to finish.
@@ -109,7 +112,7 @@ package enum ProxyOperation {
         return state.withLock { $0.isStopped || $0.applied == wanted } ? .none : .some(wanted)
       }
       guard await change() != nil else { return }
-      // The closure throws nothing.
+      // The settings were validated when they were stored, and a failure to start the proxy appears in the status.
       try? await definition.serialized { [self] in
         guard let wanted = await change() else { return }
         state.withLock { $0.applied = wanted }

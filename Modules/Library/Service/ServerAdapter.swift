@@ -6,7 +6,7 @@ import BorealisMachines
 import BorealisRouter
 import BorealisSystem
 
-/// The parts of the service that differ between server engines.
+/// The operations for running a cluster directory that differ between server engines.
 protocol ServerAdapter: Sendable {
   func makeEngine(_ settings: ServerSettings) throws -> any DatabaseServerEngine
   /// Returns a function that decides whether a line of an instance's log is shown without `--verbose`.
@@ -29,19 +29,24 @@ protocol ServerAdapter: Sendable {
   func makeAuditFilter() -> @Sendable (InstanceIdentifier, String) -> AuditRecord?
   /// Creates what the users of IAM database authentication need in the database.
   func prepareTokenLogins(in cluster: Cluster) async throws
-  /// Returns why the servers cannot ask this process to check a login, or nil if they can; blocks.
+  /// Returns why the servers cannot delegate a login to this process, or nil if they can; blocks.
+  ///
+  /// IAM tokens and PostgreSQL's password overlaps need that delegation.
   func whyLoginsCannotBeChecked(_ server: ServerEngine) -> String?
-  /// Returns the valid passwords of a user whose logins this process checks; blocks.
+  /// Returns the SCRAM verifiers of a user's current password and, during an overlap, of the previous one; blocks.
   func verifiers(of user: String, on instance: String, _ server: ServerEngine) throws -> [ScramVerifier]
   /// Sets a password, and keeps the previous one valid for `overlap` seconds; a repetition changes nothing.
   func setPassword(_ password: String, of user: String, overlap: Int, _ server: ServerEngine, in cluster: Cluster)
     async throws
-  /// Returns the statements that restore the administrators' current passwords, or nil if they have no account.
+  /// Returns the SQL that restores the administrators' current passwords after a backtrack, or nil without such
+  /// accounts.
   func loginStatements(_ server: ServerEngine, in cluster: Cluster) async throws -> String?
-  /// Removes what is left of overlaps that have ended.
+  /// Removes the previous passwords whose overlap has ended from the database.
   func endExpiredOverlaps(in cluster: Cluster) async throws
   #if Router
-    /// Returns the dialogue that tells a client why it is refused, for now or with `isDenied` for good; blocks.
+    /// Returns the protocol exchange that tells a client why it is refused; blocks.
+    ///
+    /// With `isDenied`, the client's address is not allowed, and otherwise the refusal is temporary.
     func refusalDialogue(_ server: ServerEngine, reason: String, isDenied: Bool) -> any RefusalDialogue
   #endif
 }
@@ -53,7 +58,7 @@ struct ServerSettings {
   let folder: String
   /// The address on which the servers listen, or nil for the default loopback address.
   let host: String?
-  /// The addresses of the endpoints, if a service manages the cluster.
+  /// The addresses of the endpoints, if this is a managed cluster.
   let network: ManagedNetwork?
   let freeSpace: (@Sendable () -> MountCapacity)?
   let onLog: @Sendable (InstanceIdentifier, String) -> Void
@@ -62,9 +67,10 @@ struct ServerSettings {
   var hasAddressForEach: Bool { file.listeningHost ?? file.listen == nil && network == nil }
   /// Whether TLS is required on the loopback interface, through which the endpoints relay clients of other machines.
   var encryptsLocally: Bool { host != nil || network?.isLoopback == false || file.listen?.hasPrefix("127.") == false }
-  /// The ports of the servers of a host or a Region, which firewall rules rely on.
+  /// The fixed range of ports for the servers of a host or a Region, which firewall rules rely on.
   ///
-  /// It is nil on the default loopback address, where no firewall applies, and in a service, which runs many clusters.
+  /// It is nil on the default loopback address, where no firewall applies, and for an API service on several machines,
+  /// whose many clusters would exhaust the range.
   var ports: ClosedRange<UInt16>? { host == nil || host == "127.0.0.1" || network?.service != nil ? nil : 7410...7441 }
 }
 
@@ -76,7 +82,7 @@ struct ServerSettings {
     /// The advice for a client whose address is not admitted.
     static let denialHint = "An administrator can add it with `borealis allow`, or to a security group of the cluster."
 
-    /// Describes how the route of an endpoint refuses clients.
+    /// Returns the response of an endpoint to its clients while it has no available instance.
     func refusal(for endpoint: ClusterEndpoint, host: ClusterHost?) -> Route.Refusal {
       let name = "\(endpoint.endpoint)"
       var refusal = Route.Refusal {

@@ -38,7 +38,7 @@ package struct ServerEngine: Sendable {
   ///
   /// - Parameters:
   ///   - showsLog: Whether to show every line of the servers' logs instead of only the failures.
-  ///   - sharedRoom: Reports the free space of a volume that is not in the directory, if that is known.
+  ///   - externalFreeSpace: Reports the free space of a volume that is not in the directory, if that is known.
   ///   - audit: Receives the lines of the servers' audit plugins.
   package init?(
     _ file: ClusterFile, in directory: String, showsLog: Bool = false, audit: AuditTrail? = nil,
@@ -59,16 +59,17 @@ package struct ServerEngine: Sendable {
     let (isFailure, audited) = (adapter.makeLogFilter(), adapter.makeAuditFilter())
     let network = try ManagedNetwork.load(from: directory)
     try file.keyring()
-    // The output of a managed cluster goes to a file that is not encrypted.
+    // An encrypted managed cluster prints no server errors, because they can contain data and its output is a plain
+    // file.
     let showsFailures = network == nil || file.key == nil
     encryptedDirectory = file.key == nil ? nil : directory
-    // The Regions of a service share one machine, so their servers need no address that other machines reach.
+    // Managed Regions on loopback addresses share one machine, so their servers need no externally reachable address.
     let isLocal = file.listeningHost.map { network != nil && file.host == nil && $0.hasPrefix("127.") } ?? true
     let settings = ServerSettings(
       file: file, folder: kind.folder(in: path), host: isLocal ? nil : file.serverHost(in: directory),
       network: network, freeSpace: freeSpace.map(storageLimit.applied),
       onLog: { instance, line in
-        // This runs on the thread that empties the server's pipe.
+        // This runs on the thread that reads the server's output, so a delay here can block the server.
         if let audit, let record = audited(instance, line) { audit.add(record) }
         if showsLog || showsFailures && isFailure(instance, line) { LineWriter.errors.add("\(instance)  \(line)") }
       })
@@ -111,12 +112,13 @@ package struct ServerEngine: Sendable {
   }
   /// Returns whether a client can verify the host name in a server's certificate.
   ///
-  /// Another machine's certificate has this machine's name, but not the address that stands for a loopback name.
+  /// An endpoint may route to a server on another machine. That server's certificate has the names of all machines but
+  /// not all their IP addresses, so verification works only if the client connects by such a name.
   func verifiesHost(hasMachineNames: Bool = false) -> Bool { !isOfHost || hasMachineNames }
 }
 
 extension DatabaseServerEngine {
-  /// The options that the service sets or reads for every engine.
+  /// The options that all server engines have.
   package var options: (superuser: String, host: String, parameters: [String: String]) {
     (serverOptions.superuser, serverOptions.host, parameters.current)
   }

@@ -16,7 +16,7 @@ public struct SettingsChange: Sendable, Equatable {
   ///
   /// - Parameters:
   ///   - directory: The cluster's directory.
-  ///   - named: The settings that are stored even if this directory already has their new values.
+  ///   - named: The settings to store even if they are unchanged here, because other hosts may have other values.
   ///   - operation: Returns an older operation for the same change, which a process of an earlier release knows.
   ///   - edit: Changes the settings.
   @discardableResult
@@ -56,7 +56,7 @@ public struct SettingsChange: Sendable, Equatable {
       for (name, text) in texts { try file.assign(name, text) }
     }
   }
-  /// Returns the key in `ClusterFile.values` that a user's name refers to, or nil for all parameters at once.
+  /// Returns the key in `ClusterFile.values` for a setting's name, or nil if it names a whole table of parameters.
   private static func valueName(_ written: String) -> String? {
     // The edit has already refused an unknown name.
     guard let name = try? ClusterSetting.named(written).name else { return nil }
@@ -67,7 +67,8 @@ public struct SettingsChange: Sendable, Equatable {
     guard new != old else { return }
     try ClusterDirectory.prepare(directory)
     try new.checkChange(from: old, in: directory)
-    // A reset is the way out of a value with which the cluster does not start, so it is not tried.
+    // New parameter values are tested by starting a temporary server. Removals are not, so that a user can always
+    // remove the values that keep the cluster from starting.
     if new.parameters?.contains(where: { old.parameters?[$0.key] != $0.value }) == true
       || new.localParameters?.contains(where: { old.localParameters?[$0.key] != $0.value }) == true
     {

@@ -15,7 +15,7 @@ struct SettingsService: Sendable {
   let proxy: ProxyService
   let listeners: EndpointListeners?
 
-  /// Adds the operation, and the older operations for single settings, which other releases still send.
+  /// Registers the operation `set`, and the operations for single settings, which earlier releases also send.
   func serve(with hooks: inout ManagementService.Hooks) {
     hooks.operations[Self.operationName] = { values, _ in
       try await change(values)
@@ -36,7 +36,8 @@ struct SettingsService: Sendable {
     }
     hooks.operations[ProxyOperation.setName] = { arguments, _ in
       try DefinitionService.check(arguments, has: ["checked"], mayHave: ["settings"])
-      // A service that manages the cluster takes the problems of its proxy from the status.
+      // With `checked` false, a proxy that fails to start is no error; the API service finds that in the status
+      // instead.
       try await change(["proxy": arguments["settings"] ?? "null"], isChecked: arguments["checked"] == "true")
       return [:]
     }
@@ -51,7 +52,7 @@ struct SettingsService: Sendable {
     }
     hooks.operations[BlueGreen.Listeners.operationName] = { arguments, cluster in
       let new = try BlueGreen.Listeners(arguments)
-      // The ports are saved first, so that a restart cannot take those of the other cluster.
+      // In a blue/green switch, the ports are saved first, so that a restart cannot reopen those that were given up.
       try await definition.fileWriter.change { $0.ports = new?.ports }
       if new == nil { try await cluster.holdingClients { try await store(["proxy": "null"], isChecked: false) } }
       try await listeners?.move(to: new?.ports)
@@ -68,7 +69,7 @@ struct SettingsService: Sendable {
     await definition.distribute()
     if isChecked, values.keys.contains(where: Self.accessSettings.contains) { try await confirm(onOtherHosts: true) }
   }
-  /// Makes the change in this directory; nothing is stored until all checks and trials have succeeded.
+  /// Makes the change in this directory, after validating it and testing new parameters and proxy settings.
   private func store(_ values: [String: String], isChecked: Bool = true) async throws {
     try await definition.serialized {
       let old = await definition.snapshot().accepted
@@ -113,7 +114,9 @@ struct SettingsService: Sendable {
       try definition.fileWriter.edit { $0 = new.applyingChanges(since: old, to: $0) }
     }
   }
-  /// Returns the entries of the cluster definition for some settings; an unchanged one ends a conflict between hosts.
+  /// Returns the entries of the cluster definition for some settings.
+  ///
+  /// Unchanged values are included, because setting one explicitly overrides a different value on another host.
   private func changes(to new: ClusterFile, naming names: [String]) -> [String: String?] {
     Dictionary(names.map(new.key(of:)).map { ($0, new.settings[$0]) }) { $1 }
   }
@@ -132,12 +135,12 @@ struct SettingsService: Sendable {
     let authorityName = SecretOperation.rotate(authority: "").name
     hooks.operations[authorityName] = { [rotate = hooks.operations[authorityName]] arguments, cluster in
       let results = try await rotate?(arguments, cluster) ?? [:]
-      // The results name the other hosts that are behind.
+      // Only this host is checked, because `results` already names the hosts that lack the new certificate authority.
       try await confirm(onOtherHosts: false)
       return results
     }
   }
-  /// Identifies the settings that all hosts must have.
+  /// Returns a hash of the access and proxy settings, with which another host checks that it has the same ones.
   private func digest() async -> String {
     let file = await definition.snapshot().accepted
     let values = Self.accessSettings.map { file.settings[file.key(of: $0)] }

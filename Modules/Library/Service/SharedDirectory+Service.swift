@@ -4,7 +4,7 @@ import BorealisSystem
 
 // The operations of a running cluster on shared storage, which block and therefore use threads of their own.
 extension SharedDirectory {
-  /// Takes the storage of the cluster in a directory and reports any wait, or returns nil for local files.
+  /// Locks the shared storage of a directory's cluster, with a notice if that is slow, or returns nil for local files.
   static func take(_ directory: String, requested given: StorageAddress?) async throws -> SharedDirectory? {
     let notice = Task {
       guard (try? await Task.sleep(for: .seconds(2))) != nil else { return }
@@ -16,7 +16,7 @@ extension SharedDirectory {
     return shared
   }
 
-  /// Makes this the location of a cluster's volume, unless its policy does not fit.
+  /// Sets the shared storage as the volume's location, or throws if it does not support the replication policy.
   func assignLocation(to described: inout Storage) async throws {
     let policy = described.replication
     try await onThread(throwing: { [self] () throws(ControlError) in try check(policy) })
@@ -32,7 +32,7 @@ extension SharedDirectory {
     }
   }
 
-  /// Updates the copy of the directory in the storage; durable on return.
+  /// Copies the directory's settings and secrets to the storage for a takeover by another machine; durable on return.
   func storeOnThread() async throws { try await onThread(throwing: { [self] () throws(ControlError) in try store() }) }
 
   func storeOrWarn() async {
@@ -50,6 +50,6 @@ extension SharedDirectory {
       """, .taken)
   }
 
-  /// Releases the storage for other hosts.
+  /// Unlocks the storage, so that another machine can run the cluster.
   func end() async { await onThread { [self] in storage.release() } }
 }

@@ -5,7 +5,7 @@ import BorealisMachines
 import Foundation
 import Synchronization
 
-/// A start of the cluster that waits for other users of its storage, and that can be canceled.
+/// A cancelable start of a cluster, which is retried while another process has locked the storage.
 struct StartAttempt: Sendable {
   /// How long to wait for another user of the storage, such as a statement of `borealis sql`.
   private static let timeout = Duration.seconds(20)
@@ -31,7 +31,7 @@ struct StartAttempt: Sendable {
       let once = FirstResult(continuation)
       Task {
         do { once.resume(.success(try await begin())) } catch {
-          // The caller that has canceled the start reports when it has ended.
+          // After a cancellation, the task below resumes the continuation instead.
           if !start.isGivenUp { once.resume(.failure(error)) }
         }
       }
@@ -39,7 +39,7 @@ struct StartAttempt: Sendable {
         await stopping.wait()
         guard !once.isOver else { return }
         let end = Task { await start.giveUp() }
-        // Before any instance exists, the process can exit without waiting for unavailable storage.
+        // The cancellation is awaited only if there are instances to stop, because it can hang on unavailable storage.
         try? await Task.sleep(for: .milliseconds(500))
         if start.hasInstances { await end.value }
         once.resume(.success(nil))
@@ -55,9 +55,10 @@ struct StartAttempt: Sendable {
     while true {
       do throws(ClusterError) { return try await attempt() } catch {
         guard case .storage(let failure) = error, failure.code == .locked, !start.isGivenUp else { throw error }
-        // The connection to remote storage nodes has already waited.
+        // A lock on remote storage, which has no local path, is not retried, because the attempt has already waited for
+        // it.
         guard failure.advice == nil || FileManager.default.fileExists(atPath: failure.detail) else { throw error }
-        // The location that is locked.
+        // For local storage, `detail` is the path of the locked directory.
         let who = ProcessTable.holder(ofLock: failure.detail + "/lock") ?? "another process"
         guard ContinuousClock.now - begin < Self.timeout else {
           throw ControlError(

@@ -84,7 +84,7 @@ extension ClusterStatus {
     }
     return lines + (lines.isEmpty ? [] : ["  `borealis patch` applies these changes"])
   }
-  /// The scrubber of the node whose last complete pass is the oldest.
+  /// The scrubbing progress of the storage node whose last complete pass is the oldest.
   private var scrubLine: String? {
     let oldest = nodes.filter { $0.scrubPercent != nil }.max {
       ($0.scrubAgeSeconds ?? .max, $1.scrubPercent ?? 0) < ($1.scrubAgeSeconds ?? .max, $0.scrubPercent ?? 0)
@@ -103,7 +103,7 @@ extension ClusterStatus {
         ["process", "name", "release", "highest format level"],
         processes.map { [$0.kind, $0.name, $0.release, "\($0.highestFormatLevel)"] })
   }
-  /// The capacity and the usage of each instance; the full bar is its maximum size.
+  /// A table of each instance's capacity and usage, with a bar whose full width stands for its maximum capacity.
   private var loadLines: [String] {
     let rows = instances.compactMap { instance -> [String]? in
       guard let load = instance.load else { return nil }
@@ -130,7 +130,7 @@ extension ClusterStatus {
 }
 
 extension ClusterStatus.Instance {
-  /// The read point that a reader holds, and how far that is behind.
+  /// A reader's read point, and the number of log records by which it is behind the writer.
   fileprivate var readPointText: String {
     guard let readPoint, let behind = readPointRecords else { return "" }
     return behind == 0 ? "\(readPoint)" : "\(readPoint), \(behind) behind"

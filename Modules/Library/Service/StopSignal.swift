@@ -2,17 +2,17 @@ import Dispatch
 import Foundation
 import Synchronization
 
-/// A request to stop, which can also come from Ctrl-C, a termination signal or the end of the terminal.
+/// A request to stop, which comes from `raise()` or from SIGINT, SIGTERM or SIGHUP.
 package final class StopSignal: @unchecked Sendable {
-  // @unchecked: `sources` is set once and only kept; everything else is behind `state`.
+  // @unchecked: `sources` is written once, to keep them alive; all other state is protected by the mutex.
   private let state = Mutex<(raised: Bool, waiting: [CheckedContinuation<Void, Never>])>((false, []))
   private var sources: [any DispatchSourceSignal] = []
 
   package init(catchingSignals: Bool = true) { if catchingSignals { catchSignals() } }
   func catchSignals() {
-    // In `| tee log`, Ctrl-C ends the reader of the output before this process has finished.
+    // In a pipeline such as `| tee log`, Ctrl-C also kills `tee`, and SIGPIPE would then interrupt the graceful stop.
     signal(SIGPIPE, SIG_IGN)
-    // Under `nohup`, the process has to outlast its terminal.
+    // If SIGHUP is already ignored, as under `nohup`, it stays ignored.
     let outlasts = unsafeBitCast(signal(SIGHUP, SIG_IGN), to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self)
     sources = ([SIGINT, SIGTERM] + (outlasts ? [] : [SIGHUP])).map { number in
       signal(number, SIG_IGN)

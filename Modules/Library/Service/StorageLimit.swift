@@ -1,7 +1,7 @@
 import Borealis
 import BorealisSystem
 
-/// Stops the growth of a managed cluster's tables at the limit in `network.json`, as a full disk would.
+/// Stops the growth of a managed cluster's tables at the limit that the API service has set, as a full disk would.
 final class StorageLimit: Sendable {
   private let isReached = Guarded(false)
 
@@ -15,7 +15,7 @@ final class StorageLimit: Sendable {
 
   /// Compares the size in a status with the limit, and posts an event when that is reached.
   func update(_ limit: UInt64?, _ status: ClusterStatus, _ cluster: Cluster) {
-    // The log that waits on a node is bounded, and is not a part of the database.
+    // Log records that are not coalesced yet do not count, because they take a bounded amount of temporary space.
     let used = status.nodes.map { $0.usedBytes - min($0.usedBytes, $0.uncoalescedBytes ?? 0) }.max() ?? 0
     let isOver = used >= limit ?? .max
     guard isReached.withLock({ exchange(&$0, with: isOver) }) != isOver, let limit, isOver else { return }

@@ -24,7 +24,7 @@ package struct TemporaryClone {
     (file.engine, file.key) = (try source.card().engine, try source.inheritedKey())
     if let definition = try source.definition() { file.adoptServerSettings(of: definition) }
     try adjust(&file)
-    // If this process is killed, its hold expires.
+    // The hold expires by itself, in case this process is killed or cannot release it.
     let expires = SystemClock.wallClock + Duration.days(1).nanoseconds
     defer { Files.removeAll(directory) }
     let origin = try source.makeCluster(file, in: directory, at: point, isCopied: false, expires: expires).origin
@@ -40,7 +40,7 @@ package struct TemporaryClone {
     }
     defer {
       up.signal(SIGTERM)
-      // The directory is not removed while something is mounted in it.
+      // The clone's process must exit and unmount its volume before the directory is removed.
       while up.waitForEnd(milliseconds: 1000) == nil {}
     }
     while (try? ControlClient(directory: directory)) == nil {

@@ -99,7 +99,7 @@ final class TerminalReport: Sendable {
     return [takeover, file.backupTo == nil ? backup : nil, adviceOnCopies(file)].compactMap { $0.map { "  \($0)\n" } }
       .joined()
   }
-  /// Says what several copies cost if they share a disk; the folders of the nodes may be links to other disks.
+  /// Returns advice if all copies of the volume are on one disk; the folders of the nodes may be links to other disks.
   private func adviceOnCopies(_ file: ClusterFile) -> String? {
     guard let copies = BuiltInPolicies.named(file.replication)?.copies, copies > 1 else { return nil }
     func folders(in path: String, _ prefix: String) -> [String] {

@@ -1,6 +1,6 @@
 import BorealisSystem
 
-/// The `borealis` program, which runs temporary clones and the actions of the console.
+/// Locates the `borealis` program, which is started for temporary clones and for commands from the web console.
 package enum ToolProgram {
   /// Whether this process is that program, or a user's build of it.
   package static let isThisProcess = Guarded(false)

@@ -4,11 +4,13 @@ import BorealisSystem
 import Foundation
 import Synchronization
 
-/// Adds a cluster's usage to `usage.json` once a minute, so a kill loses at most the last minute.
+/// Adds a cluster's use of compute, storage and I/O to `usage.json`, from which costs are estimated.
+///
+/// It saves once a minute, so a crash loses at most the last minute.
 final class UsageRecorder: Sendable {
   private let cluster: Cluster
   private let directory: String
-  /// The usage of this run that the file contains; it is locked during a write.
+  /// The usage since this process started that has already been added to the file; the lock is held during a write.
   private let saved = Guarded(Usage())
 
   init(_ cluster: Cluster, directory: String) { (self.cluster, self.directory) = (cluster, directory) }

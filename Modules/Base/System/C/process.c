@@ -25,7 +25,7 @@ int borealis_pipe(int ends[2]) {
 #endif
 }
 
-// Everything from `fork` to `execve` is async-signal-safe: other threads of the parent may hold any lock.
+// The code between `fork` and `execve` must be async-signal-safe, because other threads may have held any lock.
 
 static void close_others(int kept) {
   // A descriptor that the child inherits would hold a mount, a socket or a pipe open for as long as the server runs.
@@ -67,15 +67,15 @@ static void run_child(const borealis_child *child, pid_t parent, int report) {
     if (group < 0 || write(group, "0", 1) != 1) goto failed;
   }
   if (child->changes_user) {
-    // On Linux these calls concern the calling thread's process alone: the child has one thread.
+    // These calls are safe here, because the child has only one thread whose credentials must change.
     if (setgroups(0, NULL) != 0 || setgid(child->group) != 0 || setuid(child->user) != 0) goto failed;
   }
   if (chdir(child->directory) != 0) goto failed;
 #if defined(__linux__)
   if (child->dies_with_thread) {
-    // After setuid, which clears it.
+    // This must follow setuid, which clears the parent-death signal.
     if (prctl(PR_SET_PDEATHSIG, child->dies_with_thread) != 0) goto failed;
-    // The parent may have died before: then nobody will send the signal.
+    // If the parent has already died, the signal will never be sent.
     if (getppid() != parent) _exit(127);
   }
 #endif
@@ -91,7 +91,7 @@ int borealis_spawn(const borealis_child *child, pid_t *pid) {
   int report[2];
   int code = borealis_pipe(report);
   if (code != 0) return code;
-  // No handler of this process may run in the child before it has put its own in place.
+  // Signals are blocked so that no handler of the parent runs in the child before the child has reset them.
   sigset_t all, before;
   sigfillset(&all);
   pthread_sigmask(SIG_SETMASK, &all, &before);

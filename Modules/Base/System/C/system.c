@@ -37,7 +37,7 @@ static int hardware;
 static pthread_once_t once = PTHREAD_ONCE_INIT;
 
 static void prepare_zeros(uint32_t zeros[4][256], size_t length);
-// Effects of one part's length of zeros.
+// Tables that advance a checksum over `long_part` or `short_part` zero bytes.
 static uint32_t long_zeros[4][256], short_zeros[4][256];
 enum { long_part = 1024, short_part = 128 };
 
@@ -78,18 +78,19 @@ uint32_t borealis_crc32c_table(uint32_t seed, const void *bytes, size_t length) 
   return ~c;
 }
 
-// The instruction takes three cycles and can begin anew in each: three parts of a block side by side take a third of the
-// time. The parts are put together by what so many bytes of zeros do to a checksum, which is linear (M. Adler, crc32c.c).
+// The CRC instruction has a latency of three cycles, but one can start in every cycle. Computing three parts of a block
+// in parallel therefore takes a third of the time. To combine them, a part's checksum is advanced over as many zero
+// bytes as follow it, which is a multiplication by a matrix over GF(2) (M. Adler, crc32c.c).
 static uint32_t matrix_times(const uint32_t *matrix, uint32_t vector) {
   uint32_t sum = 0;
   for (; vector; vector >>= 1, matrix++)
     if (vector & 1) sum ^= *matrix;
   return sum;
 }
-// Tables of the effect of `length` bytes of zeros; `length` is a power of two.
+// Builds the tables that advance a checksum over `length` zero bytes; `length` is a power of two.
 static void prepare_zeros(uint32_t zeros[4][256], size_t length) {
   uint32_t matrix[32], square[32];
-  // One bit of zeros, squared until it is as many as there are in `length` bytes.
+  // This is the matrix for one zero bit. Each squaring doubles the number of bits.
   matrix[0] = 0x82F63B78u;
   for (int i = 1; i < 32; i++) matrix[i] = 1u << (i - 1);
   for (size_t bits = 1; bits < length * 8; bits *= 2) {
@@ -190,7 +191,7 @@ int borealis_ext4_has_journal(int descriptor) {
   snprintf(path, sizeof path, "/sys/fs/ext4%s/journal_task", name);
   FILE *task = fopen(path, "re");
   if (!task) return -1;
-  // The number of the journal's thread, or "<none>".
+  // The file contains the ID of the journal's thread, or "<none>".
   int first = fgetc(task);
   fclose(task);
   return first == EOF ? -1 : first != '<';
@@ -213,7 +214,7 @@ int borealis_is_linux(unsigned version, unsigned patch_level) {
 }
 
 #if defined(__linux__)
-// The kernel's struct statx: headers from before Linux 6.1 lack the alignments and STATX_DIOALIGN, which asks for them.
+// The kernel's struct statx. Headers from before Linux 6.1 lack its alignment fields and the flag STATX_DIOALIGN.
 struct direct_status {
   uint32_t mask, others[37], memory_alignment, offset_alignment;
   uint64_t spare[12];

@@ -1,4 +1,4 @@
-// The names under which the metadata store protocol was released. Nothing in the project uses them.
+// This module keeps the former names of the metadata store types, so that existing programs still compile.
 @_exported public import BorealisFileMetadataStore
 @_exported public import BorealisMetadataStore
 

@@ -1,4 +1,5 @@
-// The module that hosts and fleets were released in, and their former names. Nothing in the project uses them.
+// This module re-exports the modules into which it was split, and keeps former names, so that existing programs
+// compile.
 import BorealisCore
 import BorealisMetadataStore
 import BorealisReplicationPolicy

@@ -4,7 +4,7 @@ import BorealisCrypto
 import BorealisSystem
 import Foundation
 
-/// Follows the lines of one chain, and finds those that were removed, added or changed.
+/// Checks the numbers and hashes of one audit chain, to find records that were removed, added or changed.
 struct AuditChainCheck {
   private(set) var problems: [String] = []
   private(set) var count = 0
@@ -13,7 +13,10 @@ struct AuditChainCheck {
   private var last: (number: UInt64, hash: String?)?
   private let head: AuditHead?
 
-  /// Begins a check; without the head of the chain, records that are missing at its end cannot be noticed.
+  /// Begins a check.
+  ///
+  /// `head` has the number and hash of the chain's last record, which only the directory that writes the chain knows.
+  /// Without it, records that are missing at the end cannot be detected.
   init(head: AuditHead?) { self.head = head }
 
   private static func range(_ first: UInt64, _ last: UInt64) -> String {
@@ -84,6 +87,8 @@ extension AuditTrail {
   }
 
   /// Returns the stored records of all hosts from a time on, in the order of their times.
+  ///
+  /// Lines that are not records are skipped here, and `verify` reports them.
   package func records(since time: UInt64, onProblem: (String) -> Void) async throws -> [AuditRecord] {
     let place = try await destination()
     var records: [AuditRecord] = []
@@ -103,7 +108,7 @@ extension AuditTrail {
     return records.sorted { $0.time < $1.time }
   }
 
-  /// Reads all chains, and compares the one of this directory with its head.
+  /// Checks all chains, and checks that the chain of this directory ends with the record that it stored last.
   package func verify(progress: (UInt64) -> Void) async throws -> Verification {
     let (place, stored) = (try await destination(), try await onThread(throwing: { [self] in try self.head() }))
     let head = stored?.location == place.location ? stored : nil

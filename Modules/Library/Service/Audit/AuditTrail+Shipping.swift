@@ -14,7 +14,7 @@ struct AuditHead: Codable, Equatable, Sendable {
   /// The number and the hash of the last record.
   var number: UInt64 = 0
   var hash = ""
-  /// The hash of the file of pending records that was stored last.
+  /// The hash of the last `audit/sending` file that was stored, so that a crash does not get it stored twice.
   var shipped = ""
 
   init(location: String, isEncrypted: Bool) {
@@ -41,7 +41,9 @@ struct AuditHead: Codable, Equatable, Sendable {
   }
 }
 
-// Records move from `audit/pending` to `audit/sending`, which is removed after the head names it as stored.
+// Moves audit records from the local disk to the backup destination. New records are appended to `audit/pending`. That
+// file is renamed to `audit/sending`, its records are stored, the head is updated, and only then is the file removed.
+// Each step can be repeated after a crash.
 extension AuditTrail {
   func head() throws(ControlError) -> AuditHead? {
     try StoredJSON.text(at: folder + "/head").map { text throws(ControlError) in
@@ -76,7 +78,7 @@ extension AuditTrail {
   /// Stores the pending records in the destination; durable on return.
   package func ship() async throws {
     let lock = try await onThread(throwing: { [self] () -> Int32? in
-      // A gap that cannot be recorded stays counted for the next attempt.
+      // This writes a record with the number of lost records. If that fails, the count is kept for the next attempt.
       try? addGap()
       guard ["pending", "sending"].contains(where: { Files.exists("\(folder)/\($0)") }) else { return nil }
       let descriptor = try openOwn("lock", O_RDWR)
@@ -89,7 +91,7 @@ extension AuditTrail {
     })
     guard let lock else { return }
     defer { Files.closeLocked(lock) }
-    // The first round may only complete what a crash has left.
+    // If a crash has left `sending` behind, the first round stores that file and the second one stores `pending`.
     for _ in 0..<2 {
       guard let (records, hash) = try await onThread(throwing: { [self] in try takeRecords() }) else { break }
       try await store(records, hash: hash)
@@ -105,6 +107,7 @@ extension AuditTrail {
     if !Files.exists(sending) {
       guard Files.exists(pending) else { return nil }
       try withPending { descriptor, _ in
+        // A failed flush must not keep the records from the destination, which makes them durable.
         fsync(descriptor)
         try Files.move(pending, to: sending)
       }
@@ -112,7 +115,7 @@ extension AuditTrail {
     guard let text = Files.text(of: sending, bytesMax: 4 * Self.pendingBytesMax) else {
       throw ControlError("cannot read \(sending); check its owner")
     }
-    // An unavailable key must not make the records look damaged.
+    // This throws if the key is unavailable. Otherwise, the loop would discard every encrypted line as damaged.
     _ = try secrets.opened(lines: "")
     var records: [AuditRecord] = []
     for line in text.utf8.split(separator: 10) {
@@ -153,12 +156,14 @@ extension AuditTrail {
     }
   }
 
-  /// Wraps the data key of the chain with the current key.
+  /// Stores the chain's data key again if it was deleted, or with `rewraps`, wraps it with the current key.
   package func maintainKey(rewraps: Bool) async throws {
     guard keyring?.keyName != nil, let sink = try await ownChain()?.sink as? any KeyedBackupSink else { return }
     if rewraps { try await sink.rewrapKeys() } else { _ = try await sink.maintainKey() }
   }
-  /// Deletes the objects that have left the retention period, after the trail itself has recorded that.
+  /// Deletes the objects that are older than `retentionDays`.
+  ///
+  /// A record of the deletion is stored first, so that a verification can distinguish it from tampering.
   func removeExpired(now: UInt64 = SystemClock.wallClock) async throws {
     guard let (head, sink) = try await ownChain() else { return }
     let (objects, limit) = (try await sink.listAll(""), now - min(now, Duration.days(retentionDays).nanoseconds))
@@ -187,7 +192,7 @@ extension AuditTrail {
       guard SystemClock.now >= nextMaintenance else { continue }
       let isDone = (try? await maintainKey(rewraps: false)) != nil
       nextMaintenance = SystemClock.now.advanced(byMilliseconds: isDone ? 21_600_000 : 60_000)
-      // A destination may forbid deletion.
+      // A destination may forbid deletion. A failure only keeps expired records until a later attempt.
       try? await removeExpired()
     } while (try? await Task.sleep(for: .seconds(5))) != nil
   }

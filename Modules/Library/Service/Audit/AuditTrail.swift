@@ -8,7 +8,9 @@ import Foundation
 public struct AuditRecord: Codable, Equatable, Sendable {
   /// The time in nanoseconds since 1970.
   public package(set) var time = SystemClock.wallClock
-  /// `request`, `succeeded`, `failed`, `refused`, `sql`, `gap` or `retention`.
+  /// The kind of the record: `request`, `succeeded`, `failed`, `refused`, `sql`, `gap` or `retention`.
+  ///
+  /// A `gap` stands for records that could not be written, and `retention` for the deletion of expired records.
   public package(set) var kind: String
   /// Who has made the request.
   public package(set) var caller: String
@@ -53,7 +55,7 @@ package final class AuditTrail: Sendable {
     }
   }
   struct State: Sendable {
-    /// The number of records that could not be written since the last record of a gap.
+    /// The number of records that could not be written, and that no `gap` record reports yet.
     var lost = 0
     var lastLoss: (reason: String, at: Instant)?
     var shippingProblem: String?
@@ -61,7 +63,9 @@ package final class AuditTrail: Sendable {
     var chain: (name: String, sink: any BackupSink)?
     var destination: BackupDestination?
   }
-  /// The size from which `audit/pending` takes no more statements; other records get twice as much.
+  /// The size of `audit/pending` from which statements, refusals and gaps are not appended.
+  ///
+  /// Other records have twice this limit, so that a flood of statements cannot keep management requests unrecorded.
   static let pendingBytesMax = 64 << 20
 
   let name: String
@@ -84,7 +88,7 @@ package final class AuditTrail: Sendable {
       return backup.isOn ? backup.place ?? .beside(directory) : nil
     }
   }
-  /// Opens the trail of a service, with the settings that are given and then saved, or with the saved ones; blocks.
+  /// Opens the trail of the API service; it saves the given settings, or uses the saved ones for nil; blocks.
   package init(ofServiceIn directory: String, _ given: Settings? = nil) throws {
     let path = directory + "/audit.json"
     if let given { try Files.write(StoredJSON.encode(given) + "\n", to: path, mode: 0o600) }
@@ -158,7 +162,7 @@ package final class AuditTrail: Sendable {
       defer { Files.closeLocked(descriptor) }
       var (opened, named) = (stat(), stat())
       guard flock(descriptor, LOCK_EX) == 0 || errno != EINTR else { continue }
-      // The file may have been taken for shipping in the meantime.
+      // While this call waited for the lock, `ship` may have renamed the file to send it to the destination.
       if fstat(descriptor, &opened) == 0, lstat(folder + "/pending", &named) == 0, opened.st_ino == named.st_ino {
         return try body(descriptor, Int(opened.st_size))
       }

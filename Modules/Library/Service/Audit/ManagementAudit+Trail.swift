@@ -3,7 +3,7 @@ import BorealisClusterDirectory
 import BorealisSystem
 
 extension ManagementAudit {
-  /// The operations that only read, and those with which the hosts carry out an operation that is recorded.
+  /// The operations that are not audited: those that only read, and the internal steps of audited operations.
   private static let unrecorded: Set = [
     ManagementOperation.listOperations.name, "availability-record", "current-metrics", "cluster-events", "host-events",
     ManagedOperation.eventsName, SecurityOperation.checkKeyName, SecurityOperation.copySecretsName,
@@ -11,13 +11,13 @@ extension ManagementAudit {
     SecurityOperation.confirmAccessName, SecurityOperation.keepLoginsName,
   ]
 
-  /// Records the requests that change something in a trail.
+  /// Creates an audit that writes each modifying request and its outcome to `trail`.
   init(recordingIn trail: AuditTrail) {
     self.init()
     let lastDetachment = Guarded<String?>(nil)
     begin = { subject, caller in
       guard let text = Self.text(of: subject) else { return nil }
-      // `borealis detach` repeats its request to follow the progress.
+      // `borealis detach` polls for progress by repeating its request, so only a caller's first one is recorded.
       if text == CloneDetachment.operation.name, lastDetachment.withLock({ exchange(&$0, with: caller) }) == caller {
         return nil
       }
@@ -46,7 +46,7 @@ extension ManagementAudit {
   }
 }
 
-// The lines of the servers' logs that their audit plugins have written.
+// Extracts audit records from the lines that pgaudit writes to the server's log.
 extension PostgreSQLAdapter {
   func makeAuditFilter() -> @Sendable (InstanceIdentifier, String) -> AuditRecord? {
     // The lines of pgaudit name no user, so they are joined with the connection lines by their process IDs.
@@ -58,7 +58,7 @@ extension PostgreSQLAdapter {
       }
       var caller: String?
       defer { continued.withLock { [caller] in $0[instance] = caller } }
-      // The first double space ends the severity, so a user's text cannot pass for the start of a message.
+      // Only the first ":  ", which follows the severity, counts, so text in a statement cannot forge an audit line.
       guard let gap = line.firstRange(of: ":  "), line[..<gap.lowerBound].hasSuffix(" LOG") else { return nil }
       let (message, process) = (line[gap.upperBound...], "\(instance) " + line.drop { $0 != "[" }.prefix { $0 != " " })
       if message.hasPrefix("connection authorized: ") {
@@ -79,7 +79,7 @@ extension PostgreSQLAdapter {
   extension MySQLAdapter {
     func makeAuditFilter() -> @Sendable (InstanceIdentifier, String) -> AuditRecord? {
       { instance, line in
-        // The fields are the time, the server, the user, the client, two numbers, and then the event.
+        // MariaDB's audit lines have the time, server, user, client, connection ID and query ID, and then the event.
         guard line.utf8.count > 18, line.utf8.prefix(8).allSatisfy({ (48...57).contains($0) }),
           case let fields = line.split(separator: ",", maxSplits: 6, omittingEmptySubsequences: false),
           fields.count == 7

@@ -5,7 +5,8 @@ import BorealisPostgreSQL
 import BorealisSystem
 import Foundation
 
-// Everything but the rows in which the two clusters must agree. None of it takes longer with more rows.
+// Checks that the two clusters of a blue/green deployment have the same schema and settings, and copies their secrets.
+// Rows are not compared here, so the time does not depend on the size of the tables.
 extension BlueGreen {
   /// Returns what would keep a switch from succeeding, or would be lost in it.
   func obstacles(_ record: Record, _ production: Side, _ standby: Side) throws -> [String] {
@@ -15,7 +16,7 @@ extension BlueGreen {
     guard try !production.server.backlog().isBroken else {
       return ["a replication slot is missing or has lost WAL, so the standby can never catch up; \(advice)"]
     }
-    // The standby must be able to publish after the switch.
+    // A switch reverses the replication, so the standby must also meet the requirements of a publisher.
     var found = try standby.server.obstacles(isSetUp: true).map { "on the standby: \($0)" }
     found += try differencesInSettings(production, standby) + production.server.differences(from: standby.server)
     guard found.isEmpty else { return found }
@@ -25,7 +26,7 @@ extension BlueGreen {
   }
 
   private func differencesInSettings(_ production: Side, _ standby: Side) throws -> [String] {
-    // The users of a service choose the settings of the standby.
+    // As in RDS, the standby of a managed cluster may deliberately have other settings.
     guard production.engine.network == nil else { return [] }
     for side in [production, standby] { try side.reload() }
     let (own, other) = (
@@ -74,6 +75,7 @@ extension BlueGreen {
   /// Gives the standby the passwords of all roles, the superuser's password file and the schedule of its rotation.
   func copyPasswords(from production: Side, to standby: Side) throws {
     try production.server.copyPasswords(to: standby.server)
+    // A restored cluster may have no stored password. The switch still works, and the status warns about the file.
     if let password = try? production.engine.password(), password != (try? standby.engine.password()) {
       try standby.engine.engine.store(password: password, of: standby.file.identifier)
     }
@@ -91,7 +93,9 @@ extension BlueGreen {
 extension ClusterFile {
   var archivesWAL: Bool { engineParameters["archive_mode"] ?? "off" != "off" }
 
-  /// Returns the file with the paths that must lead to the same place from another directory made absolute.
+  /// Returns the file with absolute paths for the credentials and for a backup outside the directory.
+  ///
+  /// The other cluster has a different directory, but must use the same locations.
   func resolvingPaths(in directory: String) -> ClusterFile {
     var file = self
     if let path = iamCredentials, !path.hasPrefix("/") { file.iamCredentials = "\(directory)/\(path)" }
@@ -99,12 +103,13 @@ extension ClusterFile {
     return file
   }
 
-  /// Returns the settings in which the clusters of a deployment must agree, by the words that name them.
+  /// Returns the settings in which the two clusters must agree, keyed by their descriptions in messages.
   ///
   /// The result has every key of the file that is not removed here, so it includes settings that are added later.
   fileprivate func comparableSettings(in directory: String) throws -> [String: String] {
     var file = resolvingPaths(in: directory)
-    // These move with the roles, say where the copy came from, or are compared in another form below.
+    // A switch exchanges the ports and the proxy. The next three settings only record how a cluster was created.
+    // Parameters and instances are compared separately below.
     file.ports = nil
     file.proxy = nil
     file.backupSources = nil
@@ -121,9 +126,9 @@ extension ClusterFile {
       let data = try JSONSerialization.data(withJSONObject: [value], options: .sortedKeys)
       settings["the setting \"\(key)\""] = String(decoding: data, as: UTF8.self)
     }
-    // A failover changes the roles, and names are of no concern to clients.
+    // Only the sizes and promotion tiers of the instances must agree; their names and roles may differ.
     settings["the setting \"instances\""] = instances.map { "\($0.size) \($0.tier)" }.sorted().joined(separator: ",")
-    // Two servers must not write to one archive.
+    // `archive_mode` is off on the standby, because two servers must not write to one WAL archive.
     for (name, value) in engineParameters where name != "archive_mode" { settings["the parameter \(name)"] = value }
     return settings
   }

@@ -6,7 +6,9 @@ import BorealisPostgreSQL
 import BorealisSystem
 
 extension BlueGreen {
-  /// Keeps the copy from writing, for example in a scheduled job, until it has that default in its own data.
+  /// The parameter that keeps green from writing, for example in a scheduled job.
+  ///
+  /// It is set in `cluster.json` for green's first start, until `setReadOnly` has stored that default in the database.
   static let readOnlyParameter = "default_transaction_read_only"
 
   /// Creates green as a copy of blue, upgrades it, and has it follow blue.
@@ -78,7 +80,7 @@ extension BlueGreen {
     )
   }
 
-  /// Upgrades and subscribes the copy, and returns the digest of its definitions.
+  /// Upgrades green and subscribes it to blue, and returns a digest of its schema with which later DDL is detected.
   private func follow(_ blue: Side, from directory: String, upgradingTo version: Int?) throws -> String {
     let position: String
     do {

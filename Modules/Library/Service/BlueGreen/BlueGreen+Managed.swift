@@ -4,12 +4,13 @@ import BorealisClusterDirectory
 import BorealisPostgreSQL
 import BorealisSystem
 
-/// The steps of a blue/green deployment between two clusters of `borealis serve`; all calls block and can be repeated.
+/// The steps of a blue/green deployment between two managed clusters; all calls block and can be repeated.
 ///
-/// The service creates the copy and moves the addresses itself, so its catalog decides which cluster is production.
-/// As in RDS, replication ends with the switchover.
+/// The API service itself creates green, exchanges the addresses of the endpoints, and records which cluster is
+/// production. As in RDS, replication ends with the switch. Until then, an event trigger, the *DDL guard*, rejects
+/// schema changes, which logical replication would not copy.
 package struct ManagedBlueGreen {
-  /// The beginning of the problem that a cluster reports while the standby does not follow.
+  /// The prefix of the status message that reports stalled replication.
   package static let stalled = "the green cluster does not follow the blue one"
 
   private let steps = BlueGreen { _ in }
@@ -21,7 +22,7 @@ package struct ManagedBlueGreen {
     (self.blue, self.green) = (RestoreTarget.resolved(blue), RestoreTarget.resolved(green))
   }
 
-  /// Returns whether a cluster is part of a deployment, or has yet to leave one.
+  /// Returns whether a directory has the record of a deployment, which stays until `leave` is called.
   package static func isJoined(_ directory: String) -> Bool { BlueGreen.Record.exists(in: directory) }
   /// Removes the replication, the DDL guard and the read-only default from a running cluster.
   package static func leave(_ directory: String) throws {
@@ -43,7 +44,8 @@ package struct ManagedBlueGreen {
     try record.save()
     try production.server.createSlots()
   }
-  /// Marks the new directory of green, so that its first start keeps the publication and the DDL guard.
+  /// Writes the deployment's record to green, whose first start would otherwise remove the publication and the DDL
+  /// guard.
   package func enrollGreen() throws {
     var record = try record()
     try record.save()
@@ -81,15 +83,16 @@ package struct ManagedBlueGreen {
     let record = try record()
     let comparison = try steps.prepareSwitch(record, old, new, timeout: timeout)
     do {
-      // Both servers restart afterwards, which then has little left to write.
+      // Both servers restart after the switch, and a checkpoint now shortens green's shutdown.
       try new.server.checkpoint()
       try new.perform(BlueGreen.Listeners.closing)
       try old.perform(BlueGreen.Listeners.closing)
       try steps.handOver(record, from: old, to: new, comparison)
-      // The subscription does not wait until its commits are durable.
+      // The subscription commits asynchronously, so this checkpoint makes the replicated changes durable.
       try new.server.checkpoint()
       try commit()
     } catch {
+      // The error of the switch is reported instead of an error of this cleanup.
       try? comparison.stopWatching()
       throw error
     }
@@ -99,7 +102,7 @@ package struct ManagedBlueGreen {
     let production = try BlueGreen.Side(blue, isManaged: true)
     try production.server.setReadOnly(false)
     try production.perform(BlueGreen.Listeners(production.file).opening)
-    // A green cluster that is not running opens its endpoints when it starts.
+    // Errors of green are ignored, because clients need only blue. Green opens its endpoints at its next start.
     guard let standby = try? BlueGreen.Side(green, isManaged: true) else { return }
     _ = try? standby.perform(BlueGreen.Listeners(standby.file).opening)
   }

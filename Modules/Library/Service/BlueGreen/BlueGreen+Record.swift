@@ -4,15 +4,17 @@ import BorealisSystem
 import Foundation
 
 extension BlueGreen {
-  /// The ports of a cluster's endpoints and its proxy, which belong to a role and move with it.
+  /// The ports of a cluster's endpoints and its proxy, which production and standby exchange in a switch.
   struct Listeners: Codable, Equatable, Sendable {
     static let operationName = "set-listeners"
-    /// Closes and forgets all ports, so that the other cluster can take them even if this one restarts.
+    /// The operation that closes all ports and removes them from `cluster.json`.
+    ///
+    /// The other cluster can then use them even if this one restarts.
     static let closing = ManagementOperation(operationName)
 
     var ports: [String: UInt16]
     var proxy: ProxySettings?
-    /// Opens these ports instead of the current ones, and saves them.
+    /// The operation that opens these ports instead of the current ones, and saves them.
     var opening: ManagementOperation {
       ManagementOperation(Self.operationName, arguments: ["to": StoredJSON.encode(self)])
     }
@@ -26,7 +28,9 @@ extension BlueGreen {
     }
   }
 
-  /// The file `blue-green.json`, which both directories have; the copy with the higher revision is the valid one.
+  /// The state of a deployment, which both directories store in `blue-green.json`.
+  ///
+  /// Each save increments `revision`, so if a crash leaves the copies different, the higher one is valid.
   package struct Record: Codable, Equatable, Sendable {
     /// The listeners of both roles at the beginning of a switch.
     struct Switch: Codable, Equatable, Sendable {
@@ -42,7 +46,7 @@ extension BlueGreen {
     var isReady = false
     /// Set from the beginning of a switch until both clusters are in their roles.
     var unfinished: Switch?
-    /// The digest of each cluster's definitions at the creation, by directory; nil if an earlier release created it.
+    /// A digest of each cluster's schema by directory, with which later DDL is detected; nil in earlier releases.
     var definitions: [String: String]?
 
     init(production: String, standby: String) { (self.production, self.standby) = (production, standby) }
@@ -81,6 +85,8 @@ extension BlueGreen {
     }
     static func remove(in directory: String) { Files.removeAll(path(in: directory)) }
     /// Removes both copies, that of production last.
+    ///
+    /// A copy that cannot be loaded stays, and the next blue/green command in its directory reports the reason.
     func remove() {
       for directory in [standby, production] where (try? Self.load(from: directory)) != nil {
         Self.remove(in: directory)

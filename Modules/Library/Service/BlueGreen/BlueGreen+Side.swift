@@ -6,7 +6,7 @@ import BorealisPostgreSQL
 import BorealisSystem
 
 extension BlueGreen {
-  /// One of the two clusters, which must be running; no other blue/green command can use it while this object lives.
+  /// One running cluster of a blue/green deployment, which is locked against other blue/green commands until `deinit`.
   final class Side {
     let directory: String
     private(set) var file: ClusterFile

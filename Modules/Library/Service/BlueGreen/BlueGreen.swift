@@ -11,7 +11,7 @@ import BorealisSystem
 /// logical replication. A switch exchanges the roles, and never lets both clusters take writes. Every step can be
 /// repeated, so the next command completes or undoes one that was interrupted.
 package struct BlueGreen {
-  /// What was checked just now.
+  /// The result of checking whether a switch is possible.
   package struct Status {
     package let record: Record
     /// The major versions of production and of the standby.
@@ -34,7 +34,7 @@ package struct BlueGreen {
     }
     return record
   }
-  /// Returns the deployment with both clusters, and reads it again once no other command can change it.
+  /// Locks both clusters, and returns them with the deployment's record as it is under those locks.
   private func open(_ directory: String) throws -> (Record, production: Side, standby: Side) {
     let first = try record(in: directory)
     guard first.isReady else {
@@ -106,7 +106,7 @@ package struct BlueGreen {
     }
     return (record, downtime)
   }
-  /// Makes production read-only, and returns when the standby has all that it has; both must have closed their ports.
+  /// Makes production read-only, and waits until the standby has all its changes; both must have closed their ports.
   func handOver(_ record: Record, from old: Side, to new: Side, _ comparison: BlueGreenComparison) throws {
     try old.server.setReadOnly(true)
     try old.server.disconnectClients()
@@ -141,7 +141,8 @@ package struct BlueGreen {
     let comparison = try BlueGreenComparison(production.server, standby.server)
     try comparison.startWatching()
     try refuse(comparison.differencesInRows(patience: timeout, onProgress: onProgress))
-    // The WAL that these two calls read does not have to be read again while clients wait.
+    // `breaches` scans the WAL since its previous call for changes that invalidate the comparison. Calling it twice now
+    // leaves little to scan during the switch, while clients wait.
     try refuse(comparison.breaches() + obstacles(record, production, standby))
     try refuse(comparison.breaches())
     try copyAuthority(from: production, to: standby)
@@ -153,7 +154,8 @@ package struct BlueGreen {
   private func settle(_ record: inout Record, production: Side, standby: Side) throws -> ContinuousClock.Instant {
     guard let listeners = record.unfinished, let port = listeners.production.ports["cluster"] else { return .now }
     do {
-      // Slots that exist before the first write have all later changes, and none of those that were replicated.
+      // The slots for the standby are created after production has stopped subscribing and before it accepts writes.
+      // They therefore contain every new change, and none that came from the other cluster.
       try production.server.unsubscribe()
       try production.server.createSlots()
       try production.perform(Listeners.closing)
@@ -174,11 +176,11 @@ package struct BlueGreen {
     }
   }
 
-  // MARK: The end
+  // MARK: Ending a deployment
 
   /// Ends the replication and allows DDL in production again; the standby stays read-only.
   ///
-  /// Returns nil if the cluster belongs to no deployment and only had the remains of one.
+  /// Returns nil if the cluster belongs to no deployment, and only leftover replication objects were removed.
   package func finish(_ directory: String) throws -> Record? {
     if !Record.exists(in: directory), let side = try? Side(directory), !Record.exists(in: directory),
       try BlueGreenServer.removeRemains(side.server.client)
@@ -199,7 +201,7 @@ package struct BlueGreen {
     }
     try standby?.server.tearDown()
     if standby == nil, var file = try? ClusterFile.load(from: record.standby) {
-      // Its next start removes the remains of the deployment, including the read-only default in its data.
+      // The standby's next start removes the read-only default from its database, so a parameter must replace it.
       file.set(ClusterFile.key(ofParameter: Self.readOnlyParameter), to: "on")
       try file.save(in: record.standby)
     } else if standby == nil, Files.exists(ClusterFile.path(in: record.standby)) {

@@ -4,12 +4,12 @@ import BorealisDatabaseServer
 import BorealisPostgreSQL
 import BorealisSystem
 
-/// Runs in each cluster of a deployment, to report a standby that does not follow and to refuse backtracks.
+/// Runs in each cluster of a blue/green deployment, to report stalled replication and to refuse backtracks.
 final class BlueGreenWatch: Sendable {
   private struct State: Sendable {
     /// When the replication was last seen to work.
     var confirmedAt = ContinuousClock.now
-    /// The position that production had at that time, which the standby has to reach next.
+    /// The WAL position that production had at that time, which the standby has to reach next.
     var target = 0
     var problem: String?
   }
@@ -34,7 +34,7 @@ final class BlueGreenWatch: Sendable {
     let (onStatus, forward) = (hooks.onStatus, hooks.forward)
     hooks.onStatus = { [self] in
       var status = await onStatus($0)
-      // A problem ends with the deployment, and not at the next check.
+      // The problem is hidden as soon as the deployment ends, without waiting for the next check.
       if let problem = state.withLock({ $0.problem }), await isInDeployment { status.addDefinitionProblems([problem]) }
       return status
     }
@@ -58,7 +58,9 @@ final class BlueGreenWatch: Sendable {
       while (try? await Task.sleep(for: Self.interval)) != nil, let self { await review() }
     }
   }
-  /// Uses up the pooled connections that a switch has ended, each of which would make a later command fail.
+  /// Runs queries until the pool has discarded all connections that a switch has terminated.
+  ///
+  /// Each of them would otherwise make a later command fail.
   private func discardClosedConnections() async {
     for _ in 0..<100 {
       do throws(SQLError) {
@@ -98,7 +100,7 @@ final class BlueGreenWatch: Sendable {
     }
     if isNew { cluster.post("blueGreenProblem", problem, level: .warning) }
   }
-  /// Asks the writer whether the replication has worked since the last time that it did; blocks.
+  /// Returns whether the standby has reached `target`, or on the standby, whether it is applying changes; blocks.
   private func hasProgressed(_ record: BlueGreen.Record, at address: EngineAddress) throws -> Bool {
     let client = try AdminClient(engine, cluster: cluster.identifier, at: address)
     guard record.production == RestoreTarget.resolved(directory) else {

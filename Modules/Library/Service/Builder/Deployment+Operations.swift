@@ -4,7 +4,8 @@ public import BorealisMachines
 import BorealisMetrics
 import BorealisSystem
 
-// The operations of the `borealis` command. They throw a `ControlError` if the configuration had no `Directory`.
+// The Swift equivalents of the `borealis` commands. Most of them throw a `ControlError` unless the cluster's
+// configuration contains a `Directory`.
 extension Deployment {
   /// The service that adds and removes instances and endpoints, saves those changes, and forwards to other hosts.
   public var management: ManagementService { get throws(ControlError) { try requireOwner().management } }
@@ -16,7 +17,7 @@ extension Deployment {
     guard let owner else { throw ControlError("this operation needs a `Directory` in the cluster's configuration") }
     return owner
   }
-  /// Waits until the cluster has stopped, for example after `borealis down`, and throws if it stopped by itself.
+  /// Waits until the cluster has stopped, for example after `borealis down`, and throws if a failure has stopped it.
   public func waitUntilStopped() async throws { try await requireOwner().task.value }
 
   /// Returns the status, as `borealis status --json` prints it.
@@ -42,6 +43,8 @@ extension Deployment {
     _ = try await owner.management.perform(.reboot(instance.name))
   }
   /// Restarts the servers that have an older minor version or pending parameters, and returns what was done.
+  ///
+  /// `patience` is the time for which the writer's restart waits for long transactions.
   @discardableResult
   public func patch(isForced: Bool = false, patience: Duration = .seconds(60)) async throws -> [String] {
     let operation = EngineOperation.patch(isForced: isForced, patienceSeconds: Int(patience.components.seconds))

@@ -45,7 +45,9 @@ public struct Directory: DeploymentStarter {
         ?? .refused("\(error)")
     }
   }
-  /// Returns the directory's settings with the changes that the program has made since its last start; blocks.
+  /// Returns the directory's settings, updated with the changes in the program's configuration since its last start.
+  ///
+  /// `program.json` holds the previous configuration for that comparison. The call blocks.
   private func merged(_ declared: ClusterFile) throws -> ClusterFile {
     let record = path + "/program.json"
     var blank = try Directory(path).describe(ClusterConfiguration(declared.identifier))
@@ -74,7 +76,7 @@ public struct Directory: DeploymentStarter {
     return file
   }
 
-  /// Returns the settings of a configuration, and registers the objects that they refer to; may block.
+  /// Converts a configuration to settings, and registers its keys and backup destination by name; may block.
   private func describe(_ configuration: ClusterConfiguration) throws -> ClusterFile {
     guard configuration.regions.isEmpty, configuration.deploymentParts.allSatisfy({ $0 is Directory || $0 is Setting })
     else {
@@ -103,7 +105,9 @@ public struct Directory: DeploymentStarter {
     }
     return file
   }
-  /// Describes the volume, the backup and the keys, and returns the settings that only the program can supply.
+  /// Stores the settings of the volume, the backup and the keys in `file`.
+  ///
+  /// Returns the names of the settings whose values are custom Swift objects, which `cluster.json` cannot describe.
   private func describeStorage(_ configuration: ClusterConfiguration, in file: inout ClusterFile) -> [String] {
     let (storage, backup) = (configuration.storage, configuration.backup)
     file.replication = storage.replication.name
@@ -128,7 +132,7 @@ public struct Directory: DeploymentStarter {
     }
     return (isHere ? [] : ["storage"]) + (hasAddress ? [] : ["backupTo"]) + (isBuiltIn ? [] : ["replication"])
   }
-  /// Describes the other parts, and returns the settings that only the program can supply.
+  /// Stores the settings of scaling, routing and SQL features in `file`, with the same result as `describeStorage`.
   private func describeCompute(_ configuration: ClusterConfiguration, in file: inout ClusterFile) -> [String] {
     let (scaling, checks) = (configuration.readerScaling, configuration.healthChecks)
     file.readerScaling = scaling.flatMap { BuiltInScalers.name(of: $0.scaler) }

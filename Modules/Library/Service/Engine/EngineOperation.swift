@@ -3,7 +3,7 @@ import Borealis
 /// The operations behind `borealis patch` and `borealis upgrade --engine-version`.
 package enum EngineOperation {
   static let (patchName, upgradeName) = ("patch", "upgrade-engine")
-  /// The steps that one host, the writer's host or one Region performs for the process that coordinates them.
+  /// The internal operations with which the coordinating process runs a step on another host or in another Region.
   static let (hostStepName, regionStepName) = ("engine-host-step", "engine-region-step")
 
   /// Restarts the instances that have an older version or pending parameters, or all of them if `isForced`.

@@ -1,15 +1,15 @@
 import Borealis
 import BorealisSystem
 
-// A patch restarts servers with the installed minor version and the pending parameters.
+// Applies a *patch*, which restarts servers with the installed minor version and the pending parameters.
 //
-// A promoted reader has to restart its server just as a writer does, so the writer restarts in place. That takes no
-// longer than a failover, needs no reader, and leaves every instance in its role.
+// The writer restarts in place. A failover would be no faster, because promoting a reader also restarts its server. A
+// restart in place needs no reader, and leaves every instance in its role.
 extension EngineService {
   /// The time that the readers may take to start.
   private static let readerTimeout = Duration.seconds(600)
 
-  /// Tries the change everywhere before it restarts anything, and returns what was done.
+  /// Tests the patch with a temporary reader on each host, then restarts the instances, and returns what was done.
   func patch(_ step: Step) async throws -> [String] {
     var done: [String] = []
     do { try await performInAllRegions(step.with(.trial)) { done += $0 } } catch {
@@ -27,7 +27,7 @@ extension EngineService {
   }
 
   func tryReader(isForced: Bool) async throws -> [String] {
-    // A version or a parameter that has just changed may not have reached this host's servers yet.
+    // This applies the latest cluster definition first, so that a change that was just made counts as pending.
     await definition.apply()
     let instances = await localInstances()
     guard isForced || instances.contains(where: \.needsPatch) else { return [] }

@@ -3,7 +3,7 @@ import BorealisClusterDirectory
 import BorealisPostgreSQL
 import BorealisSystem
 
-// The part of a major upgrade that the writer's process performs; `EngineUpgrade` rehearses it first.
+// Upgrades PostgreSQL to another major version in the writer's process; `EngineUpgrade` first tests that on a clone.
 extension EngineService {
   func upgrade(_ arguments: [String: String]) async throws -> [String: String] {
     try definition.require(.majorUpgrade)
@@ -16,7 +16,7 @@ extension EngineService {
     let from = try await checkUpgrade(to: version, postgreSQL)
     guard arguments["check"] == nil else { return ["from": "\(from)"] }
     let (snapshot, name) = (arguments["snapshot"], engine.cluster)
-    // What is archived now does not have to be archived while the servers are stopped.
+    // The snapshot needs all commits in the backup, and archiving most of them now shortens the downtime.
     if snapshot != nil { try await cluster.archive() }
     guard let writer = await localInstances().first(where: { $0.role == "writer" }) else {
       throw ManagementError(.refused, "the writer has moved; try again")
@@ -51,9 +51,9 @@ extension EngineService {
     return results
   }
 
-  /// Returns the current major version, unless something speaks against the upgrade.
+  /// Returns the current major version, or throws if the cluster cannot be upgraded.
   private func checkUpgrade(to version: Int, _ postgreSQL: PostgreSQLEngine) async throws -> Int {
-    // The copy of a deployment is upgraded before the deployment is ready.
+    // A blue/green deployment that is not ready yet is allowed, because its creation upgrades the green cluster.
     let directory = definition.store.directory
     if try await onThread(throwing: { try BlueGreen.Record.load(from: directory) })?.isReady == true {
       throw ManagementError(

@@ -5,14 +5,16 @@ import BorealisMachines
 import BorealisPostgreSQL
 import BorealisSystem
 
-/// Reports the versions of a cluster's servers, and takes the steps of patches and upgrades on all hosts and Regions.
+/// Reports the versions of a cluster's servers, and coordinates patches and major upgrades on all hosts and Regions.
+///
+/// A *patch* restarts servers to apply an installed minor version or pending parameters.
 final class EngineService: Sendable {
-  /// What a step is told, which travels between hosts and Regions.
+  /// One step of a patch or an upgrade, which the coordinating process sends to hosts and Regions.
   struct Step: Sendable {
     enum Kind: String { case trial, writer, readers, restart, findVersion }
     var kind: Kind
     var isForced = false
-    /// The patience in seconds for `writer` and `restart`, and the major version for `findVersion`.
+    /// The seconds that `writer` and `restart` wait for long transactions, or the major version for `findVersion`.
     var number = 0
 
     var arguments: [String: String] { ["kind": kind.rawValue, "force": "\(isForced)", "number": "\(number)"] }
@@ -85,7 +87,7 @@ final class EngineService: Sendable {
         guard let i = status.instances.firstIndex(where: { $0.identifier == server.instance.name }) else { continue }
         status.instances[i].engineVersion = server.version
         status.instances[i].pendingEngineVersion = server.installedVersion().flatMap { $0 == server.version ? nil : $0 }
-        // The service of a managed cluster restarts such an instance by itself.
+        // A changed instance class needs a restart. For a managed cluster, the API service performs it without a patch.
         guard engine.network == nil, let size = try? BuiltInScalers.capacity(named: status.instances[i].size),
           size.bounds != server.startBounds, status.instances[i].pendingRestart?.contains(Self.pendingClass) != true
         else { continue }
@@ -120,7 +122,7 @@ final class EngineService: Sendable {
   private func performInThisRegion(_ step: Step) async throws -> [String] {
     defer { if running.withLock({ $0 == nil }) { cluster.showProgress(nil) } }
     guard step.kind == .restart else { return try await performOnAllHosts(step) }
-    // The readers of a Region restart with its writer.
+    // Restarting the writer also restarts its readers, so they are forced to restart only if the writer did not.
     let done = try await performOnAllHosts(step.with(.writer))
     return try await done + performOnAllHosts(Step(kind: .readers, isForced: step.isForced && done.isEmpty))
   }

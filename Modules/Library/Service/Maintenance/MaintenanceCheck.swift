@@ -2,9 +2,9 @@ import Borealis
 import BorealisClusterDirectory
 import Foundation
 
-/// Decides whether a machine may be taken down, from two observations of the cluster that are a moment apart.
+/// Decides whether a machine may be taken down, from two observations of the cluster that are a second apart.
 ///
-/// The decisions are pure functions, and they need only the facts that release 0.2.0 reports.
+/// The checks use only facts that release 0.2.0 reports, so that they also work during an upgrade from that release.
 package struct MaintenanceCheck {
   private let earlier: ClusterStatus
   package let status: ClusterStatus
@@ -37,7 +37,8 @@ package struct MaintenanceCheck {
   }
   /// The reasons why the cluster would not keep working without a machine.
   package func obstacles(toStopping machine: FleetStatus.Machine) -> [String] {
-    // A controller of release 0.2.0 does not report its machine. No commit and no planned failover needs one.
+    // Release 0.2.0 does not report where its failover controllers run, so losing one is only a possibility. That is
+    // ignored, because neither commits nor planned failovers need a controller.
     let reasons = machine.loss.reasons.filter { $0.isCertain || $0.component != "controller" }.map(\.message)
     guard reasons.isEmpty else { return reasons }
     let isSecondary = global.map { $0.primary != $0.region } ?? false
@@ -49,12 +50,12 @@ package struct MaintenanceCheck {
       $0.isRunning && $0.segments > 0 && $0.lagRecords > progress && !machine.storageNodes.contains($0.identifier)
     }.map { "storage node \($0.identifier) in zone \($0.zone) is still catching up" }
   }
-  /// The reasons why another machine is out of service, even if the cluster would tolerate one more.
+  /// Describes the other machines and hosts that are unreachable, even if the cluster would tolerate another outage.
   func outages(besides machine: FleetStatus.Machine?) -> [String] {
     guard let fleet = status.fleet else { return [] }
     let machines = fleet.machines.filter { !$0.isReachable && $0.address != machine?.address }
     let hosts = fleet.hosts.filter { !$0.isReachable && $0.machine != machine?.address }
-    // Release 0.2.0 names an unreachable host only in this sentence.
+    // Release 0.2.0 reports an unreachable host only as a message with this wording.
     let reported = (status.hostTroubles ?? []).filter { $0.contains("has not been heard for") }
     return machines.map { "machine \($0.name) is unreachable" } + hosts.map { "host \($0.name) is unreachable" }
       + reported

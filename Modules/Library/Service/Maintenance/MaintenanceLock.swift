@@ -6,9 +6,9 @@ import Foundation
 
 /// The key in etcd that lets only one machine of a cluster go down at a time.
 ///
-/// The status cannot do that alone, because two machines that ask at the same moment both see a healthy cluster. The
-/// lock of an upgrade never expires, so an upgrade that fails on one machine does not continue on the next. All calls
-/// block.
+/// Checking the status is not enough, because two machines that check at the same moment both see a healthy cluster. An
+/// operator's *reservation* for maintenance holds the lock for a limited time. The lock of an upgrade never expires, so
+/// an upgrade that fails on one machine does not continue on the next. All calls block.
 package struct MaintenanceLock {
   /// The value of the key, which is `{}` while the lock is free.
   package struct Holder: Codable, Equatable, CustomStringConvertible {
@@ -49,11 +49,14 @@ package struct MaintenanceLock {
     try update { $0?.machine == machine ? nil : $0 }
   }
 
-  /// Applies a change until the stored value needs none, which also covers a swap whose response was lost.
+  /// Applies `change` with compare-and-swap, retries after a conflict, and returns the resulting holder.
+  ///
+  /// It succeeds without a write if the value is already as wanted, as after a swap whose response was lost.
   private func update(_ change: (Holder?) -> Holder?) throws(ControlError) -> Holder? {
     do throws(MetadataStoreError) {
       for _ in 0..<20 {
         let text = try store.value(of: key)
+        // The value of a free lock, `{}`, does not decode, and so yields nil.
         var holder = text.flatMap { try? JSONDecoder().decode(Holder.self, from: Data($0.utf8)) }
         if let until = holder?.until, until < SystemClock.wallClock { holder = nil }
         let new = change(holder)

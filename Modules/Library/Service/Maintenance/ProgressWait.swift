@@ -8,7 +8,9 @@ package struct ProgressWait {
 
   package init(timeout: Duration) { deadline = .now + min(timeout, .days(365)) }
 
-  /// Polls until there is no obstacle or the deadline has passed, and returns the last obstacles; blocks.
+  /// Polls `obstacles`, which returns the reasons to keep waiting, until there are none or the deadline passes; blocks.
+  ///
+  /// The result is the last list of reasons.
   package func until(_ obstacles: () throws(ControlError) -> [String]) throws(ControlError) -> [String] {
     var (shown, shownAt) = ([String](), ContinuousClock.now)
     while true {

@@ -3,12 +3,15 @@ import BorealisClusterDirectory
 import BorealisMachines
 import BorealisSystem
 
-// The upgrade of a Region that runs in one process.
+// Restarts a Region that runs in one process with the installed release.
 //
-// Regions share no store, so an order replaces the lock: the primary waits until every secondary runs the installed
-// release. It therefore never hands its role to a Region that is about to restart.
+// Regions share no etcd in which they could take a maintenance lock, so they upgrade in a fixed order: the primary
+// waits until every secondary runs the installed release. It then switches over, restarts and switches back, and so
+// never makes a Region the primary that is about to restart.
 extension RollingUpgrade {
-  /// The file that holds the generation in which this Region has lent its role as the primary to another.
+  /// The file that records that this Region has switched over only for its restart.
+  ///
+  /// It holds the *generation* after that switchover, a number that increases with every change of the primary.
   private var switchbackPath: String { directory + "/upgrade.generation" }
 
   func upgradeRegion() throws(ControlError) -> String {
@@ -31,7 +34,8 @@ extension RollingUpgrade {
     let obstacles = check.obstacles(toStoppingRegion: name)
     guard obstacles.isEmpty, let global = check.global else { return obstacles }
     let isPrimary = global.primary == name
-    // With a recovery point objective, commits need a secondary, so those go one at a time as well.
+    // With a recovery point objective, commits need a secondary, so the secondaries restart in the order of their
+    // names.
     let predecessors = global.regions.filter {
       $0.name != global.primary && (isPrimary || global.recoveryPointMilliseconds != nil && $0.name < name)
     }
@@ -57,7 +61,7 @@ extension RollingUpgrade {
     guard let global = check.global, let state = global.regions.first(where: { $0.name == name })?.state,
       state == .following || state == .writing
     else { return ["Region \(name) is not following the primary yet"] }
-    // After any other change of the primary, the operator has decided where it belongs.
+    // Another generation means that an operator has changed the primary since, and that choice is kept.
     guard state == .following, Files.text(of: switchbackPath) == "\(global.generation)\n" else {
       return check.startingInstances
     }

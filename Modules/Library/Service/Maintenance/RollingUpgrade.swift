@@ -5,10 +5,11 @@ import BorealisMachines
 import BorealisSystem
 import Foundation
 
-/// Restarts this machine's services with the installed release, at a moment when the cluster can spare them.
+/// Restarts this machine's systemd services with the installed release, when the cluster can run without them.
 ///
-/// It sends only requests that release 0.2.0 understands. Every step is derived from the current state, so a run that
-/// was interrupted continues when it is repeated. All calls block.
+/// A maintenance lock in etcd lets only one machine restart at a time. The running processes may be as old as release
+/// 0.2.0, so only requests of that release are sent. Every step is derived from the current state, so a run that was
+/// interrupted continues when it is repeated. All calls block.
 package struct RollingUpgrade {
   let directory: String
   let file: ClusterFile
@@ -48,7 +49,7 @@ package struct RollingUpgrade {
 
   // MARK: Steps
 
-  /// Waits until a condition has no obstacles, and counts a cluster that does not respond as one.
+  /// Waits until the cluster responds and `obstacles` returns no more reasons to wait.
   @discardableResult
   func wait(until goal: String, _ obstacles: (MaintenanceCheck) throws(ControlError) -> [String]) throws(ControlError)
     -> MaintenanceCheck
@@ -111,7 +112,7 @@ package struct RollingUpgrade {
     guard holdsLock else { return "Machine \(own.machine) already runs release \(target)." + advice(first.status) }
     try restart()
     let last = try wait(until: "this machine had caught up") { check throws(ControlError) in
-      // Once any other machine could be stopped, this one counts in every quorum again.
+      // This machine has caught up once the cluster could again tolerate stopping any one machine.
       var obstacles = check.outages(besides: nil) + check.startingInstances
       for machine in check.status.fleet?.machines ?? [] where obstacles.isEmpty {
         obstacles = check.obstacles(toStopping: machine)

@@ -38,7 +38,7 @@ struct SystemdServices {
     }
     return found
   }
-  /// Loads the installed units, which the package of release 0.2.0 does not do.
+  /// Makes systemd reload the unit files, because installing the package of release 0.2.0 does not.
   func reload() throws(ControlError) { _ = try Self.run(["systemctl", "daemon-reload"]) }
   /// Queues the restarts, which systemd completes in the order of the units even if this process ends.
   func restart(_ units: [String]) throws(ControlError) {

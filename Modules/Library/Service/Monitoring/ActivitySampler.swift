@@ -5,13 +5,13 @@ import BorealisSQLShell
 import BorealisSystem
 import BorealisVolume
 
-/// Samples the active sessions and the commit timings of a cluster's instances, and writes the log of SQLite.
+/// Samples the active sessions and commit timings of a cluster's instances, and logs slow or failed SQLite statements.
 ///
 /// Each instance has at most one sample in progress, so one that does not respond delays no other.
 final class ActivitySampler: Sendable {
   private struct State {
     var history: ActivityHistory
-    /// The totals of the writer at its last sample.
+    /// The writer's cumulative timings at its last sample; `run` changes when the writer restarts.
     var totals: (run: UInt64, timings: [String: Timing])?
     var isFailing = false
   }
@@ -24,7 +24,7 @@ final class ActivitySampler: Sendable {
   private let secrets: SecretFolder
   private let syntax: StatementDigest.Syntax
   private let slowQueryTime: Duration
-  /// Only threads that may block take this lock.
+  /// This lock is held during file I/O, so it must not be taken on Swift's cooperative pool.
   private let state: Guarded<State>
   private let pending = Guarded<(sampled: Set<String>, inProgress: Set<String>, loads: [String: Load])>(([], [], [:]))
 
@@ -38,7 +38,7 @@ final class ActivitySampler: Sendable {
     state = Guarded(State(history: ActivityHistory(ofClusterIn: directory)))
   }
 
-  /// Starts a sample of each running instance, and returns the results of the samples that have ended since.
+  /// Starts a sample of each running instance, and returns the results that have arrived since the previous call.
   func sample(_ reading: ClusterReading, of cluster: Cluster, at time: Int) -> [String: Load] {
     let running = reading.instances.filter { !$0.isPaused }
     let names = Set(running.map(\.name))
@@ -58,7 +58,7 @@ final class ActivitySampler: Sendable {
     }
     return loads
   }
-  /// Writes what is held in memory, except for the instances that are still sampled.
+  /// Writes the buffered history of all instances except those in `sampled`.
   func finish(except sampled: Set<String> = []) async {
     await onThread { self.state.withLock { $0.history.endMinutes(except: sampled) } }
   }
@@ -109,7 +109,8 @@ final class ActivitySampler: Sendable {
           from: state.totals?.run == instance.run ? state.totals?.timings ?? [:] : [:], to: totals)
         state.totals = (instance.run, totals)
       }
-      // A server does not time its commits, but each session that is seen committing stands for one second of them.
+      // A server does not report the duration of its commits. Samples are a second apart, so each session that is seen
+      // committing counts as one second of commit time.
       if let committing = activity.committingSessions, committing > 0 || !timings.isEmpty {
         let commits = timings[CommitBreakdown.Name.commit]?.count ?? 0
         let writing = sessions.count { $0.wait.lowercased() == "io:walwrite" }
@@ -124,7 +125,7 @@ final class ActivitySampler: Sendable {
       state.isFailing = !isWritten
     }
   }
-  /// Returns the increments, without the totals that are new or have started again.
+  /// Returns the increase of each total, except for totals that are new or have been reset.
   private static func increments(from old: [String: Timing], to new: [String: Timing]) -> [String: Timing] {
     var increments: [String: Timing] = [:]
     for (name, now) in new {

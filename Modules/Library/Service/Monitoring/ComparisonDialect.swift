@@ -1,4 +1,4 @@
-/// The statements with which `ReaderComparison` compares the tables of one engine.
+/// The engine-specific SQL with which `ReaderComparison` checks that a reader has the same rows as the writer.
 struct ComparisonDialect {
   /// Runs a statement, and returns its values as texts.
   typealias Query = (String) throws -> [[String]]
@@ -10,7 +10,7 @@ struct ComparisonDialect {
   let setup: [String]
   /// Returns the quoted names of the user's tables.
   let tables: (Query) throws -> [String]
-  /// Asks the writer for its position.
+  /// The query for the writer's replication position: a volume LSN, a WAL position or a GTID set.
   let position: String
   /// Returns whether a reader has reached a position.
   let hasReached: (String, Query) throws -> Bool
@@ -18,7 +18,7 @@ struct ComparisonDialect {
   let lock: (String) -> [String]
   /// Returns the statements that take a snapshot in which a table can be read later.
   let snapshot: (String) -> [String]
-  /// Returns the query whose rows, in any order, stand for the contents of a table.
+  /// Returns a query for a table's rows or their checksum, whose results are compared regardless of order.
   let contents: (String, Query) throws -> String
 
   static var sqlite: ComparisonDialect {

@@ -41,7 +41,7 @@ package struct HealthProbe: Sendable {
     let seconds = Int((timeout / .seconds(1)).rounded(.up))
     do throws(ControlError) {
       let client = try ControlClient(directory: directory, duringStart: false, seconds: seconds)
-      // A mistake in the file must not hide the other findings.
+      // An invalid `cluster.json` is reported as one more problem, so that the other checks still run.
       var (file, fileProblem) = (ClusterFile?.none, "\(ClusterFile.path(in: directory)) is missing")
       do throws(ControlError) { file = try ClusterFile.load(from: directory) } catch { fileProblem = error.description }
       var seen = try observation(client, isRegion: file?.region != nil, seconds: seconds)

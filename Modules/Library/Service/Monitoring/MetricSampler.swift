@@ -15,7 +15,7 @@ package struct MetricSampler: Sendable {
   }
   private struct InstanceState {
     var rises = CounterRises<Counter>()
-    /// The generation in which the instance was last available, and when that was first seen.
+    /// The instance's generation, which changes when it restarts, and when that was first seen; this gives its uptime.
     var available: (generation: UInt64, since: ContinuousClock.Instant)?
     var seenAt = ContinuousClock.now
   }
@@ -140,7 +140,9 @@ package struct MetricSampler: Sendable {
     let reads = instance.usage.flatMap { state.rises.rise(of: .readIOs, to: $0.readIOs, life: $0.order) }
     addRate(reads, to: .readIOPS, of: source)
   }
-  /// Records the sums over all instances, because the file of an instance cannot hold more metrics.
+  /// Records the Parallel Query metrics as sums for the cluster.
+  ///
+  /// The format of the history limits the number of metrics per instance, and that limit is reached.
   private mutating func sampleParallelQuery(_ reading: ClusterReading) {
     var (pages, bytes) = ([Double?](), [Double?]())
     for instance in reading.instances where !instance.isPaused {

@@ -40,7 +40,8 @@ package struct ReaderComparison {
   private let status: ClusterStatus
   private let writer: Instance
   private let dialect: ComparisonDialect
-  /// The engine, if it is PostgreSQL; a connection of the cluster's process reaches only one of its databases.
+  /// The engine if it is PostgreSQL, which needs direct connections because the control socket reaches only one
+  /// database.
   private let postgreSQL: PostgreSQLEngine?
   private let report: (HealthCheck.Finding) -> Void
 
@@ -112,13 +113,13 @@ package struct ReaderComparison {
     }
   }
 
-  /// Compares a table at one point of history; a difference counts if it is seen twice.
+  /// Compares snapshots of the same state of a table, and returns true only if two such comparisons differ.
   private func differs(_ table: String, _ reader: Instance, _ database: String) throws -> Bool {
     var (differences, failures) = (0, 0)
     while differences < 2 {
       do {
         let pair = try currentPair(reader, database)
-        // A table that cannot be locked may have been dropped, or may not be changing.
+        // After a failed attempt, no lock is needed if the table has been dropped or now compares as equal.
         if failures > 0, try !dialect.tables(pair.writer.query).contains(table) || (try? isEqual(table, pair)) == true {
           return false
         }
@@ -156,7 +157,8 @@ package struct ReaderComparison {
     return try pair.writer.digest(query) == pair.reader.digest(query)
   }
 
-  /// Connects to the writer and to a reader that has caught up with it, and outlasts a replacement of that reader.
+  /// Connects to the writer and a reader, and waits for the reader to catch up; retries for a minute in case it
+  /// restarts.
   private func currentPair(_ reader: Instance, _ database: String) throws -> Pair {
     let deadline = ContinuousClock.now + .seconds(60)
     while true {

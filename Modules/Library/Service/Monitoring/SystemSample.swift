@@ -1,7 +1,7 @@
 import BorealisClusterDirectory
 import BorealisSystem
 
-/// The use of the machine, and of the processes of one cluster, between two readings of `/proc`.
+/// The CPU, memory and disk usage of the machine and of one cluster's processes, between two readings of `/proc`.
 package struct SystemSample: Sendable, Codable {
   package struct Process: Sendable, Codable {
     package let id: Int32
@@ -32,7 +32,9 @@ package struct SystemSample: Sendable, Codable {
   package var busyPercent: Double { max(0, 100 - (cpuPercent["idle"] ?? 100) - (cpuPercent["wait"] ?? 0)) }
 }
 
-/// Samples the machine for several subjects, each since its own last sample.
+/// Samples the machine for several independent callers.
+///
+/// Each passes its own key, the *subject*, and gets the usage since the last sample with that key.
 package final class SystemSampler: Sendable {
   private let readings = Guarded<[String: (reading: SystemReading, time: ContinuousClock.Instant)]>([:])
 
@@ -70,7 +72,7 @@ package struct SystemReading: Sendable {
       guard let text = Files.text(of: "/proc/\(id)/stat")?.utf8, let begin = text.firstIndex(of: 40),
         let end = text.lastIndex(of: 41)
       else { continue }
-      // The fields of proc(5), with the third at index 1.
+      // The text is split from the closing parenthesis of the name, so field N of proc(5) has the index N - 2.
       let fields = text[end...].split(separator: 32, maxSplits: 23)
       guard fields.count > 22 else { continue }
       func number(_ index: Int) -> UInt64 { UInt64(Substring(fields[index])) ?? 0 }
@@ -109,7 +111,8 @@ package struct SystemReading: Sendable {
       processes: found.sorted { ($0.cpuPercent, $0.residentBytes) > ($1.cpuPercent, $1.residentBytes) })
   }
 
-  /// Returns the process of the cluster and its descendants; a server is recognized by its folder in its arguments.
+  /// Returns the cluster's process and its descendants, each with the instance whose folder its server's arguments
+  /// name.
   private func members(ofClusterIn directory: String) -> [(id: Int32, instance: String?)] {
     guard case .held(let root) = ClusterLease.state(of: directory), let file = try? ClusterFile.load(from: directory)
     else { return [] }

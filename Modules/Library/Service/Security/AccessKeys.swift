@@ -4,7 +4,8 @@ import Foundation
 
 /// The access keys in a credentials file of the AWS tools, which is read again whenever it changes.
 ///
-/// A key without `database_users` has full access, so a file with any line that is not understood has no valid key.
+/// A key without `database_users` has full access, so ignoring a misspelled line could grant too much. One line that is
+/// not understood therefore invalidates all keys.
 package final class AccessKeys: Sendable {
   /// The key of one profile.
   package struct Key: Equatable, Sendable {

@@ -6,9 +6,10 @@ import BorealisRouter
 import BorealisSQLShell
 import BorealisSystem
 
-/// Applies the allow-list to the endpoints and the servers of a cluster, and checks the logins that servers delegate.
+/// Restricts clients to the networks in the cluster's allow-list, and checks the logins that servers delegate.
 ///
-/// It exists before the first server starts, so no server ever runs without its rules.
+/// Servers ask this process to verify IAM tokens, and passwords during a password overlap. The service is created
+/// before the first server starts, so no server ever runs without the access rules.
 final class AccessService: Sendable {
   private struct State: Sendable {
     var file: ClusterFile
@@ -16,16 +17,17 @@ final class AccessService: Sendable {
     var keys: AccessKeys?
     /// The addresses of the cluster's machines, the names that they belong to, and when they are looked up again.
     var own: (names: [String], ranges: [NetworkRange], until: Instant) = ([], [], .zero)
-    /// Whether a role that has only one valid password still has its logins checked here.
+    /// Whether a server still delegates the logins of a role whose password overlap has ended.
     var hasStaleOverlap = false
     /// The digests of the last tokens with which the clients of each role have logged in to this host's proxy.
     var proxyTokens: [String: [String]] = [:]
   }
-  /// Returns whether a proxy is opening a server connection for a role, with that token if there is a digest; blocks.
+  /// Returns whether a proxy is opening a server connection for a role, and has accepted the token if one is given.
   ///
-  /// A proxy logs in with what a client gave it, which is a token that may have expired since, or a SCRAM verifier.
+  /// A proxy logs in with its client's token, which may have expired since, or with the role's SCRAM verifier in place
+  /// of a password. Both are accepted only if this callback returns true. It blocks.
   let isProxyConnecting = Callback<@Sendable (_ role: String, _ tokenDigest: String?) -> Bool>()
-  /// Returns the current definition, which has a new endpoint up to a second before `update` is called; blocks.
+  /// Returns the current cluster definition, so that tokens for a new endpoint work before the next `update`; blocks.
   let currentDefinition = Callback<@Sendable () -> DefinitionStore.Snapshot>()
   let engine: ServerEngine
   private let directory: String
@@ -61,14 +63,14 @@ final class AccessService: Sendable {
     try engine.engine.access.set(rules, for: engine.engine.parameters.servers)
   }
   private func ownAddresses(_ file: ClusterFile, _ machines: [String]) -> [NetworkRange] {
-    // If the file cannot be read, the machines of the start are admitted.
+    // If `network.json` cannot be read, the machines that it listed when the cluster started are admitted.
     let service = engine.network?.service.map { (try? ManagedNetwork.load(from: directory))?.service ?? $0 }
     let names = Set(file.knownMachineNames + machines + (service?.machines ?? [])).sorted()
     let known = state.withLock { $0.own }
     if known.names == names, SystemClock.now < known.until { return known.ranges }
     let found = names.map(NetworkRange.addresses(of:))
-    // A failure of the name service must not lock out the readers of other machines.
-    // A client on this machine connects from an endpoint's own address, which need not be that of an interface.
+    // If a DNS lookup fails, the previous addresses stay, so that the readers on other machines are not locked out. The
+    // endpoints' addresses are included because local clients connect from them, and no interface may list them.
     let endpoints = (engine.network?.addresses ?? []).compactMap(NetworkRange.init)
     let all = NetworkRange.ofThisMachine + endpoints + found.joined() + (found.contains([]) ? known.ranges : [])
     let ranges = Set(all).sorted { $0.description < $1.description }
@@ -135,7 +137,7 @@ final class AccessService: Sendable {
     guard endpoints.contains(host: token.host, port: token.port) else {
       throw .init(reason: "the token's host and port are not an endpoint of this cluster")
     }
-    // The superuser of a managed PostgreSQL cluster has access to the machine, which the service's users have not.
+    // The superuser can run programs on the machine, which the users of a managed cluster must not.
     guard engine.network == nil || engine.kind.dialect != .postgresql || user != engine.engine.options.superuser else {
       throw .init(reason: "this role is reserved for the service")
     }
@@ -144,7 +146,7 @@ final class AccessService: Sendable {
 
 #if Router
   extension ServerEngine {
-    /// Decides whether an endpoint relays a client; the server would see only the address of the relay.
+    /// Checks a client's address at the endpoint, because the server sees only the address of this relaying process.
     var admission: @Sendable (_ address: String) -> Route.Refusal? {
       { address in
         guard !engine.access.current.admits(address) else { return nil }

@@ -16,7 +16,8 @@ struct BacktrackPasswordGuard: Sendable {
     definition.cluster.backtrackPreparation.current = { await prepare() }
     hooks.operations[SecurityOperation.keepLoginsName] = { arguments, _ in
       try DefinitionService.check(arguments, has: [])
-      // From now on this host copies the mark of the writer's host, and later its removal.
+      // A marker file in the secrets holds the hashes. With an empty marker of its own, this host copies that file from
+      // the writer's host, and later also its removal.
       try await onThread(throwing: { try engine.engine.directories.keepLogins(nil, of: engine.cluster) })
       await definition.deployment.host?.copySecretsNow()
       return [:]
@@ -25,7 +26,8 @@ struct BacktrackPasswordGuard: Sendable {
 
   private func prepare() async -> BacktrackStep {
     let stored = await onThread { try? engine.password() }
-    // The stored password is the fallback, because a backtrack is also the remedy for a database that cannot be used.
+    // If the hashes cannot be read, the next writer sets the stored password instead. That failure must not prevent the
+    // backtrack, which may be the remedy for an unusable database.
     let statements = await withTimeLimit(milliseconds: 20_000) { () -> String? in
       try? await engine.adapter.loginStatements(engine, in: definition.cluster)
     }

@@ -4,10 +4,11 @@ import BorealisEncryption
 import BorealisMachines
 import BorealisSystem
 
-/// Checks and rotates the key of a running encrypted cluster.
+/// Checks and rotates the key that wraps the data keys of a running encrypted cluster.
 ///
-/// A rotation first stores the new key's name beside the old one's. Whatever a crash then leaves wrapped by the old key
-/// is rewrapped at the next start. With storage machines, their roster decides the key, and every host follows it.
+/// A rotation first saves the names of both keys in `cluster.json`, so that the next start can rewrap any data key that
+/// a crash has left under the old one. With storage machines, the roster names the current key, and every host switches
+/// to it.
 actor KeyService {
   private let definition: DefinitionService
   private let keyring: Keyring
@@ -71,7 +72,8 @@ actor KeyService {
       throw ManagementError(.refused, "host \(host): \(error). The key was not changed")
     }
     var behind = try await onThread(throwing: { try machines?.rotate(to: key) ?? [] })
-    // A cluster can have several holds, and those for its restorable window have a prefix.
+    // The owners of holds, such as clones, read this backup and so need the new key. One cluster can appear both as
+    // "NAME" and as "the window of NAME", and is listed once.
     let holds = Set(try await adopt(name).map { $0.trimmingPrefix("the window of ") }).sorted()
     applied = key
     let others = await definition.deployment.host?.performOnOtherHosts { _ in SecurityOperation.followKey } ?? []
@@ -83,7 +85,8 @@ actor KeyService {
       "key": name, "previous": old, "behind": behind.joined(separator: ", "), "holds": holds.joined(separator: ", "),
     ]
   }
-  /// Rewraps everything of this directory, and returns the owners of the holds on its backup.
+  /// Rewraps the data keys of the cluster, its backup and its audit trail, and returns the owners of the backup's
+  /// holds.
   private func adopt(_ name: String) async throws -> [String] {
     let (cluster, fileWriter, directory) = (definition.cluster, definition.fileWriter, definition.store.directory)
     try await onThread(throwing: { try fileWriter.edit { $0.setKey(name) } })

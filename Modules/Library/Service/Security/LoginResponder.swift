@@ -43,7 +43,8 @@ struct BindRequest: Equatable {
 
 /// Answers the bind requests of a cluster's servers on a loopback port.
 ///
-/// The servers trust whatever listens there, so the port is never closed: they end together with this process.
+/// The port is never closed, because another process could then listen on it and approve any login. The servers exit
+/// together with this process.
 final class LoginResponder: Sendable {
   /// Returns the reason for refusing a login, or nil to accept it; it may block.
   typealias Check = @Sendable (BindRequest) -> String?

@@ -31,9 +31,10 @@ struct LoginToken {
     }
   }
 
-  /// Checks everything but the endpoint; `now` is in seconds since 1970.
+  /// Checks everything but the token's host and port; `now` is in seconds since 1970.
   ///
-  /// A token that is valid but has expired is accepted only if `isStillInUse` returns true.
+  /// An expired token is accepted only if `isStillInUse` returns true. The connection proxy needs that to open server
+  /// connections for a client that has logged in earlier.
   func verify(for user: String, keys: [String: AccessKeys.Key], now: Int, isStillInUse: () -> Bool = { false })
     throws(Refusal)
   {
@@ -48,7 +49,7 @@ struct LoginToken {
     guard signatures(key.secret, stamp, Array(scope[1...])).contains(where: { Crypto.areEqual($0, given) }) else {
       throw Refusal(reason: "the token's signature is not valid")
     }
-    // Swift's comparison of strings would take two spellings of a character for the same user.
+    // Bytes are compared, because `==` treats canonically equivalent Unicode names as equal and the database does not.
     guard fields["DBUser"]?.utf8.elementsEqual(user.utf8) == true else {
       throw Refusal(reason: "the token was made for another user")
     }

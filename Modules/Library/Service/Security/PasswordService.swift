@@ -18,14 +18,14 @@ struct PasswordRotation: Codable, Equatable, Sendable {
 
   var next: UInt64? { intervalSeconds.map { rotatedAt &+ UInt64(clamping: $0) &* 1_000_000_000 } }
 
-  /// The work of the host that runs the writer.
+  /// The actions that can be due on the host that runs the writer.
   enum Step: Equatable {
-    /// Sets and publishes the pending password of an interrupted rotation.
+    /// Completes an interrupted rotation with the password that it has saved as pending.
     case complete
     case rotate
     /// Makes the stored password the only one.
     case endOverlap
-    /// Makes the database accept the stored password, which a failover may have changed.
+    /// Sets the stored password in the database again, because the two may differ after a failover.
     case reapply
   }
   func step(now: UInt64, hasPending: Bool, isNewWriter: Bool) -> Step? {
@@ -38,13 +38,14 @@ struct PasswordRotation: Codable, Equatable, Sendable {
 
 /// Rotates the password of the superuser or the master user without failed logins.
 ///
-/// A new password is first stored as pending on all hosts, then set in the database, and published only after every
-/// instance accepts it. Each step can be repeated, and a new writer completes an interrupted rotation.
+/// A new password is first saved as *pending* on all hosts, and then set in the database. Once the instances accept it,
+/// it replaces the *stored* password, which clients read from the secrets. Each step can be repeated, and a new writer
+/// completes an interrupted rotation.
 actor PasswordService {
   private let definition: DefinitionService
   private let engine: ServerEngine
   private let secrets: ServerSecrets
-  /// The writer for which the stored password was last reviewed.
+  /// The `writer` of the last successful `review`, from which a new writer is detected.
   private var reviewedWriter: String?
   private var nextRetry = Instant.zero
   private(set) var rotation: PasswordRotation?
@@ -84,9 +85,9 @@ actor PasswordService {
     try await onThread(throwing: { [secrets] in try secrets.write(text, as: name) })
   }
 
-  // MARK: Requests, which the caller runs in turn
+  // MARK: Requests, which the caller must serialize
 
-  /// Waits for the writer, and throws unless it runs in this process and all servers can accept two passwords.
+  /// Waits for the writer, and throws unless it runs in this process and the servers support the requested overlap.
   private func checkWriter(overlap: Int) async throws {
     // This resumes a paused cluster, and waits for a failover to end.
     // It is repeated for each pooled connection that the server has ended, as it does in a blue/green switch.
@@ -119,6 +120,7 @@ actor PasswordService {
     try await save { ($0.overlapSeconds, $0.intervalSeconds) = (overlap, interval ?? $0.intervalSeconds) }
     let password = try await load() ?? ServerDirectories.randomPassword()
     try await write(password, as: ServerSecrets.pendingName)
+    // A host that is down must not prevent the rotation. `complete` returns the hosts that are still behind.
     _ = await definition.distributeSecrets(within: .seconds(5))
     return try await complete(password)
   }
@@ -128,7 +130,7 @@ actor PasswordService {
     if rotation != nil { try await save { $0.intervalSeconds = nil } }
     return await definition.distributeSecrets(within: .seconds(5))
   }
-  /// Sets the password of a user, which is stored if that is the superuser; without an overlap, it is the only one.
+  /// Sets a user's password, and stores it if the user is the superuser; an overlap of 0 revokes the old one at once.
   func set(_ password: String, of user: String, overlap: Int) async throws {
     try await checkWriter(overlap: overlap)
     _ = try await load()
@@ -153,13 +155,13 @@ actor PasswordService {
     if rotation != nil { try await save { $0.rotatedAt = SystemClock.wallClock } }
   }
   private func apply(_ password: String, of user: String, overlap: Int) async throws {
-    // The end is stored first, so that no crash leaves two passwords valid for ever.
+    // The end of the overlap is stored first, so that a crash cannot leave two passwords valid forever.
     if overlap > 0 { try await save { $0.overlapEnds = SystemClock.wallClock + UInt64(overlap + 2) * 1_000_000_000 } }
     do { try await engine.adapter.setPassword(password, of: user, overlap: overlap, engine, in: cluster) } catch let
       error
       as SQLError
     {
-      // The statement may contain the password.
+      // Only the message is reported, because the full error includes the statement, which may contain the password.
       throw ManagementError(.failed, "the password change did not complete: \(error.message); run the command again")
     }
     if overlap == 0, rotation?.overlapEnds != nil { try await save { $0.overlapEnds = nil } }
@@ -186,7 +188,9 @@ actor PasswordService {
 
   // MARK: Regular work
 
-  /// Does what is due; `writer` identifies the run of the writer's server, and is nil if none runs in this process.
+  /// Performs the `Step` that is due, if any.
+  ///
+  /// `writer` changes whenever the writer's server restarts, and is nil if this process runs no writer.
   func review(writer: String?, hasStaleOverlap: Bool) async {
     guard SystemClock.now >= nextRetry else { return }
     do {

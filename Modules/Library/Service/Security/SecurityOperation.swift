@@ -11,7 +11,7 @@ package enum SecurityOperation {
   package static func rotateKey(to name: String?) -> ManagementOperation {
     ManagementOperation(rotateKeyName, arguments: name.map { ["key": $0] } ?? [:], runsOnWriterHost: true)
   }
-  /// Asks the provider of the current key at once.
+  /// Checks at once that the key provider still allows the use of the current key.
   package static let checkKey = ManagementOperation(checkKeyName)
   static func check(_ key: VolumeKey) -> ManagementOperation {
     ManagementOperation(checkKeyName, arguments: ["key": key.name, "probe": key.probe])

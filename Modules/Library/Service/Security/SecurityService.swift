@@ -5,14 +5,15 @@ import BorealisEncryption
 import BorealisMachines
 import BorealisSystem
 
-/// Keeps the key, the passwords, the access rules and the audit trail of a running cluster, and reports on them.
+/// Manages the encryption key, passwords, access rules and audit trail of a running cluster, and reports on them.
 final class SecurityService: Sendable {
   private struct State: Sendable {
     var tasks: [Task<Void, Never>] = []
     /// The file whose access rules were applied last.
     var applied: ClusterFile?
     var accessProblems: [String] = []
-    /// The run of the writer for which the role of IAM authentication exists.
+    /// The process ID and volume epoch of the writer in which the database role for IAM authentication was last
+    /// created.
     var preparedWriter: String?
     var revocation: KeyProviderError?
   }
@@ -61,7 +62,7 @@ final class SecurityService: Sendable {
     if let keys, cluster.fleet.machineKeys != nil {
       tasks.append(
         definition.repeating { [definition] in
-          // A failure leaves this host behind, so the next round tries again.
+          // This applies another host's key rotation. A failure appears in the status, and is retried.
           if await keys.isBehind { try? await definition.serialized { try await keys.follow() } }
         })
     }
@@ -72,6 +73,7 @@ final class SecurityService: Sendable {
     for task in state.withLock({ $0.tasks }) { task.cancel() }
     keys?.watch.stop()
     cluster.backtrackPreparation.current = nil
+    // Records that cannot be stored now stay on the local disk until the next start.
     _ = await withTimeLimit(milliseconds: 3000) { [audit] in try? await audit.ship() }
   }
   /// Throws if the cluster has stopped because its key was revoked.
@@ -97,7 +99,7 @@ final class SecurityService: Sendable {
     security.previousPasswordExpires = rotation?.overlapEnds
     var problems = accessProblems + [audit.problem, await passwords?.problem].compactMap(\.self)
     problems += await keys?.problems ?? []
-    // Every host reports the problems of the storage machines.
+    // Every host reports the same problems of the storage machines, so those duplicates are dropped.
     problems += (security.problems ?? []).filter { theirs in
       !problems.contains { theirs.hasSuffix($0) && $0.hasPrefix("storage") }
     }
@@ -124,7 +126,7 @@ final class SecurityService: Sendable {
       return ["key": cluster.configuration.encryption?.keyName ?? ""]
     }
     hooks.operations[SecurityOperation.followKeyName] = { [definition] _, _ in
-      // The storage machines report the new key within a moment.
+      // The delay lets this host receive the name of the new key from the storage machines.
       try await Task.sleep(for: .milliseconds(300))
       try await definition.serialized { try await encrypted().follow() }
       return [:]
@@ -156,7 +158,9 @@ final class SecurityService: Sendable {
     state.withLock { ($0.applied, $0.accessProblems) = (file, problems) }
     return failure
   }
-  /// Does the work that needs the writer, without resuming a paused cluster.
+  /// Creates the role for IAM authentication and continues password rotations, without resuming a paused cluster.
+  ///
+  /// It is called every second, so a step that fails is retried.
   func reviewWriter() async {
     guard let access, let passwords else { return }
     let address = await cluster.standing.writer?.address

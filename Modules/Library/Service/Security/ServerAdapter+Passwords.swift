@@ -5,8 +5,9 @@ import BorealisMySQL
 import BorealisPostgreSQL
 import BorealisSystem
 
-// A role of PostgreSQL has one password. During an overlap, the role is a member of a group whose logins the cluster
-// checks, and its previous verifier is kept in a role that cannot log in. Both replicate like any other data.
+// Implements a password overlap for PostgreSQL, whose roles have only one password. During an overlap, the role is a
+// member of a group for which `pg_hba.conf` delegates logins to this process. Its previous SCRAM verifier is kept in a
+// second role that cannot log in. The membership and that role reach the readers through ordinary replication.
 extension PostgreSQLAdapter {
   private static let (group, previous) = (PostgreSQLEngine.rotationGroup, PostgreSQLEngine.previousRoleName)
   private static let cleanup = """
@@ -63,7 +64,8 @@ extension PostgreSQLAdapter {
       }
       try await create(group: Self.group, on: connection)
       try await connection.run("GRANT \(Self.group) TO \(role)")
-      // A login that has just been matched with the rule for SCRAM must still find the old verifier.
+      // A login that began before the GRANT is still checked by the server itself, so it gets time to read the old
+      // verifier.
       try await Task.sleep(for: .milliseconds(500))
       try await connection.run("BEGIN")
       try await connection.run("ALTER ROLE \(role) PASSWORD '\(new)'")
@@ -77,7 +79,8 @@ extension PostgreSQLAdapter {
     }
   }
   func loginStatements(_ server: ServerEngine, in cluster: Cluster) async throws -> String? {
-    // The master user of a managed cluster is a member of rds_superuser. A role may not exist at the earlier time.
+    // The statements restore the current passwords after a backtrack. They use UPDATE, which does not fail if the
+    // backtrack has removed a role. The master user of a managed cluster is a member of rds_superuser.
     let query = """
       SELECT string_agg(format('UPDATE pg_authid SET rolpassword = %L WHERE rolname = %L AND rolsuper = %L',
         rolpassword, rolname, rolsuper), '; ') FROM pg_authid
@@ -91,12 +94,12 @@ extension PostgreSQLAdapter {
 }
 
 #if MySQL
-  // MySQL keeps a secondary password, and MariaDB accepts any of several authentication methods.
+  // Implements a password overlap with MySQL's secondary password, or with two authentication methods in MariaDB.
   extension MySQLAdapter {
     func prepareTokenLogins(in cluster: Cluster) async {}
     func whyLoginsCannotBeChecked(_ server: ServerEngine) -> String? { nil }
     func verifiers(of user: String, on instance: String, _ server: ServerEngine) -> [ScramVerifier] { [] }
-    /// Does nothing: the master user's password is stored, and setting it again ends its overlap.
+    /// Does nothing, because the caller ends an overlap by calling `setPassword` with an overlap of 0.
     func endExpiredOverlaps(in cluster: Cluster) async {}
 
     func loginStatements(_ server: ServerEngine, in cluster: Cluster) async throws -> String? {

@@ -3,9 +3,9 @@ import BorealisClusterDirectory
 import BorealisDatabaseServer
 import BorealisSystem
 
-/// The addresses for which a login token of a cluster may have been made.
+/// The hosts and ports that an IAM authentication token for this cluster may name.
 ///
-/// Clusters that share access keys differ in these addresses, so one cluster's token does not open another.
+/// Clusters can share access keys, but never addresses, so a token for one cluster is not valid for another.
 struct TokenEndpoints: Equatable, Sendable {
   /// Host names or addresses, each of which is valid with each of the ports; a name may begin with `*.`.
   struct Group: Equatable, Sendable {
@@ -34,13 +34,16 @@ extension TokenEndpoints {
     servers: [EngineAddress]
   ) {
     if let network = engine.network {
-      // A Region of a service listens on 127.B.C.250 if its cluster has the network A.B.C.
+      // If the endpoints of a managed Region are in the network A.B.C, `machines` lists that Region as 127.B.C.250. All
+      // Regions have the same A, so their networks are derived from those addresses below.
       let first = network.prefix.prefix { $0 != "." }
       prefixes = [network.prefix]
       let names = engine.engine.serverNames(of: engine.cluster).filter { $0.hasSuffix(ManagedNetwork.nameSuffix) }
       groups = [Group(hosts: names, ports: [network.port] + [file.proxy?.port].compactMap(\.self))]
       guard network.service == nil else {
-        // The proxy's addresses are among the names, and its port is that of the gateway.
+        // An API service on several machines accepts the proxy's clients itself, on port 5432. The names in the
+        // servers' certificates include the proxy's addresses, and the machines' names, which all clusters share, are
+        // removed.
         let own = engine.engine.serverNames(of: engine.cluster).filter { !file.knownServerNames.contains($0) }
         groups = [Group(hosts: own.filter { !machines.contains($0) }, ports: [network.port, 5432])]
         return

@@ -3,79 +3,81 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/// CRC32C (Castagnoli, RFC 3720 appendix B.4) of `length` bytes, continuing from `seed` (0 to begin).
-/// Uses the processor's instruction where it has one (SSE 4.2, ARMv8 CRC), a table otherwise.
+/// Returns the CRC32C (Castagnoli, RFC 3720 appendix B.4) of `length` bytes, continuing from `seed` (0 to begin). It
+/// uses the processor's instruction if there is one (SSE 4.2, ARMv8 CRC), and otherwise a table.
 uint32_t borealis_crc32c(uint32_t seed, const void *bytes, size_t length);
 
-/// The same by table alone: the oracle for tests.
+/// Computes the same checksum with the table only, so that tests can compare the two implementations.
 uint32_t borealis_crc32c_table(uint32_t seed, const void *bytes, size_t length);
 
-/// 1 when `borealis_crc32c` uses a hardware instruction on this machine.
+/// Returns 1 if `borealis_crc32c` uses a hardware instruction on this machine.
 int borealis_crc32c_is_hardware(void);
 
-/// Gives a range of an open file back to the file system (hole punching). 0, or -1 with errno.
+/// Deallocates a range of an open file without changing its size. Returns 0, or -1 with errno.
 int borealis_punch_hole(int descriptor, int64_t offset, int64_t length);
 
-/// Reads what the page cache holds of a range, and never waits for the device. The number of bytes, or -1 with errno:
-/// EAGAIN where the first one is not there, EOPNOTSUPP where the system or the file system has no such reads.
+/// Reads a range from the kernel's page cache without waiting for the device. Returns the number of bytes, or -1 with
+/// errno: EAGAIN if the first byte is not cached, or EOPNOTSUPP if such reads are not supported.
 int64_t borealis_read_cached(int descriptor, void *bytes, size_t length, int64_t offset);
 
-/// 1 where an open file is on a file system that lives in memory (Linux: tmpfs).
+/// Returns 1 if an open file is on tmpfs (Linux only).
 int borealis_is_in_memory(int descriptor);
 
-/// Flushes a file's data and the metadata needed to read it back. 0, or -1 with errno.
+/// Flushes a file's data and the metadata that is needed to read it. Returns 0, or -1 with errno.
 int borealis_data_sync(int descriptor);
 
-/// Whether the ext4 file system of an open file has a journal: 1 or 0; -1 where that is not known, and on all others.
+/// Returns 1 if a file is on ext4 with a journal, 0 on ext4 without one, and -1 if unknown or not on ext4.
 int borealis_ext4_has_journal(int descriptor);
 
-/// 1 on Linux of this version or a later one.
+/// Returns 1 if the kernel is Linux of this version or a later one.
 int borealis_is_linux(unsigned version, unsigned patch_level);
 
-/// What the offsets of writes around the page cache into an open file must be multiples of, in bytes. 0 where all its
-/// writes go through the page cache, and where the system does not tell (Linux before 6.1).
+/// Returns the alignment in bytes that direct I/O requires for offsets in an open file. The result is 0 if the file
+/// does not support direct I/O, or if the kernel does not report the alignment (Linux before 6.1).
 uint32_t borealis_direct_alignment(int descriptor);
 
-/// Finds the first run of written blocks of an open file from `*start` on, and gives its end; `*start` becomes its
-/// beginning. Both are the end of the file where there is none. -1 with errno.
+/// Finds the first range of written blocks at or after `*start`, stores its beginning there, and returns its end. If
+/// there is no such range, both are the size of the file. Returns -1 with errno after an error.
 ///
-/// By the file system's own map: SEEK_HOLE takes allocated blocks for written ones once they have been read.
+/// It uses FIEMAP, because SEEK_HOLE reports preallocated blocks as written once they have been read.
 int64_t borealis_next_written(int descriptor, int64_t *start);
 
-/// What a thread has under way of messages that are delivered by calls.
+/// The per-thread state of `InProcessTransport`, which delivers a message by calling its receiver. A receiver may send
+/// messages itself, so deliveries nest, and their depth is limited to protect the stack.
 typedef struct {
-  /// Deliveries within deliveries.
+  /// The number of nested deliveries in progress.
   int32_t depth;
-  /// What the innermost one has to deliver afterwards; NULL where there is none.
+  /// At the depth limit, the messages to deliver after the current receiver returns; otherwise NULL.
   void *postponed;
 } borealis_deliveries;
 
-/// Those of the calling thread.
+/// Returns the state of the calling thread.
 borealis_deliveries *borealis_thread_deliveries(void);
 
-/// Reserves space for a range of an open file without changing its contents. 0, or an errno value.
+/// Reserves space for a range of an open file without changing its contents. Returns 0 or an errno value.
 int borealis_preallocate(int descriptor, int64_t offset, int64_t length);
 
-/// Has the calling thread never preempt the one that wakes it (Linux: SCHED_BATCH). 0, or an errno value.
+/// Keeps the calling thread from preempting the thread that wakes it (SCHED_BATCH). Returns 0 or an errno value.
 int borealis_schedule_as_batch(void);
 
 /// Gives the calling thread a name, which tools show; Linux keeps the first 15 bytes.
 void borealis_name_thread(const char *name);
 
-/// Number of the calling thread, as the system's tools show it; 0 where it has none.
+/// Returns the kernel's ID of the calling thread, or 0 on systems other than Linux.
 int32_t borealis_thread_number(void);
 
-/// Has a thread, of this process or another one (0: the caller), run on one processor: the same for the same `which`, of those that this
-/// process may use; or on all of them (-1). Linux only; elsewhere nothing happens. 0, or -1 with errno.
+/// Pins a thread of any process to one processor; the thread 0 is the caller. `which`, modulo their number, selects one
+/// of the processors that this process may use, and -1 allows all of them. Returns 0, or -1 with errno. It does nothing
+/// on systems other than Linux.
 int borealis_set_processor(int32_t thread, int32_t which);
 
-/// Gives the calling thread a table of descriptors of its own, with only the standard streams. 0, or -1 with errno.
+/// Gives the calling thread its own descriptor table, with only the standard streams. Returns 0, or -1 with errno.
 int borealis_leave_descriptors(void);
 
-/// Gives the system back what was freed on the heap and is still held. With glibc only; elsewhere nothing happens.
+/// Returns free heap memory to the operating system; it does nothing without glibc.
 void borealis_give_back_memory(void);
 
-/// Resident set size of this process in bytes; 0 where it is not known.
+/// Returns the resident set size of this process in bytes, or 0 if it is unknown.
 uint64_t borealis_resident_bytes(void);
 
 #endif
