@@ -2,11 +2,12 @@ import BorealisSystem
 
 /// Divides the memory of a process among the caches of its instances, so that their sum stays within its limit.
 ///
-/// A server's own buffers are fixed or slow to change, so they are served first, from up to two thirds of the budget.
-/// The page caches of the volumes share the rest in proportion to the sizes of their instances.
+/// A database server's own buffers, such as `shared_buffers`, are fixed or slow to change, so they are granted first,
+/// from up to two thirds of the budget. Each instance also has a cache of volume pages in this process. These page
+/// caches share the rest in proportion to the sizes of their instances.
 package struct CacheBudget: Sendable {
   package static let own = Guarded(CacheBudget(memoryBytes: SystemInfo.memoryBytes))
-  /// The smallest page cache, which is one slab, and the smallest buffer pool of a server.
+  /// The smallest page cache, which is one unit of its allocation, and the smallest buffer pool of a server, in bytes.
   package static let (pagesMin, buffersMin): (UInt64, UInt64) = (32 << 20, 16 << 20)
 
   /// The memory for all caches; the remainder is for the storage nodes, connections and queries.
@@ -23,7 +24,7 @@ package struct CacheBudget: Sendable {
     (self.memoryBytes, bytes) = (memoryBytes, (memoryBytes - min(memoryBytes, 768 << 20)) / 4 * 3)
   }
 
-  /// Compares the memory of the container with its limit, at most once a second; blocks.
+  /// Adjusts the budget to the memory use of this process's cgroup, at most once a second; blocks.
   static func review() {
     let isDue = own.withLock { budget in
       guard .now >= budget.nextReview else { return false }
@@ -34,6 +35,8 @@ package struct CacheBudget: Sendable {
     if own.withLock({ $0.observe(pinnedBytes: pinned) }) { _ = WorkerThread("heap trimmer") { HeapMemory.giveBack() } }
   }
   /// Shrinks the page caches above 80 % memory use, grows them below 70 %, and returns whether use exceeds 80 %.
+  ///
+  /// `pinned` is the memory that counts against the limit and that the kernel cannot reclaim.
   package mutating func observe(pinnedBytes pinned: UInt64) -> Bool {
     let (low, high) = (memoryBytes / 10 * 7, memoryBytes / 5 * 4)
     if pinned > high { withheld = min(bytes, withheld + pinned - high) }
@@ -41,7 +44,9 @@ package struct CacheBudget: Sendable {
     return pinned > high
   }
 
-  /// Replaces the buffers of a server, and returns their size, which leaves at least as much for later servers.
+  /// Reserves memory for the buffers of a server in place of its earlier reservation, and returns the granted bytes.
+  ///
+  /// Beyond `buffersMin`, a server gets at most half of what is unreserved, so that later servers get buffers too.
   package mutating func reserveBuffers(_ wanted: UInt64, for owner: ObjectIdentifier) -> UInt64 {
     buffers[owner] = nil
     let (all, taken) = (bytes / 3 * 2, buffers.values.reduce(0, +))

@@ -1,7 +1,7 @@
 /// Identifies one attempt to commit a transaction, so that its outcome can be determined after a failover.
 ///
-/// A client has one row in the table `borealis_commits`, which the transaction itself advances to the attempt's number.
-/// Asking for the outcome advances it too, so an attempt that arrives later can no longer commit.
+/// A client has one row in the SQLite table `borealis_commits`, and each transaction stores its attempt number there.
+/// `resolve` stores that number too, so an attempt that reaches the writer after its outcome was queried cannot commit.
 package struct CommitTicket: Hashable, Sendable {
   /// Without rowids, the table does not disturb `last_insert_rowid()`.
   private static let createTable = """
@@ -17,7 +17,9 @@ package struct CommitTicket: Hashable, Sendable {
     insert + " DO UPDATE SET committed = committed AND attempt = $2, attempt = max(attempt, $2) RETURNING committed"
   /// A row is kept for a day, which is much longer than any client asks for an outcome.
   private static let expire = "DELETE FROM main.borealis_commits WHERE used < strftime('%s') - 86400"
-  /// The ticket of a tentative transaction, which only serves to put its connection in the same state as the writer's.
+  /// The ticket that a tentative transaction claims on its snapshot, where the claim is never committed.
+  ///
+  /// The writer makes a claim before it replays the statements, so this gives both connections the same initial state.
   package static let tentative = CommitTicket(client: 0, attempt: 2)
 
   let client: Int64
@@ -43,7 +45,9 @@ package struct CommitTicket: Hashable, Sendable {
     }
     guard claimed == 1 else { throw SQLError(.busy, "the transaction has arrived after its client had given it up") }
   }
-  /// Returns whether this attempt has committed, and keeps it from doing so otherwise; the transaction must commit.
+  /// Returns whether this attempt has committed, and otherwise prevents it from ever committing.
+  ///
+  /// The result is valid only after the caller has committed the transaction of `session`.
   package func resolve(in session: any SQLSession) throws(SQLError) -> Bool {
     try session.execute(Self.createTable)
     return try session.query(Self.fence, client, attempt, 0).first?[0] == 1

@@ -52,7 +52,7 @@ public struct InstanceStart: Sendable {
   public let zone: ZoneID
   /// The initial memory and CPU allowance.
   public let capacity: InstanceCapacity
-  /// The range within which the instance can be resized; base settings that are fixed at startup on it.
+  /// The range within which the instance can be resized, from which to derive settings that are fixed at startup.
   public var bounds: ClosedRange<InstanceCapacity>
   /// The instance's access to the volume, which the instance owns and must close.
   public let storage: EngineStorage
@@ -62,9 +62,9 @@ public struct InstanceStart: Sendable {
   ///
   /// The phrase completes "NAME waits for …". The closure can be called on any thread and does not block.
   public let onWait: @Sendable (String) -> Void
-  /// Posts an event about the instance, after which routers read its address again; it does not block.
+  /// Posts an event about the instance without blocking, which also makes the endpoints look up its address again.
   package var onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void = { _, _, _ in }
-  /// The control group and the memory budget of the instance, or nil if no cluster has started it.
+  /// The cgroup and the memory budget of the instance, or nil if no cluster has started it.
   package var resources: InstanceResources?
   package var features = EngineFeatures()
 
@@ -256,7 +256,7 @@ public struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
     case terminated
     /// Another writer has opened the volume.
     case fenced
-    /// It did not answer in time.
+    /// The instance did not respond in time.
     case unresponsive
     /// The volume failed.
     case volume

@@ -1,7 +1,7 @@
-/// An instance that reports its own end, so that an idle cluster can check its health less often.
+/// An instance that reports when it exits or is killed, so that an idle cluster can check its health less often.
 package protocol EndReportingEngineInstance: EngineInstance {
-  /// Calls `body` when the instance ends on its current storage, in place of the function that was given before.
+  /// Sets the one callback that runs when the instance exits or is killed.
   ///
-  /// `body` must not block. An end before this call is not reported.
+  /// `body` must not block. An exit before this call is not reported. Set the callback again after each `attach`.
   func whenEnded(_ body: @escaping @Sendable () -> Void)
 }

@@ -37,7 +37,7 @@ package struct EngineActivity: Sendable {
   package var sessions: [ActiveSession] = []
   /// How many of the sessions are committing; nil if the engine times its commits itself.
   package var committingSessions: Int?
-  /// The total of the `fsync` calls on the server's mount; nil for an engine without a mount.
+  /// The number and the total duration of the `fsync` calls on the server's mount; nil for an engine without a mount.
   package var flushes: (count: UInt64, nanoseconds: UInt64)?
   /// The statements since the last sample, from an engine that has no log of its own.
   package var log: [LoggedStatement] = []
@@ -51,7 +51,7 @@ package struct EngineActivity: Sendable {
 package protocol ActivityReportingEngineInstance: EngineInstance {
   /// Takes a sample without counting as a client, or returns nil if that is not possible at the moment.
   ///
-  /// The call can take as long as the engine does not respond. From now on, statements that take `slowQueryTime` are
-  /// reported in `EngineActivity.log`.
+  /// The call has no timeout, so it waits for as long as the engine is unresponsive. After the call, statements that
+  /// take at least `slowQueryTime` are collected for the `EngineActivity.log` of the next sample.
   func activity(slowQueryTime: Duration) async -> EngineActivity?
 }

@@ -11,7 +11,7 @@ package struct EngineFeatures: Sendable {
 
 /// What Parallel Query has saved.
 public struct ParallelQueryCounts: Hashable, Sendable, Codable {
-  /// The statement that describes the counts of a connection's last statement.
+  /// The SQL statement that returns these counts for the previous statement of its connection.
   package static let statusStatement = "PRAGMA parallel_query_status"
 
   /// The pages from which the storage nodes have removed rows or columns.

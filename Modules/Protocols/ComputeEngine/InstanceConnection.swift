@@ -71,7 +71,7 @@ extension InstanceConnection {
       throw error
     }
   }
-  /// Closes the connection, and frees its slot in the instance's connection limit.
+  /// Closes the connection, so that it no longer counts toward the instance's connection limit.
   package func close() {
     let keepsThread = Self.keepsClosedThread
     let (thread, wasLost, wasBusy) = state.values.withLock { state in
@@ -120,7 +120,7 @@ extension InstanceConnection {
     if isClosed { throw lost("the connection is closed") }
     return new
   }
-  /// Returns the `current` thread for a query that has begun, and settles the query as failed where there is none.
+  /// Returns the `current` thread for a query after `begin`, or calls `settle` with a failure and throws.
   package func currentForQuery(wasIn: Bool) async throws(SQLError) -> Thread {
     do throws(SQLError) { return try await current() } catch {
       settle(wasIn: wasIn, isIn: false, isQuery: true, failed: true)
@@ -146,7 +146,8 @@ extension InstanceConnection {
       state.isInTransaction = isIn
       return true
     }
-    // Where the connection was closed meanwhile, `close` has ended the transaction that was open before.
+    // If the connection was closed meanwhile and `wasIn` is true, `close` has already removed it from the count of busy
+    // connections. Passing `wasIn` keeps it from being removed twice.
     instanceState.end(
       isInTransaction: isOpen ? isIn : wasIn, isQuery: isQuery, failed: failed, commitNanoseconds: commitNanoseconds)
   }

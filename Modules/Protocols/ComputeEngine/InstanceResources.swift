@@ -2,7 +2,7 @@ import BorealisClusterModel
 import BorealisCore
 import BorealisSystem
 
-/// The share of the machine that one instance has, across all runs of its engine.
+/// The CPU limit, the memory limit and the cache memory of one instance, which outlast restarts of its engine.
 package final class InstanceResources: Sendable {
   /// The lowest memory limit, below which a server cannot serve the connections of even the smallest class.
   private static let memoryMin: UInt64 = 512 << 20
@@ -15,14 +15,14 @@ package final class InstanceResources: Sendable {
     var cacheBytes: UInt64 = 0
     var problem: String?
   }
-  /// The control group that a server engine joins, or nil if sizes are not enforced.
+  /// The cgroup in which the instance's server runs, or nil if instance sizes are not enforced.
   package let group: ResourceGroup?
   private let state = Guarded(State())
 
   package init(cluster: String, instance: InstanceIdentifier) { group = .named("\(cluster).\(instance)") }
   deinit { CacheBudget.own.withLock { [owner = ObjectIdentifier(self)] in $0.release(owner) } }
 
-  /// Gives back the memory and the control group of an instance whose engine has stopped.
+  /// Frees the cache memory and removes the cgroup of an instance whose engine has stopped.
   package func release() {
     CacheBudget.own.withLock { $0.release(ObjectIdentifier(self)) }
     group?.remove()
@@ -34,7 +34,7 @@ package final class InstanceResources: Sendable {
   package func reserveBuffers(_ wanted: UInt64) -> UInt64 {
     CacheBudget.own.withLock { $0.reserveBuffers(wanted, for: ObjectIdentifier(self)) }
   }
-  /// Returns the size of a page cache for a capacity that has the machine to itself.
+  /// Returns the size of the page cache that an instance of this capacity gets if no other instance needs memory.
   package static func cacheBytes(of capacity: InstanceCapacity) -> ByteCount {
     ByteCount(max(CacheBudget.pagesMin, min(capacity.cacheBytes.value, max(64 << 20, SystemInfo.memoryBytes / 4))))
   }
@@ -50,7 +50,7 @@ package final class InstanceResources: Sendable {
 
   // MARK: Limits
 
-  /// Why the limits are not in effect although the instance has a control group.
+  /// Why the limits are not in effect although the instance has a cgroup.
   package var problem: String? { state.withLock { $0.problem } }
 
   /// Prepares for a server that is about to start; it has no CPU limit until `enforce()`, so that it recovers quickly.
@@ -62,10 +62,10 @@ package final class InstanceResources: Sendable {
     }
     resize(to: capacity, within: bounds)
   }
-  /// Changes the size.
+  /// Applies the limits of a new capacity.
   ///
-  /// The memory limit is that of the largest size, and only a restart lowers it, because a server cannot give memory
-  /// back on request.
+  /// The memory limit is that of the upper bound, and only a restart lowers it, because a server cannot free memory on
+  /// request.
   package func resize(to capacity: InstanceCapacity, within bounds: ClosedRange<InstanceCapacity>) {
     state.withLock { state in
       state.capacity = capacity
@@ -84,7 +84,7 @@ package final class InstanceResources: Sendable {
     guard exchange(&state.processors, with: processors) != processors else { return }
     do throws(SystemError) { try group?.limit(processors: processors) } catch { state.problem = "\(error)" }
   }
-  /// Returns the memory limit if the kernel has killed a process of the server since the last call.
+  /// Returns the memory limit if the OOM killer has ended a process of the server since the last call.
   package func takeMemoryKill() -> ByteCount? {
     guard let kills = group?.memoryKills else { return nil }
     return state.withLock { exchange(&$0.memoryKills, with: kills) < kills ? ByteCount($0.memoryBytes) : nil }

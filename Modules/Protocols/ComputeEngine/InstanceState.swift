@@ -19,7 +19,7 @@ extension EngineAttachment {
 /// Counts the attachments of an instance, and the changes of its role among them.
 package struct AttachmentGeneration: Equatable, Sendable {
   private let attachments: UInt64
-  /// Connections that were made before a change of the role are lost.
+  /// The number of role changes so far; a connection that was opened at a lower number is no longer usable.
   let roleChanges: UInt64
 
   /// Creates the generation that follows `old`, or the first one.
@@ -87,7 +87,7 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
   package var isTerminated: Bool { values.withLock { $0.isTerminated } }
   /// The error that a stopped instance reports to the cluster.
   package var ended: EngineError { EngineError(.terminated, identifier, "the instance has stopped") }
-  /// Throws `.fenced` where the storage is a writer's, and another writer has opened the volume.
+  /// Throws `.fenced` if the storage is a writer's and another writer has opened the volume.
   package func checkNotFenced(_ storage: EngineStorage) throws(EngineError) {
     guard case .writer(let volume) = storage, volume.isFenced else { return }
     throw EngineError(.fenced, identifier, "another writer has opened the volume")
@@ -95,7 +95,7 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
 
   // MARK: Connections
 
-  /// Reserves a slot for a new connection or throws; `InstanceConnection.close` frees the slot.
+  /// Counts a new connection until `InstanceConnection.close`, or throws if the instance cannot accept it.
   package func admitConnection() throws(SQLError) {
     let refusal: SQLError? = values.withLock { state in
       if state.isTerminated || state.isIsolated || state.isDraining {

@@ -1,8 +1,14 @@
 /// An instance whose shutdown can take long, and which therefore treats a pause differently from a stop.
+///
+/// A pause shuts down an idle serverless instance until a client connects again. Unlike a stop, it can wait for a
+/// stalled shutdown for as long as nothing needs the instance.
 package protocol PausableEngineInstance: EngineInstance {
-  /// Writes what the shutdown would have to write while clients can still connect, and returns whether that finished.
+  /// Runs a checkpoint while clients can still connect, to shorten the shutdown, and returns whether it finished.
   func preparePause() async -> Bool
-  /// Stops the instance gracefully, and kills one that makes no progress only once `isNeeded` returns true.
+  /// Stops the instance gracefully.
+  ///
+  /// If the shutdown stalls, the server is killed only when `isNeeded` reports that a client or an operation is
+  /// waiting.
   func pause(isNeeded: @escaping @Sendable () async -> Bool) async
 }
 

@@ -1,8 +1,10 @@
-/// A connection that runs many statements with one thread switch, whose cost would dominate the loading of a dump.
+/// A connection that passes many statements to its thread at once.
+///
+/// One thread switch for each statement would dominate the time that it takes to load a SQL dump.
 package protocol SQLBatchConnection: SQLConnection {
   /// Runs statements in order until one fails, and discards their rows.
   ///
-  /// Once they are durable, it returns the number that succeeded and the error of the next one.
+  /// The call returns when their commits are durable, with the number that succeeded and the error of the failed one.
   func execute(batch: [String]) async -> (done: Int, failure: SQLError?)
   /// Returns the latest progress message of the running statement, or nil if there is no new one.
   func takeProgress() -> String?

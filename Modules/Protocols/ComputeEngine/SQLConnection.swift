@@ -52,9 +52,9 @@ public protocol SQLConnection: AnyObject, Sendable {
   func rows(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> [SQLRow]
   /// Starts a statement whose rows are fetched in batches.
   func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource
-  /// Runs `body` as one transaction: all of it is committed, or, where it throws, nothing.
+  /// Runs `body` as one transaction, which is rolled back if `body` throws.
   ///
-  /// `body` runs on the connection's thread. The result comes when the transaction is durable.
+  /// `body` runs on the connection's thread. The call returns when the transaction is durable.
   func transaction<T: Sendable>(
     _ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T
@@ -99,12 +99,12 @@ public struct SQLRows: AsyncSequence, Sendable {
   public typealias Failure = SQLError
   private let start: @Sendable () async throws(SQLError) -> any SQLRowSource
 
-  /// Creates a sequence whose loops begin with `start`.
+  /// Creates a sequence that calls `start` at the beginning of each iteration.
   public init(_ start: @escaping @Sendable () async throws(SQLError) -> any SQLRowSource) { self.start = start }
   /// Runs the statement at the first `next`.
   public func makeAsyncIterator() -> Iterator { Iterator(start: start) }
 
-  /// The rows of one run.
+  /// An iterator over the rows of one execution of the statement.
   public struct Iterator: AsyncIteratorProtocol {
     let start: @Sendable () async throws(SQLError) -> any SQLRowSource
     private var source: (any SQLRowSource)?

@@ -3,7 +3,7 @@ import BorealisCore
 // The binary encoding of statements and rows between hosts.
 
 extension SQLRow {
-  /// The approximate size of its encoding.
+  /// The approximate size of the row's encoding in bytes.
   package var encodedBytes: Int {
     values.reduce(4) { sum, value in
       switch value {

@@ -28,9 +28,9 @@ extension Float: SQLConvertible {
   }
 }
 
-/// `enum Status: String, SQLConvertible { … }` is kept as its raw value.
+/// Stores a type such as `enum Status: String, SQLConvertible { … }` as its raw value.
 extension SQLConvertible where Self: RawRepresentable, RawValue: SQLConvertible {
-  /// That of the raw value.
+  /// The SQL value of `rawValue`.
   public var sqlValue: SQLValue { rawValue.sqlValue }
   /// Converts from the raw value, or returns nil if the column holds none of the cases.
   public init?(sqlValue: SQLValue) {

@@ -16,7 +16,7 @@ package protocol SecretKeepingEngine: ComputeEngine {
 package struct ServerSecrets: Sendable {
   /// The marker file that indicates that the database's password may differ from the stored one.
   package static let unsetMark = "superuser-password-unset"
-  /// This file stands for a password that the database has and Borealis does not know, so none is generated.
+  /// The marker file that indicates that Borealis does not know the database's password, and must not generate one.
   package static let unknownMark = "superuser-password-unknown"
   /// The name of the file with the superuser's password.
   package static let passwordName = "superuser-password"
@@ -24,10 +24,10 @@ package struct ServerSecrets: Sendable {
   package static let (pendingName, rotationName) = ("superuser-password-pending", "password-rotation")
   /// The files that an encrypted cluster encrypts.
   private static let confidential = [passwordName, pendingName, "cluster-password", "ca.key"]
-  /// The files that may be written; any other name in a received copy is ignored.
+  /// The names of all secret files; any other name that another machine sends is ignored.
   ///
-  /// They are read in this order and written in reverse, so the markers are read after the password and written before
-  /// it.
+  /// They are read in this order and written in reverse. Neither a concurrent read nor a crash can therefore yield a
+  /// new password without the marker which says that the database does not have it yet.
   private static let names = [
     passwordName, "cluster-password", "ca.key", "ca.crt", "databases", pendingName, rotationName, unknownMark,
     unsetMark,
@@ -41,9 +41,10 @@ package struct ServerSecrets: Sendable {
 
   private func path(_ name: String) -> String { "\(servers)/secrets/\(name)" }
 
-  /// The texts of the files, by name; with `asStored`, they are not decrypted and include the wrapped data key.
+  /// Returns the texts of the files by name.
   ///
-  /// Files that cannot be read or decrypted are left out, so use `readAll()` for a set that replaces another copy.
+  /// With `asStored`, they are not decrypted, and include the file that has their key in encrypted form. Files that
+  /// cannot be read or decrypted are left out, so use `readAll()` for a set that replaces the files of another machine.
   package func read(asStored: Bool = false) -> [String: String] {
     var found: [String: String] = [:]
     for name in Self.names { found[name] = asStored ? Files.text(of: path(name)) : try? text(name) }

@@ -3,6 +3,7 @@ package enum StatementKind: Hashable {
   case commit
   /// A statement that never commits a transaction.
   case harmless
+  /// Any other single statement, which commits only in autocommit mode.
   case single
   /// A procedure, a block or a maintenance command, which may commit and then continue.
   case procedure

@@ -7,7 +7,7 @@ package protocol TentativeEngineInstance: EngineInstance {
 
 /// The statements of a tentative transaction with their results, which the writer replays and compares.
 ///
-/// If all results are the same, the caller has seen exactly what it would have seen under the writer's lock.
+/// If all results are the same, the caller has seen exactly what it would have seen under SQLite's write lock.
 package struct TransactionRecord: Sendable {
   /// What a statement has returned.
   package enum Outcome: Sendable {
@@ -27,9 +27,11 @@ package struct TransactionRecord: Sendable {
       return bytes
     }
   }
-  /// The query with which the writer is asked to replay its parameter; its one value is 1 if the results were the same.
+  /// The pseudo-statement that asks the writer to replay the record in its parameter.
+  ///
+  /// It returns one value, which is 1 if all results were the same.
   package static let statement = "REPLAY TRANSACTION ?"
-  /// The size beyond which a transaction runs under the writer's lock instead.
+  /// The maximum size of a record; a larger transaction runs directly on the writer, under the write lock.
   package static let bytesMax = 4 << 20
   private static let version: UInt8 = 1
 
@@ -49,7 +51,7 @@ package struct TransactionRecord: Sendable {
     steps.removeLast(steps.count - before)
     return false
   }
-  /// Returns the parameter of `statement`; unless it `commits`, the writer only compares.
+  /// Encodes the record as the parameter of `statement`; without `commits`, the writer compares and then rolls back.
   package func request(_ ticket: CommitTicket, commits: Bool) -> SQLValue {
     var bytes = [Self.version, commits ? 1 : 0]
     bytes.appendInteger(ticket.client)
@@ -99,7 +101,7 @@ extension TransactionRecord.Outcome {
         : .changes(try session.execute(sql, parameters: parameters))
     } catch { self = .failure(error) }
   }
-  /// Returns the number of changes and the rows, of which a statement has one, or throws its error.
+  /// Returns the number of changed rows or the result rows, with the other one empty, or throws the statement's error.
   package func get() throws(SQLError) -> (changes: Int, rows: [SQLRow]) {
     switch self {
     case .changes(let count): (count, [])
