@@ -58,7 +58,8 @@ static int is_allowed(int client) {
   return is_found;
 }
 
-// The server gets a refused connection too, but can neither read from it nor write to it.
+// Sends an error to a client outside the allow-list, and shuts its socket down. The descriptor is still returned to the
+// server, which can neither read from it nor write to it.
 static int admit(int client) {
   if (client < 0 || is_allowed(client)) return client;
   static const char text[] = "This address is not in the cluster's allow-list; add it with `borealis allow`";
@@ -79,7 +80,8 @@ int accept(int listener, __SOCKADDR_ARG address, socklen_t *size) {
   return admit(system_accept4(listener, address, size, 0));
 }
 
-// The cluster relies on this line: without it, the library was not preloaded, and the allow-list has no effect.
+// Prints a line if this library's `accept` is in effect. The cluster looks for that line in the server's log, because
+// the allow-list is not enforced if the library was not preloaded.
 __attribute__((constructor)) static void announce(void) {
   system_accept4 = dlsym(RTLD_NEXT, "accept4");
   Dl_info own, used;
@@ -92,13 +94,15 @@ __attribute__((constructor)) static void announce(void) {
 
 // MARK: Durable sequences
 
-// MariaDB syncs a change of a sequence only to the binary log, from which it does not recover it.
+// MariaDB syncs a change of a sequence only to the binary log, but crash recovery restores sequences only from InnoDB's
+// log. This is the server's function that flushes that log.
 static void (*flush_engines)(void);
 
 __attribute__((constructor)) static void find_flush(void) { flush_engines = dlsym(RTLD_DEFAULT, "_Z13ha_flush_logsv"); }
 
-// Returns whether a file is the binary log, and may have received more than InnoDB transactions since the last call.
-// Those have no query event. The server syncs its binary log in one thread at a time.
+// Returns whether a file is the binary log and may have received a query event since the last call. A change of a
+// sequence writes such an event, and an ordinary InnoDB transaction does not. The static variables need no lock,
+// because the server syncs its binary log in one thread at a time.
 static int has_new_query(int file) {
   enum { HEADER_BYTES = 19, QUERY_EVENT = 2, COMPRESSED_QUERY_EVENT = 165 };
   static char known[PATH_MAX];
@@ -145,7 +149,7 @@ struct query_event { int kind, status; unsigned long connection; int statement; 
 static const struct { const char *text; size_t length; } *statement_names;
 
 static int refuse_xa(void *session, int class, const struct query_event *event) {
-  // The threads of replication receive no commands.
+  // Only a client's thread sees command events, which distinguishes it from the replication threads.
   static __thread int serves_client;
   if (class == COMMAND_EVENTS) serves_client = 1;
   if (class != QUERY_EVENTS || !serves_client) return 0;
@@ -168,7 +172,7 @@ static struct {
 
 enum { TOKEN_BYTES_MAX = 8192, USER_BYTES_MAX = 1024, LOGIN_ACCEPTED = -1, LOGIN_REFUSED = 0 };
 
-// Both of these are the beginnings of larger structures.
+// The first fields of the server's MYSQL_PLUGIN_VIO and MYSQL_SERVER_AUTH_INFO.
 struct client { int (*read_packet)(struct client *, unsigned char **); };
 struct login { const char *user; };
 

@@ -37,7 +37,7 @@ static const struct layout {
   {18, 144, 47, 166, 167, 261, 263, 264},
 }, *layout;
 
-// The beginnings of the nodes of those statements.
+// The first fields of the parse nodes of those statements.
 struct statement { int tag; const char *name; };
 struct create_publication { int tag; const char *name; void *options, *tables; bool is_for_all_tables; };
 struct create_subscription { int tag; const char *name, *connection; };
@@ -96,10 +96,12 @@ static void run_as_superuser(const char *sql) {
 
 // MARK: Statements that run as the superuser
 
-// Whether such a statement has begun; an error leaves the flag set, so the current user is checked too.
+// Whether a user's statement is running as the superuser. An error leaves the flag set, so `check_function` also checks
+// the current user.
 static bool is_elevated;
 
-// An extension's script could otherwise be made to call a user's function that has the name of one that it expects.
+// Refuses to call a non-superuser's function while a statement runs as the superuser. A user could otherwise gain
+// privileges by defining a function with a name that an extension's script calls.
 static bool check_function(uint32_t function) {
   uint32_t user;
   int context;
@@ -125,7 +127,8 @@ static bool is_listed(const char *extension) {
   return false;
 }
 
-// Without a password, libpq would use the password file of a reader, which has that of the cluster's own role.
+// Refuses a connection string without a password, for which libpq could fall back on a reader's password file. That
+// file has the password of the cluster's own superuser role.
 static void require_password(const char *connection) {
   load_file("libpqwalreceiver", false);
   struct connection_option *(*parse)(const char *, char **) = dlsym(RTLD_DEFAULT, "PQconninfoParse");
@@ -139,7 +142,7 @@ static void require_password(const char *connection) {
   if (!has_password) refuse(ERROR, "password is required", "Specify a valid connection string with a password.");
 }
 
-// Returns the statement that gives the row of a catalog whose columns begin with `prefix` to a user.
+// Returns the SQL that makes `user` the owner of the object `name` in a catalog whose column names begin with `prefix`.
 static const char *giving(const char *catalog, const char *prefix, const char *name, uint32_t user) {
   const char *database = "(SELECT oid FROM pg_database WHERE datname = current_database())";
   bool is_shared = strcmp(catalog, "pg_subscription") == 0;
@@ -189,7 +192,8 @@ static const char *completion(const struct statement *statement, uint32_t user) 
 
 static bool changes_roles(void *plan) {
   const char *tag = GetCommandTagName(CreateCommandTag(plan)), *kind = strchr(tag, ' ');
-  // The cluster's own ALTER ROLE must not wait for a user's transaction.
+  // A superuser's statements other than GRANT are excluded. `set_replication` can wait for a user's row locks in
+  // pg_authid, which must not delay the cluster's own ALTER ROLE.
   return kind != NULL && strcmp(kind, " ROLE") == 0 && !XactReadOnly && (!superuser() || strcmp(tag, "GRANT ROLE") == 0)
     && get_role_oid("rds_replication", true) != 0;
 }
@@ -208,7 +212,7 @@ static void process(void *plan, const char *text, bool is_read_only, int kind, v
   GetUserIdAndSecContext(&user, &context);
   const char *afterwards = completion(*(struct statement **)((char *)plan + layout->statement_offset), user);
   bool is_about_roles = changes_roles(plan);
-  // Version 15 lets only a superuser change a role that has the attribute.
+  // Version 15 lets only a superuser change a role that has REPLICATION, so that is removed during the statement.
   if (is_about_roles && !superuser()) set_replication("false");
   if (afterwards) {
     is_elevated = true;
@@ -239,7 +243,7 @@ static bool is_own_process(int client) {
   return after_name == NULL || sscanf(after_name, ") %*c %d", &parent) != 1 || parent == getppid();
 }
 
-// The structure of a connection begins with its socket.
+// `port` points to the server's struct Port, whose first field is the socket.
 static void authenticated(int *port, int status) {
   static char *value;
   if (is_own_process(*port)) {

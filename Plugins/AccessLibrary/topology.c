@@ -1,5 +1,5 @@
-// What Aurora's drivers ask a MySQL server of a managed cluster: the variables aurora_server_id and aurora_version, the
-// function aurora_version(), and the table information_schema.replica_host_status.
+// Provides what Aurora's drivers query on a MySQL server of a managed cluster: the variables aurora_server_id and
+// aurora_version, the function aurora_version(), and the table information_schema.replica_host_status.
 //
 // A plugin cannot add a table or a function without the server's C++ headers, so an audit plugin rewrites each SELECT
 // that names them. The instances come from the file that BOREALIS_TOPOLOGY names. Each of its lines has an instance's
@@ -34,7 +34,7 @@ static void set_server_id(const char *identifier) {
   pthread_mutex_unlock(&lock);
 }
 
-// Reads the file, and writes a query for each instance if there is an output.
+// Updates aurora_server_id from the topology file, and writes one SELECT for each instance unless `output` is null.
 static void read_topology(FILE *output) {
   FILE *file = fopen(getenv("BOREALIS_TOPOLOGY"), "re");
   if (file == NULL) return;
