@@ -65,7 +65,7 @@
     }
 
     private mutating func append(_ value: SQLValue, in sql: String) throws(SQLError) {
-      // No space comes first, because it would turn `--$1` into a comment.
+      // A value has no leading space, because that would turn `--$1` into a comment.
       switch value {
       case .null: bytes += "NULL ".utf8
       case .integer(let number): bytes += "\(number) ".utf8
@@ -87,7 +87,7 @@
       bytes.append(32)
     }
 
-    /// Returns the end of the word, string, comment or single character at `start`, and whether it is part of the code.
+    /// Returns the end of the token at `start`; `isCode` is false for a comment or white space.
     private static func token(at start: Int, in text: [UInt8], hasEscapes: Bool) -> (end: Int, isCode: Bool) {
       func byte(_ offset: Int) -> UInt8 { start + offset < text.count ? text[start + offset] : 0 }
       var at = start + 1

@@ -28,7 +28,9 @@
     var isReadOnly = false
     /// Called when a statement that may commit has been sent, before its result is read.
     var onCommitSent: (() -> Void)?
-    /// Called after a statement that may have changed the session, with its text if it has only set the SQL mode.
+    /// Called after a statement that may have changed session state.
+    ///
+    /// The argument is the statement if that has only set the SQL mode, and nil otherwise.
     var onSessionChange: ((_ modeStatement: String?) -> Void)?
     /// Asks the server to end the running statement.
     var cancel: (() -> Void)?
@@ -38,7 +40,9 @@
     private var isClosed = false
     /// Whether `begin` has started the open transaction.
     private var hasBegun = false
-    /// The error with which the server rolled that transaction back, after which statements would run in autocommit
+    /// The error with which the server has rolled back the transaction of `begin`.
+    ///
+    /// Statements fail with it until the caller ends the transaction, because they would otherwise run in autocommit
     /// mode.
     private var abort: SQLError?
     /// Whether DDL has committed the first part of that transaction.
@@ -101,7 +105,7 @@
 
     func begin(_ kind: TransactionKind) throws(SQLError) {
       if kind == .read {
-        // This setting lasts for one transaction.
+        // This setting lasts for only one transaction, so it is not reported as a change of the session.
         let observer = exchange(&onSessionChange, with: nil)
         defer { onSessionChange = observer }
         try execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
@@ -237,7 +241,7 @@
     /// Closes the connection permanently, and aborts a running statement.
     func close() { cutter.cut() }
 
-    /// Makes a session of the cluster independent of the user's parameters.
+    /// The statement that makes an internal session independent of the server parameters that users can set.
     static let preamble = """
       SET SESSION sql_mode = '', autocommit = 1, lock_wait_timeout = 2, wait_timeout = 31536000, \
       sql_select_limit = 18446744073709551615, sql_safe_updates = 0

@@ -50,7 +50,7 @@
       var output = UserResult(limit: limit)
       let cancelsExcess = !isInTransaction
       let onExcess = { if cancelsExcess { self.cancel() } }
-      // Some statements cannot be prepared, but none of those has parameters.
+      // Some statements cannot be prepared. None of those has parameters, so the text protocol is used for that case.
       let failure =
         parameters.isEmpty
         ? query(sql, into: &output, onExcess: onExcess)

@@ -6,8 +6,10 @@
 
   /// Stops a reader before an `ALTER TABLE` that could give its rows other values than the writer's.
   ///
-  /// The binary log has only the text of DDL, which a reader runs again. A server creates a file before it alters a
-  /// table, so the guard looks at the replicated statements whenever a new file is about to grow, and can refuse that.
+  /// The binary log has only the text of DDL, which a reader runs again, so a default such as `UUID()` would differ. A
+  /// server creates a file before it rebuilds a table. Whenever an empty file is about to grow, the guard therefore
+  /// checks the statements that replication is running. Refusing the write stops replication, and the reader gets a new
+  /// server.
   final class AlterationGuard: Sendable {
     private struct State: Sendable {
       var connection: KeptConnection?
@@ -67,7 +69,9 @@
         }
       }
     }
-    /// Returns whether the two words after `DEFAULT` begin a constant, the statement's time or a character set.
+    /// Returns whether the two words after `DEFAULT` begin a constant, the current time or a character set.
+    ///
+    /// The current time is safe, because the binary log has the writer's timestamp of each statement.
     private static func isConstant(_ words: ArraySlice<Substring>) -> Bool {
       let known: [Substring] = [
         "'", "-", "+", ".", "null", "true", "false", "current_timestamp", "now", "character", "charset", "collate",
@@ -77,7 +81,8 @@
     }
     /// Splits a statement into lowercase words and punctuation; a string or a quoted name becomes its first quote.
     ///
-    /// The meaning of a backslash depends on the SQL mode, so nothing is skipped in a statement that has one.
+    /// Whether a backslash escapes a quote depends on the SQL mode. In a statement that has a backslash, the contents
+    /// of strings and comments therefore count as words too, so that no keyword is missed.
     private static func words(of statement: String) -> [Substring] {
       let quoted = #/'[^']*'|"[^"]*"|`[^`]*`|/\*(?!m?!)(?s:.*?)\*/|(?:#|--(?=\s))[^\n]*|\d+|[\w$]+|\S/#
       let pattern = statement.utf8.contains(UInt8(ascii: "\\")) ? #/\d+|[\w$]+|\S/# : quoted

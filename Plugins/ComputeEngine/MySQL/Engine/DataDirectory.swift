@@ -10,14 +10,14 @@
     var folder: FileName { flavor == .mysql ? "mysql" : "mariadb" }
     private var recordPath: String { "/\(folder).record" }
 
-    /// Returns the record of the database, or nil if there is no database.
+    /// Returns the cluster's metadata for the database, or nil if there is no database.
     func record() throws -> DatabaseRecord? {
       guard try lookup(folder, in: .root) != nil else { return nil }
       let file = try files.file(at: recordPath)
       defer { try? files.close(file) }
       return try DatabaseRecord(String(decoding: try files.read(file, at: 0, count: 4096), as: UTF8.self))
     }
-    /// Replaces the record atomically; it and all earlier changes are durable on return.
+    /// Replaces the metadata file atomically; it and all earlier changes are durable on return.
     func write(_ record: DatabaseRecord) throws {
       let file = try files.file(at: recordPath + ".new", .openExisting)
       defer { try? files.close(file) }
@@ -33,7 +33,7 @@
       if try lookup("auto.cnf", in: data) != nil { try files.unlink("auto.cnf", in: data) }
     }
 
-    /// Returns whether a file is a log or a system tablespace, which must always be allowed to grow.
+    /// Returns whether a file is a log or a system tablespace, which must be allowed to grow even if space is low.
     func isEssential(_ inode: InodeNumber) -> Bool {
       guard let data = try? files.lookup(folder, in: .root).inode else { return true }
       let folders = [data] + ["#innodb_redo", "mysql"].compactMap { try? files.lookup($0, in: data).inode }

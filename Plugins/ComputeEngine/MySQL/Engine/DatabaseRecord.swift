@@ -5,13 +5,13 @@
   struct DatabaseRecord: Equatable, Sendable {
     private static let header = "borealis-mysql 1"
 
-    /// The release series that has created the database.
+    /// The release series of the server that has created the database, such as `8.4`.
     var series: String
-    /// The `server_id` of every writer of this history.
+    /// The `server_id` that all writers use until the next restore, clone or backtrack.
     var serverID: UInt32 = 0
     /// The volume on which the last writer ran.
     var volume: UInt64 = 0
-    /// The last restore, clone or backtrack of that volume, or 0 if there was none.
+    /// The number that identifies the last restore, clone or backtrack of that volume, or 0 if there was none.
     var generation: UInt64 = 0
     /// The `SystemObjects.version` that is installed, or 0 before the database is set up.
     var setup = 0
@@ -36,9 +36,10 @@
       "\(Self.header)\nseries \(series)\nserver-id \(serverID)\nvolume \(volume)\ngeneration \(generation)\nsetup \(setup)\n"
     }
 
-    /// Returns whether a writer starts another history than the last one did, so that it must not continue its GTIDs.
+    /// Returns whether the data was restored, cloned or backtracked since the last writer ran.
     ///
-    /// `generation` is nil once a restored volume has copied all its pages.
+    /// The next writer then needs a new server identity, or it would reuse the GTIDs of other transactions.
+    /// `generation` is nil once the volume has copied all its pages from the backup, which does not count as a change.
     func isForked(volume: UInt64, generation: UInt64?) -> Bool {
       volume != self.volume || generation ?? self.generation != self.generation
     }

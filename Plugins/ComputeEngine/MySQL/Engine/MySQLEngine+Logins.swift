@@ -4,7 +4,9 @@
   import BorealisDatabaseServer
 
   extension MySQLEngine {
-    /// Returns the accounts of a server; the data of a writer may have a password that is no longer valid.
+    /// Returns the accounts of a server, for a writer with any statements that reset the master user's password.
+    ///
+    /// A restore or a backtrack can bring back an old password, which must be replaced before clients can connect.
     func accounts(of cluster: String, for role: InstanceRole) throws(ServerError) -> Accounts {
       var accounts = try self.accounts(of: cluster)
       guard role == .writer else { return accounts }

@@ -46,7 +46,8 @@
           error.message)
       }
       for name in parameters.keys.sorted() {
-        // The option parser also takes abbreviations, and options that are no variables.
+        // A successful start does not prove that the name is a system variable, because the server also accepts
+        // abbreviations and command-line options.
         guard known.contains(settings.name(name)) else {
           throw ServerError(.refusedParameter, name, "\(title) has no system variable of this name")
         }

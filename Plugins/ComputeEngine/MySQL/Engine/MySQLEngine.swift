@@ -20,7 +20,7 @@
     package let parameters: LiveParameters
     package let liveNames = LiveNames()
     package let access: LiveAccess
-    /// Whether the server of a reader is being replaced, which readers do one at a time.
+    /// Whether a reader is starting a new server on a fresh view, which only one reader of this engine does at a time.
     let isReplacing = Guarded(false)
 
     /// Creates the engine without accessing the disk.
@@ -99,7 +99,7 @@
       let password = wanted ?? ServerDirectories.randomPassword()
       let session = try MySQLSession(server.target())
       var secret = BoundStatement.quoted(password, hasEscapes: session.hasEscapes)
-      // MySQL replaces the password by its hash in every log, and MariaDB does not.
+      // MariaDB is given the hash, because unlike MySQL it would write the plain password to its logs.
       if options.flavor == .mariadb, let row = try session.query("SELECT PASSWORD($1)", password).first {
         secret = "PASSWORD '\(try row.get(0, as: String.self))'"
       }

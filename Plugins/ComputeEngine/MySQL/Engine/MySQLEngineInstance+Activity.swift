@@ -6,7 +6,7 @@
   extension MySQLEngineInstance: ActivityReportingEngineInstance {
     /// Lists the threads that are running a statement, with their thread state as the wait event.
     ///
-    /// The states do not tell computing from reading pages, so all states that are not a known wait count as CPU.
+    /// Thread states do not distinguish computation from page reads, so all that are not a known wait count as CPU.
     private static let activityQuery = """
       SELECT CASE WHEN state LIKE '%commit%' OR state = 'query end' THEN 'IO' \
       WHEN state LIKE 'Waiting for %lock%' OR state = 'User lock' THEN 'Lock' \
@@ -18,7 +18,7 @@
       AND user NOT IN ('\(Accounts.clusterUser)', 'system user') AND id <> CONNECTION_ID()
       """
 
-    /// Uses only the connection of the health checks.
+    /// Samples the sessions on the health check connection, so that sampling never takes a connection from the clients.
     func activity(slowQueryTime: Duration) async -> EngineActivity? {
       guard let database, let probe = state.withLock({ $0.own.probe }),
         let rows = try? await probe.perform({ try $0.query(Self.activityQuery) })

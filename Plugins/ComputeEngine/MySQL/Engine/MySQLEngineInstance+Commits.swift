@@ -5,7 +5,10 @@
 
   // Counting the commits of all clients by their GTIDs, which only transactions that write have.
   extension MySQLEngineInstance {
-    /// Records the last two columns of the health query: the server's own source of GTIDs, and the GTID position.
+    /// Counts the commits since the last health check.
+    ///
+    /// Column 3 of the health query's `row` is the prefix of the GTIDs that this server assigns, and column 4 is the
+    /// set of executed GTIDs.
     func countCommits(_ row: SQLRow, on attachment: Attachment) {
       guard case .writer(let volume) = attachment.database.storage, let source: String = try? row.get(3),
         let position: String = try? row.get(4)

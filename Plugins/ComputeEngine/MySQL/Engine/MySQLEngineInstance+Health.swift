@@ -8,7 +8,9 @@
 
   // Health checks, measurements and replica lag.
   extension MySQLEngineInstance {
-    /// In SQL: a row of `processlist` is a client of another process, which cannot use the socket.
+    /// The SQL condition that a row of `processlist` is an external client.
+    ///
+    /// Only this process can use the Unix socket, whose clients have the host `localhost`.
     static let isOtherClient =
       "host <> 'localhost' AND user NOT IN ('\(Accounts.clusterUser)', 'system user', 'event_scheduler')"
     private static func healthQuery(_ flavor: MySQLFlavor) -> String {
@@ -74,7 +76,8 @@
           }
           return true
         } catch {
-          // A server that refuses a connection or a statement is working.
+          // An error response shows that the server is alive. If `sync_binlog` could not be set, the next check warns
+          // and tries again.
           if (error as? SQLError)?.isAnswer == true { return true }
           probe = nil
         }
@@ -90,7 +93,10 @@
         }
       }
     }
-    /// Clients, running events and replication to or from an external server keep a cluster from pausing.
+    /// Returns whether a client, a scheduled event or replication with an external server is active, or true on an
+    /// error.
+    ///
+    /// Any of these keeps an idle serverless cluster from pausing.
     func hasOtherClients() async -> Bool {
       guard let database else { return false }
       guard state.withLock({ $0.own.retiring == nil }) else { return true }

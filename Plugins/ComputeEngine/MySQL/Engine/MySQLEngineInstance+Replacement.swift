@@ -4,7 +4,9 @@
   import BorealisCore
   import BorealisSystem
 
-  // A reader gets a second server on a new view, which takes the new connections while the first one keeps its own.
+  // Replacing the server of a reader, for example because its overlay has grown too large or its replication has
+  // stopped. A second server starts on a new view and takes the new connections, while the old one serves those that it
+  // has.
   extension MySQLEngineInstance {
     /// The time for which a new server may try to reach the position of the old one.
     private static let catchUpMilliseconds: UInt64 = 60_000
@@ -46,7 +48,7 @@
         return false
       }
       context.onWait("")
-      // An instance has two servers at most.
+      // An instance has at most two servers, so one that remains from the previous replacement is killed.
       let older = state.withLock { $0.own.retiring }
       guard await adopt(new, in: attachment.generation, isReplacement: true) else { return false }
       older?.terminate()
@@ -62,7 +64,8 @@
     {
       let new = try ServedDatabase(order)
       let deadline = SystemClock.now.advanced(byMilliseconds: catchUpMilliseconds)
-      // A position at which replication has failed may no longer exist.
+      // The wait is skipped if the old server's replication has failed, because the writer may no longer have its
+      // GTIDs, or if the old server cannot report its position.
       while old.replica?.condition.replicationError == nil,
         let position = (try? old.server.admin.query(old.server.flavor.appliedPosition))?.first?[0],
         new.replica?.wait(for: position, milliseconds: 100) == false
@@ -81,7 +84,7 @@
     /// behind.
     private func retire(_ old: ServedDatabase, isUrgent: Bool) async {
       let deadline = ContinuousClock.now + engine.options.retirementTimeout
-      // Routers on other hosts learn of the new address with this host's next report.
+      // This gives the endpoints on other hosts time to learn the new server's address.
       try? await Task.sleep(for: .seconds(isUrgent ? 1 : 2))
       let query = """
         SELECT (SELECT COUNT(*) FROM information_schema.innodb_trx JOIN information_schema.processlist \

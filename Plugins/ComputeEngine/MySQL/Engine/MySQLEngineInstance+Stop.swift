@@ -6,13 +6,15 @@
 
   // Planned failovers, and the end of an instance.
   extension MySQLEngineInstance {
-    /// Writes the dirty pages for up to five seconds, so that the next writer has little to recover.
+    /// Flushes dirty pages for up to five seconds, so that the next writer has little to recover.
+    ///
+    /// Errors are ignored, because these settings affect only when pages are written.
     func prepareHandover() async {
       guard let server = database?.server, role == .writer else { return }
       await onThread {
         let (high, low) = ("innodb_max_dirty_pages_pct", "innodb_max_dirty_pages_pct_lwm")
         guard let before = (try? server.admin.query("SELECT @@\(high), @@\(low)"))?.first else { return }
-        // MariaDB interprets 0 as no limit.
+        // The limit is just above 0, because MariaDB interprets 0 as no limit.
         _ = try? server.admin.query("SET GLOBAL \(low) = 0.001, GLOBAL \(high) = 0.001")
         defer { _ = try? server.admin.query("SET GLOBAL \(high) = $1, GLOBAL \(low) = $2", before[0], before[1]) }
         var least = Int.max

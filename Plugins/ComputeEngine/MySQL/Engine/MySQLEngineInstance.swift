@@ -44,13 +44,13 @@
       var capacity: InstanceCapacity
       /// The connection of health checks.
       var probe: SessionThread?
-      /// The clients of other processes at the last health check.
+      /// The number of external client connections at the last health check.
       var otherConnections = 0
       /// The commits of all clients, as of the last health check.
       var commits = CommitCounter()
       /// The server that a reader had before its current one, while that still has clients.
       var retiring: ServedDatabase?
-      /// The earliest time of the next replacement of a reader's server; the maximum during one.
+      /// The earliest time at which a reader's server may be replaced again; the largest value during a replacement.
       var replaceableAt = Instant.zero
       var onEnd: (@Sendable () -> Void)?
     }
@@ -83,7 +83,8 @@
     }
 
     func connect() async throws(SQLError) -> any SQLConnection {
-      // A reader's connection gets a new session with a new server, unless that would lose more than its SQL mode.
+      // When a reader's server is replaced, the connection opens a new session and restores its SQL mode with this
+      // statement. It becomes nil once the session has other state, which cannot be restored.
       let setMode = Guarded<String?>("SET SESSION sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'ANSI_QUOTES')")
       return try await ServerConnection(to: self, state) {
         [name = engine.options.database] attachment, onCommitSent throws(SQLError) in
@@ -145,9 +146,9 @@
         [state] in !state.isTerminated
       }
     }
-    /// Makes `database` the one that clients get, unless the instance has ended or has left `generation`.
+    /// Directs new connections to `database`, or kills it if the instance has ended or has another attachment by now.
     func adopt(_ database: ServedDatabase, in generation: AttachmentGeneration?, isReplacement: Bool) async -> Bool {
-      // This connection is opened before clients can take all slots.
+      // This connection is opened before clients can use up `max_connections`. If that fails, a health check opens it.
       let probe = try? await Self.openProbe(database.server)
       let isAdopted = state.withLock { state in
         guard !state.isTerminated, state.attachment?.generation == generation, state.own.isChanging != isReplacement
@@ -169,7 +170,7 @@
         database.terminate()
         return false
       }
-      // Killing the servers makes clients reconnect instead of getting I/O errors.
+      // If the storage is lost, the servers are killed, so that clients reconnect instead of getting I/O errors.
       let retiring = state.withLock { $0.own.retiring?.server }
       let end: @Sendable () -> Void = { [weak server = database.server, weak retiring] in
         server?.terminate()
@@ -193,7 +194,7 @@
     }
     private func resizeBufferPool() async {
       guard let server = database?.server else { return }
-      // MySQL refuses while it is still resizing, and MariaDB answers only when it has finished.
+      // A thread repeats the request, because MySQL refuses it during an earlier resize and MariaDB blocks until done.
       _ = WorkerThread { [state] in
         for _ in 0..<120 where server.isRunning {
           let bytes = server.configuration.reserveBufferPool(for: state.withLock { $0.own.capacity })
@@ -210,7 +211,7 @@
 
   /// What benchmarks need to know about an instance of the MySQL engine.
   package protocol MySQLInstanceProbe {
-    /// The size of a reader's private pages, or nil for a writer.
+    /// The size of a reader's overlay in bytes, or nil for a writer.
     var privateBytes: UInt64? { get }
     /// The process ID of the server, or nil if the instance has ended.
     var serverProcess: Int32? { get }

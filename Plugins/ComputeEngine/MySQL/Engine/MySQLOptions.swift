@@ -31,7 +31,7 @@
     public var domain = "cluster.local"
     /// Additional names and addresses for every instance's certificate.
     public var serverNames: [String] = []
-    /// The size of a reader's private pages at which its server is replaced by one on a new view.
+    /// The size of a reader's overlay at which its server is replaced by one on a new view.
     ///
     /// If it is nil, the limit is a quarter of the database and at least 1 GiB. It never exceeds an eighth of the free
     /// space on the local disk, or 128 MiB if that is more.
@@ -42,7 +42,7 @@
     ///
     /// If it is nil, clients never get "The table is full", and all commits wait once the disks are full.
     public var freeSpace: (@Sendable () -> MountCapacity)?
-    /// The part of `freeSpace` that tables leave for the logs, which is limited to one sixteenth of the capacity.
+    /// The part of `freeSpace` that is reserved for the server's logs, up to one sixteenth of the disks' capacity.
     public var reserve = ByteCount.gibibytes(1)
     /// The account that runs the servers if this process runs as root.
     ///
@@ -57,7 +57,7 @@
     ///
     /// The lines are also written to `DIRECTORY/CLUSTER/INSTANCE/log`.
     public var onLog: @Sendable (InstanceIdentifier, String) -> Void = { _, _ in }
-    /// Values that replace the fixed settings, for tests that prove that those are needed.
+    /// Values that override `ServerSettings.fixed`, so that tests can show what fails without those settings.
     var overrides: [String: String] = [:]
 
     /// Creates the default options for a family of servers.

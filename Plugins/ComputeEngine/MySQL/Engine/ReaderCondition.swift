@@ -1,7 +1,7 @@
 #if MySQL
   import BorealisCore
 
-  /// The observations that determine whether a reader's server must be replaced.
+  /// The observations that determine whether a reader's server must be replaced by a new one on a fresh view.
   struct ReaderCondition: Sendable {
     /// The reason for a replacement.
     struct Verdict: Equatable, Sendable {
@@ -14,9 +14,11 @@
     var viewFailure: String?
     var privateBytes: UInt64 = 0
     var limit: UInt64 = .max
-    /// The age of the oldest commit of a reachable writer that the reader lacks.
+    /// The age of the oldest commit that the reader has not applied, or 0 while the writer is unreachable.
     var backlogSeconds = 0.0
-    /// The time that the server took to start, by which a new one would also be behind.
+    /// The time that the server took to start.
+    ///
+    /// A new server would begin with about that much lag, so a replacement helps only if the lag is clearly higher.
     var startSeconds = 0.0
 
     var verdict: Verdict? {

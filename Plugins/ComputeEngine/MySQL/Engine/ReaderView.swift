@@ -6,13 +6,17 @@
   import BorealisVolume
   import BorealisVolumeHost
 
-  /// A reader's private view of the volume, whose read point a thread keeps near the writer.
+  /// A reader's view of the volume, with the thread that advances its read point.
   ///
-  /// The view shows the files as they were when it was created, with the reader's own changes on top.
+  /// The view shows the files as they were when it was created, with the reader's own changes on top. Storage cannot
+  /// keep an old read point for long. Before each move, `ViewPreserver` therefore copies into the overlay the old
+  /// versions of the pages that the writer has changed. The pages in the overlay are called private pages.
   final class ReaderView: Sendable {
     /// The read point moves after this time, or sooner once the writer has sent `stepBytes`.
     private static let stepMilliseconds: UInt64 = 10_000
-    /// Storage keeps a read point only for some hundred MiB of records, and for less on small disks.
+    /// The bytes of stream after which the read point moves.
+    ///
+    /// A read point expires after a few hundred MiB of later log records, and sooner on small disks.
     private static let stepBytes: UInt64 = 16 << 20
 
     private struct State: Sendable {
@@ -72,7 +76,8 @@
           total - streamed > Self.stepBytes || now >= movedAt.advanced(byMilliseconds: Self.stepMilliseconds)
         else { continue }
         let next = ReadPointSpace(reader)
-        // The files of a dropped table need not be copied once the reader has dropped it too.
+        // Wait briefly for replication, because the pages of a table that the writer has dropped need not be copied
+        // once the reader has dropped it too.
         while state.withLock({ $0.appliedUpTo < now }), SystemClock.now < now.advanced(byMilliseconds: 3000),
           reader.statistics.streamBytes - total < Self.stepBytes
         {

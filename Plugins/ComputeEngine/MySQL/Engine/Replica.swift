@@ -5,7 +5,7 @@
   import BorealisDatabaseServer
   import BorealisSystem
 
-  /// The replication of a reader's server, which a thread measures against the writer.
+  /// Sets up binary log replication on a reader's server, and monitors its lag and its errors on a thread.
   ///
   /// The thread asks the writer for its position and waits until the reader has applied it. The lag is therefore what
   /// a client would see, whatever holds replication up.
@@ -26,7 +26,7 @@
       /// The writer's count of `RESET` statements, and when that was seen to change.
       var resets: SQLValue?
       var resetAt: Instant?
-      /// Whether the reader has applied all that it has received, so that a new server would be no further.
+      /// Whether the reader has applied all events that it has received, so that replacing its server would not help.
       var isWaitingForEvents = false
 
       var failure: (error: String, since: Instant)? { resetAt.map { ("RESET was run on the writer", $0) } ?? stop }
@@ -48,7 +48,8 @@
       let password = server.configuration.accounts.clusterPassword
       view.alterations.watch(server)
       try server.runUnlogged(server.flavor.follow(address, password: password, authority: authority))
-      // The writer will remove its binary logs, and the view would have to preserve them.
+      // The view has the writer's old binary logs. Unless they are removed here, they would have to be copied into the
+      // overlay when the writer purges them.
       if let current = try? server.admin.query("SHOW BINARY LOGS").last?[0] {
         _ = try? server.admin.query("PURGE BINARY LOGS TO \(BoundStatement.quoted("\(current)"))")
       }
@@ -154,7 +155,8 @@
       }
       state.withLock { state in
         state.stop = error.map { ($0, state.stop?.since ?? SystemClock.now) }
-        // MariaDB reports a position before it is durable, which takes long without a write quorum.
+        // A MariaDB writer reports a position before it is durable, and sends its events only afterwards. Without a
+        // write quorum, that looks like lag although the reader is not at fault.
         state.isWaitingForEvents = rows.first?["Seconds_Behind_Master"] == 0
       }
       guard !isCurrent, let session = (try? own.query(Self.conflictQuery))?.first?[0],

@@ -24,7 +24,7 @@
     let storage: EngineStorage
     let server: MySQLServer
     let mount: any MountedFileSystem
-    /// Keeps space for the logs; nil for a reader, and if the free space is not known.
+    /// Stops the growth of tables while only the logs have space left; nil for a reader, or if free space is unknown.
     let limit: GrowthLimit?
     /// A reader's view and its replication; nil for the writer.
     let replica: Replica?
@@ -132,7 +132,10 @@
     /// The space for one copy of a new database, including its logs and the storage nodes' reserve, in MiB.
     private static let newDatabaseMebibytes: UInt64 = 192
 
-    /// Creates the database if there is none, and gives the server an identity that fits its role and its history.
+    /// Creates the database if there is none, and returns its metadata with the `server_id` to use.
+    ///
+    /// Every reader gets a new `server_id` and `server_uuid`. A writer gets them after a restore, a clone or a
+    /// backtrack, so that it does not reuse the GTIDs of other transactions.
     fileprivate func prepare(_ data: DataDirectory, in path: String, _ account: ServerAccount?) throws -> DatabaseRecord
     {
       let known = try data.record()
@@ -214,7 +217,8 @@
       var statements: [String] = []
       if record.setup == 0 {
         statements += [server.configuration.installation.dropInitialAccounts]
-        // That also removes the local account of a master user named root, together with its excess privileges.
+        // If the master user is named root, that statement drops its socket account, which had all privileges. It is
+        // created again with only those of a master user.
         if engine.options.superuser == "root" { statements += server.configuration.accounts.ownStatements }
         statements += ["CREATE DATABASE IF NOT EXISTS `\(engine.options.database)`"]
       }

@@ -10,7 +10,7 @@
   // not complete them. A server that starts between the two steps would have the statement's GTID without its effect.
 
   extension ServerOrder {
-    /// The time for which the writer's commits may wait until this reader's storage has received the earlier ones.
+    /// The longest time for which the writer's commits are blocked while this reader waits for the volume's stream.
     private static let holdMilliseconds: UInt64 = 1000
     /// The number of attempts, because a busy machine can exceed `holdMilliseconds`.
     private static let attempts = 3
@@ -40,7 +40,7 @@
         try accounts.execute("\(preamble), lock_wait_timeout = 1; LOCK TABLES mysql.global_priv READ")
         try session.execute(
           "SET lock_wait_timeout = 1; BACKUP STAGE BLOCK_COMMIT; FLUSH LOCAL ENGINE LOGS; FLUSH LOCAL BINARY LOGS")
-        // A read point that has the new file of the binary log has everything before it.
+        // The flush has started a new binary log file. A read point at which that file exists has all earlier changes.
         let path = "/mariadb/\(try session.query("SHOW MASTER STATUS").first?[0] ?? .null)"
         let deadline = SystemClock.now.advanced(byMilliseconds: Self.holdMilliseconds)
         while SystemClock.now < deadline {

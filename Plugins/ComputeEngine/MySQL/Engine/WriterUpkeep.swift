@@ -5,7 +5,9 @@
 
   /// Purges a writer's binary logs and restores the cluster's accounts, on a thread of its own.
   final class WriterUpkeep: Sendable {
-    /// The size of the newest binary logs that are kept without a retention, so that a new reader finds its position.
+    /// The bytes of the newest binary logs that are kept if the user has set no retention time.
+    ///
+    /// A reader that is starting needs the events since its view was opened.
     private static let keptBytes: Int64 = 256 << 20
 
     private let server: MySQLServer
@@ -42,7 +44,9 @@
         try connection.query("PURGE BINARY LOGS TO \(BoundStatement.quoted("\(logs[first][0])"))")
       }
     }
-    /// Restores the cluster's accounts if a user has dropped or changed one; the change replicates to the readers.
+    /// Restores the accounts with which the cluster itself logs in, if a user has dropped or changed one.
+    ///
+    /// The statements replicate to the readers.
     private func restoreAccounts() throws(SQLError) {
       for asMaster in [false, true] {
         do throws(SQLError) { try MySQLSession(server.target(asMaster: asMaster)).close() } catch {

@@ -28,7 +28,7 @@
     /// Creates or resets an account; with 0 `connections`, `max_user_connections` applies to it.
     private func create(_ account: String, password: String, connections: Int = 100_000) -> [String] {
       let identified = "IDENTIFIED BY \(BoundStatement.quoted(password))"
-      // The user's password policies do not apply, because the same password is set again at every start.
+      // The account is exempt from the limits on password reuse, because the same password is set at every start.
       let policy = flavor == .mysql ? " PASSWORD HISTORY 0 PASSWORD REUSE INTERVAL 0 DAY" : ""
       return [
         "CREATE USER IF NOT EXISTS \(account) \(identified)",
@@ -48,8 +48,8 @@
         ? "CREATE ROLE, DROP ROLE, ROLE_ADMIN, SHOW_ROUTINE, XA_RECOVER_ADMIN, APPLICATION_PASSWORD_ADMIN"
         : "DELETE HISTORY, SLAVE MONITOR"
       let grant = "GRANT \(changes), \(others), \(own) ON *.* TO \(account) WITH GRANT OPTION"
-      // Write access to the grant tables implies every privilege. MariaDB cannot exclude a database from a global
-      // grant.
+      // Write access to the grant tables would let the user gain every privilege, so it is revoked on MySQL. MariaDB
+      // cannot exclude a database from a global grant.
       guard flavor == .mysql else { return [grant] }
       return [grant] + ["mysql", "query_rewrite"].map { "REVOKE \(changes) ON \($0).* FROM \(account)" }
     }

@@ -36,7 +36,7 @@
       self == .mysql ? ("CHANGE REPLICATION SOURCE TO", "SOURCE") : ("CHANGE MASTER TO", "MASTER")
     }
 
-    /// Returns the statements that make a server which has just recovered follow `writer` from where its files end.
+    /// Returns the statements that make a reader's server replicate from `writer`, starting at its recovered GTIDs.
     func follow(_ writer: EngineAddress, password: String, authority: String) -> [String] {
       let own = self == .mysql ? ["AUTO_POSITION = 1", "RETRY_COUNT = 1000000000"] : ["USE_GTID = slave_pos"]
       let options =
@@ -46,7 +46,7 @@
           "SSL_VERIFY_SERVER_CERT = 1", "CONNECT_RETRY = 1", "HEARTBEAT_PERIOD = 3",
         ]
       let change = changeSource.statement + " " + options.map { "\(changeSource.prefix)_\($0)" }.joined(separator: ", ")
-      // The view has the writer's own settings if that replicates from an external source.
+      // The reset removes any settings for an external source, which the reader has inherited with the writer's files.
       return ["RESET REPLICA ALL"] + (self == .mysql ? [] : ["SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_binlog_pos"])
         + [change] + (self == .mysql ? ["SET GLOBAL super_read_only = ON"] : []) + ["START REPLICA"]
     }

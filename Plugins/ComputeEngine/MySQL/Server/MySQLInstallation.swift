@@ -48,7 +48,7 @@
           {
             return found
           }
-          // One server often has several names.
+          // Each version is listed once, because `mysqld` is often a link to `mariadbd`.
           if seen.insert(found.version).inserted { others.append(found.description) }
         } catch { others.append("\(error)") }
       }
@@ -110,7 +110,7 @@
     /// Returns a client program and its own flavor, preferring the one that is installed beside the server.
     package static func client(_ client: Client, for flavor: MySQLFlavor) -> (path: String, flavor: MySQLFlavor)? {
       if let path = (try? find(flavor))?.tool(client.name(in: flavor)) { return (path, flavor) }
-      // MariaDB also installs its programs under MySQL's names.
+      // MariaDB's names are tried first, because a program with MySQL's name can belong to either flavor.
       for other in [MySQLFlavor.mariadb, .mysql] {
         if let path = places.map({ "\($0)/\(client.name(in: other))" }).first(where: Files.isExecutable) {
           return (path, other)

@@ -23,13 +23,14 @@
       }
     }
 
+    /// Applies the user's parameters in place of `loaded`, and returns the names of those that need a restart.
     func reload(parameters: [String: String], after loaded: [String: String]) throws(ServerError) -> [String] {
       let settings = configuration.settings
       let (first, old, new) = (
         settings.configured(startParameters), settings.configured(loaded), settings.configured(parameters)
       )
       var pending: [String] = []
-      // Values that differ from those at startup are set again, which shows whether they still need a restart.
+      // Every value that differs from the one at startup is set again. If the server refuses it, it needs a restart.
       for name in Set(first.keys).union(old.keys).union(new.keys).sorted()
       where new[name] != old[name] || new[name] != first[name] {
         do throws(SQLError) {
@@ -43,7 +44,7 @@
       }
       return pending
     }
-    /// Returns the value of an option file as an expression, in which a size cannot have a suffix.
+    /// Converts a value from the syntax of `my.cnf` to that of `SET GLOBAL`, which does not accept sizes such as `64M`.
     static func literal(_ value: String) -> String {
       if !value.isEmpty, value.allSatisfy({ "0123456789.-".contains($0) }), Double(value) != nil { return value }
       if let power = value.last.flatMap({ Array("KMGT").firstIndex(of: $0.uppercased().first ?? $0) }),

@@ -12,7 +12,7 @@
     ///
     /// - Throws: `.notInstalled` if the server's converter or the package tzdata is missing; nothing is changed then.
     func loadTimeZones() throws(ServerError) {
-      // The output also has statements for Galera, and each zone twice more below posix/ and right/.
+      // The converter's statements for Galera are omitted, as are its duplicates of each zone below posix/ and right/.
       let inserts = try convertedZones().utf8.split(separator: UInt8(ascii: ";")).lazy
         .map { String(Substring($0.drop { $0 == 10 })) }
         .filter { $0.hasPrefix("INSERT INTO time_zone") || $0.hasPrefix("SET @time_zone_id") }
@@ -22,7 +22,7 @@
         if !zones.isEmpty { zones[zones.count - 1].append(statement) }
       }
       zones.removeAll { $0.prefix(3).contains { $0.contains("('posix/") || $0.contains("('right/") } }
-      // MariaDB's tables would otherwise flush their log after each statement.
+      // MariaDB keeps the zones in Aria tables, which flush their log after each statement unless they are locked.
       let lock = "LOCK TABLES " + Self.zoneTables.map { $0 + " WRITE" }.joined(separator: ", ")
       let (begin, end) = flavor == .mysql ? ("START TRANSACTION", "COMMIT") : (lock, "UNLOCK TABLES")
       try runUnlogged(["USE mysql", begin] + Self.zoneTables.map { "DELETE FROM " + $0 } + zones.joined() + [end])
@@ -34,7 +34,7 @@
         throw ServerError(
           .notInstalled, "named time zones", "install \(name) and the package tzdata, and restart the writer")
       }
-      // The warnings about other files in that folder must not mix with the statements.
+      // Standard error is discarded, so that warnings about files that are not zones do not mix with the statements.
       let files = (open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600), open("/dev/null", O_WRONLY | O_CLOEXEC))
       defer {
         close(files.0)
@@ -50,7 +50,7 @@
       return text
     }
 
-    /// Sets the parameter `time_zone`, which is not in the configuration file because it can need the tables.
+    /// Sets the parameter `time_zone`, which is not in `my.cnf` because a named zone needs the loaded time zone tables.
     func applyTimeZone() throws(ServerError) {
       guard let zone = configuration.parameters["time_zone"] else { return }
       do throws(SQLError) { try admin.query("SET GLOBAL time_zone = \(BoundStatement.quoted(zone))") } catch {

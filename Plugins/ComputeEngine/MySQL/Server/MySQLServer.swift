@@ -21,18 +21,18 @@
     let account: ServerAccount?
     var capacity: InstanceCapacity
     var certificates: ServerCertificates?
-    /// The control group and the memory budget, or nil for a server that belongs to no instance.
+    /// The cgroup and the memory budget, or nil for a server that belongs to no instance.
     var resources: InstanceResources?
-    /// The directories in which the next start looks for the server.
+    /// The directories that are searched for the server program, to detect that a newer version was installed.
     var places: [String] = []
     var requiresTLS = false
     var access = AccessRules()
-    /// The folder of an encrypted cluster, whose servers must not write plaintext to the local disk.
+    /// The directory of the cluster's secrets if the cluster is encrypted; no plaintext may then reach the local disk.
     var encryptedFolder: SecretFolder?
     var parameters: [String: String] = [:]
     /// The directory of the slow query log, or nil to keep that log with the temporary files.
     var slowLogDirectory: String?
-    /// Values that replace the fixed ones, for tests that prove that those are needed.
+    /// Values that override `ServerSettings.fixed`, so that tests can show what fails without those settings.
     var overrides: [String: String] = [:]
     var onLog: @Sendable (String) -> Void = { _ in }
 
@@ -48,7 +48,7 @@
     var slowLog: String { (slowLogDirectory ?? local) + "/slow.log" }
   }
 
-  /// One run of a server, from its start to its end; all methods but `terminate` block.
+  /// One server process, from its start to its exit; all methods but `beginStop` and `terminate` block.
   final class MySQLServer: Sendable {
     private struct Log: Sendable {
       var lastLines: [String] = []
@@ -68,7 +68,7 @@
     var pid: Int32 { process.pid }
     var isRunning: Bool { process.ending == nil }
     var flavor: MySQLFlavor { configuration.settings.flavor }
-    /// Whether the server has loaded the `AccessLibrary`.
+    /// Whether the server has loaded the `AccessLibrary`, which enforces the allow-list and checks IAM tokens.
     var hasAccessControl: Bool { log.withLock { $0.hasAccessControl } }
     /// The end of the log, for an error.
     var lastWords: String {
@@ -125,7 +125,7 @@
           throw ServerError(.notStarted, subject, "\(ending)\(lastWords)\(confinementAdvice)")
         }
         let (now, ticks) = (SystemClock.now, ProcessTree.processorTicks(of: pid))
-        // An idle server uses a few ticks for its timers.
+        // CPU time counts as progress only above a threshold, because an idle server uses a few ticks for its timers.
         if ticks > progress.ticks + 50 { progress = (ticks, now) }
         if !isDelayed, now.nanoseconds(since: begin) > 5_000_000_000 {
           isDelayed = true

@@ -3,6 +3,9 @@
   import BorealisDatabaseServer
   import BorealisSystem
 
+  // Loading and configuring the `AccessLibrary`, a shared library that gives a server an allow-list of client addresses
+  // and an authentication plugin for IAM tokens.
+
   extension MySQLInstallation {
     /// The directory of the server's own plugins, if it has one.
     var pluginDirectory: String? {
@@ -14,7 +17,9 @@
   extension ServerConfiguration {
     private var plugins: String { directory + "/server/plugins" }
     private var allowList: String { directory + "/server/allowed-networks" }
-    /// Whether the server gets the library; MySQL cannot do without its own plugins.
+    /// Whether the server is started with the access library.
+    ///
+    /// That replaces its plugin directory. MySQL needs some of its own plugins, so their location must be known.
     var hasAccessLibrary: Bool {
       access.loginPort != nil && AccessLibrary.path != nil
         && (settings.flavor == .mariadb || installation.pluginDirectory != nil)
@@ -55,7 +60,7 @@
       if let own = installation.pluginDirectory {
         for name in SystemFiles.names(in: own) { symlink("\(own)/\(name)", "\(plugins)/\(name)") }
       }
-      // The server's user may be unable to reach the original.
+      // The library is copied, because the server's OS user may have no access to the installed file.
       try SystemFiles.write(Files.bytes(of: library), to: "\(plugins)/\(AccessLibrary.name)", mode: 0o755)
       try writeAllowList(access)
       return arguments + ["--plugin_dir=\(plugins)", "--plugin_load_add=\(AccessLibrary.name)"]
@@ -72,7 +77,8 @@
     func apply(_ rules: AccessRules) throws(ServerError) {
       try checkLibrary(for: rules)
       if hasAccessControl { try configuration.writeAllowList(rules) }
-      // The plugin cannot tell whether a connection is encrypted, so the server has to refuse all that are not.
+      // IAM tokens are sent as clear text, and the plugin cannot see whether a connection is encrypted. The server
+      // therefore requires TLS of all clients while tokens are accepted.
       let value = configuration.requiresTLS || rules.acceptsTokens || rules.requiresTLS ? "ON" : "OFF"
       do throws(SQLError) { try admin.query("SET GLOBAL require_secure_transport = \(value)") } catch {
         throw ServerError(.program, "server of \(instance)", "could not require TLS: \(error.message)")

@@ -36,7 +36,7 @@
         try SystemFiles.write(text, to: path, mode: 0o600)
         try SystemFiles.share(path, with: owner)
       }
-      // With this first argument, the server reads no configuration of the machine.
+      // With this first argument, the server ignores the machine's option files, such as /etc/my.cnf.
       return ["--defaults-file=\(file)"]
         + settings.fixed.merging(ownValues) { $1 }.merging(overrides) { $1 }.map { "--\($0.key)=\($0.value)" }.sorted()
         + (try preparePlugins())
@@ -55,7 +55,7 @@
         "require_secure_transport": requiresTLS || access.acceptsTokens || access.requiresTLS ? "ON" : "OFF",
       ]
       if settings.flavor == .mariadb {
-        // Some releases otherwise limit the pool to its size at the start. The value only reserves addresses.
+        // Without this, some releases cannot grow the buffer pool. The value reserves only virtual address space.
         all["loose_innodb_buffer_pool_size_max"] =
           "\(max(SystemInfo.memoryBytes / 4, settings.bufferPoolBytes(for: capacity)))"
       }
@@ -64,7 +64,8 @@
         // MySQL reloads only a certificate that it can verify.
         all["ssl_ca"] = certificates?.authority
       } else {
-        // Sequence numbers must not mix with those of an external source, or of another history.
+        // A separate domain keeps the GTIDs apart from those of an external source, and from those that were assigned
+        // before a restore, a clone or a backtrack.
         all["gtid_domain_id"] = "\(serverID)"
       }
       if let certificates { (all["ssl_cert"], all["ssl_key"]) = (certificates.certificate, certificates.key) }

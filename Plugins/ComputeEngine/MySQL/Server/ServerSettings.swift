@@ -65,7 +65,7 @@
         : ["slave_parallel_threads": workers, "log_warnings": "1"]
       return shared.merging(own) { $1 }
     }
-    /// The connections of the cluster itself, and of up to 15 readers.
+    /// The connections that are added to `max_connections` for the cluster itself and for up to 15 readers.
     private static let ownConnections = 36
 
     /// Returns the name of a variable in this flavor.
@@ -76,11 +76,11 @@
     /// Returns the values of the configuration file for the user's parameters.
     func configured(_ parameters: [String: String]) -> [String: String] {
       var all = defaults
-      // The default collation belongs to the default character set.
+      // The default collation is valid only for the default character set.
       if parameters["character_set_server"] != nil { all["collation_server"] = nil }
       if parameters["max_connections"] != nil { all["max_user_connections"] = nil }
       for (key, value) in parameters { all[name(key)] = value }
-      // The access rules set this one, because other reasons can require TLS too.
+      // This parameter is applied through `AccessRules`, because IAM authentication, for example, requires TLS too.
       all["require_secure_transport"] = nil
       return all.filter { fixed[$0.key] == nil }
     }

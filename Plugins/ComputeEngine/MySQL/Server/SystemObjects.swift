@@ -1,7 +1,10 @@
 #if MySQL
   /// The procedures and tables that the cluster adds to a database, with the names that Aurora gives them.
   struct SystemObjects {
-    /// Increase both numbers when the statements change, so that existing databases get them at their next start.
+    /// The version that is recorded for a database in which `statements` have run.
+    ///
+    /// When the statements change, raise this and `versionWithTimeZones` above all earlier values, so that existing
+    /// databases run them at their next start.
     static let version = 1
     /// The version of a database whose time zone tables have been filled, too.
     static let versionWithTimeZones = 2
@@ -55,9 +58,10 @@
       }
     }
 
-    /// The applier has every privilege, so the source has to be trusted.
+    /// The procedures that make the writer replicate from an external server.
     ///
-    /// MariaDB stores only a GTID position in the same transaction as the changes, so it gets no file position.
+    /// The replication applier has every privilege, so the source has to be trusted. MariaDB's procedure takes a GTID
+    /// instead of a file position, because only the GTID is stored atomically with the replicated changes.
     private var externalSource: [String] {
       let (change, prefix) = flavor.changeSource
       let (name, parameters, preparation, position) =
@@ -86,7 +90,10 @@
         + procedure("rds_reset_external_source", "", onWriter + "STOP REPLICA; RESET REPLICA ALL;")
     }
 
-    /// Connection pools find Aurora's writer by `innodb_read_only`, which a server that applies changes cannot set.
+    /// The rules that make queries of `innodb_read_only` return `read_only`.
+    ///
+    /// Clients distinguish Aurora's readers by `innodb_read_only`, which a server that applies the binary log cannot
+    /// set.
     private var rewriteRules: [String] {
       let rules = [
         ("SELECT @@innodb_read_only", "`@@innodb_read_only`"),
