@@ -71,7 +71,7 @@ package struct ConnectionTarget: Hashable, Sendable {
     }
     return all
   }
-  /// Returns a copy that tries `databases` in order, for a server of the major version `version`.
+  /// Returns a copy of this target that tries `databases` in order, for a server of the major version `version`.
   func orElse(_ databases: [String], version: Int) -> ConnectionTarget {
     var target = self
     target.version = version

@@ -9,18 +9,19 @@ package enum OwnConnection: String, CaseIterable, Sendable {
   case health = "borealis health"
   /// Queries a WAL flush or replay position.
   case position = "borealis position"
-  /// Moves a reader's view.
+  /// Queries the WAL positions that decide when a reader's view can advance to a newer read point.
   case view = "borealis view"
   /// Requests a checkpoint on the writer before a reader starts.
   case checkpoint = "borealis checkpoint"
   /// Repairs `ClusterRole`, or runs other administrative statements.
   case role = "borealis role"
-  /// Is reserved on a writer for the checkpoints of a planned failover.
+  /// Runs the checkpoints of a planned failover, and is opened in advance because clients may use up all connections.
   case handover = "borealis handover"
 
   /// The `lock_timeout` in milliseconds, or 0 for none.
   ///
-  /// Users can lock any catalog. A lock timeout error shows a health check that the server is alive.
+  /// Users can lock any catalog. A health check then gets an error, which proves that the server is alive, instead of
+  /// waiting until it times out.
   var lockMilliseconds: Int { self == .health ? 100 : 0 }
   /// Whether the connection stays open, which prevents its database from being dropped, renamed or copied.
   var isLasting: Bool { self == .health || self == .handover || self == .session }

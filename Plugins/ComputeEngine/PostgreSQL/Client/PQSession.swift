@@ -175,8 +175,8 @@ final class PQSession: ServerSession {
       }
       throw lost(sql, isOutcomeUnknown: mayCommit)
     }
-    // The caller stopped reading rows, so the resulting cancellation is not an error. Any other failure has no reader
-    // left either, and it aborts an open transaction, whose COMMIT then throws below.
+    // If the caller has stopped reading rows, errors are ignored, because the statement may have been cancelled above.
+    // An error inside a transaction is not lost: it aborts the transaction, so the later COMMIT throws.
     guard wantsMore else { return }
     if let failure { throw failure }
     if isRolledBack, StatementKind(sql) == .commit {

@@ -5,7 +5,7 @@ import CBorealisPQ
 
 /// A user's connection to a PostgreSQL server.
 package final class PQUserConnection: UserConnection, @unchecked Sendable {
-  // @unchecked: one thread at a time uses `session`; other threads use only its cutter and the canceller.
+  // @unchecked: one thread at a time uses `session`; other threads call only `cut` and `cancel`, which are thread-safe.
   private let session: PQSession
   private let canceller = PQSession.Canceller()
 
@@ -56,7 +56,7 @@ package final class PQUserConnection: UserConnection, @unchecked Sendable {
         }
       case PGRES_COPY_IN: PQputCopyEnd(session.connection, "this connection cannot send data; use psql")
       case PGRES_COPY_OUT, PGRES_COPY_BOTH:
-        // Only the end of the connection stops the data at once.
+        // Closing the connection is the only way to stop the output of COPY at once.
         close()
         throw SQLError(
           .statement, "ERROR: COPY TO STDOUT is not supported, and the connection was closed; use SELECT or psql",
@@ -119,7 +119,7 @@ package final class PQUserConnection: UserConnection, @unchecked Sendable {
     }
   }
 
-  /// The common types, which need no query; the numbers are from `pg_type.dat` and never change.
+  /// The names of common types by OID, which saves a catalog query; the OIDs are from `pg_type.dat` and never change.
   private static let typeNames: [Oid: String] = [
     16: "bool", 17: "bytea", 19: "name", 20: "int8", 21: "int2", 23: "int4", 25: "text", 114: "json", 700: "float4",
     701: "float8", 1042: "bpchar", 1043: "varchar", 1082: "date", 1083: "time", 1114: "timestamp", 1184: "timestamptz",
@@ -156,7 +156,7 @@ package final class PQUserConnection: UserConnection, @unchecked Sendable {
   private static func append(_ result: OpaquePointer, to output: inout UserResult) {
     let fields = 0..<PQnfields(result)
     func isBinary(_ field: Int32) -> Bool { PQftype(result, field) == PQValues.TypeNumber.bytea }
-    // A binary value arrives as two digits for each byte.
+    // A bytea value arrives as two hexadecimal digits for each byte.
     output.append(bytes: fields.reduce(0) { $0 + Int(PQgetlength(result, 0, $1)) / (isBinary($1) ? 2 : 1) }) {
       fields.map { field in
         guard PQgetisnull(result, 0, field) == 0, let start = PQgetvalue(result, 0, field) else { return nil }

@@ -5,7 +5,7 @@ import Synchronization
 /// A thread-safe cache of the facts that the engine needs to open internal connections to each cluster.
 final class ClusterNotes: Sendable {
   private let directories: ServerDirectories
-  /// The SCRAM verifier of `ClusterRole`, by cluster.
+  /// The SCRAM verifier of `ClusterRole`, the role with which readers log in to the writer, by cluster.
   private let verifiers = Mutex<[String: (text: String, passwordCount: Int)]>([:])
   /// The databases other than `postgres` and `template1` that allow connections, by cluster.
   private let databases = Mutex<[String: [String]]>([:])
@@ -16,7 +16,7 @@ final class ClusterNotes: Sendable {
 
   init(_ directories: ServerDirectories) { self.directories = directories }
 
-  /// Returns the verifier that this process has given `ClusterRole` for its current password, if it has.
+  /// Returns the verifier that this process has set for `ClusterRole`, or nil if it has set none for this password.
   func verifier(of cluster: String) -> String? {
     verifiers.withLock { $0[cluster] }.flatMap { $0.passwordCount == directories.clusterPasswordCount ? $0.text : nil }
   }
@@ -45,7 +45,9 @@ final class ClusterNotes: Sendable {
   private func noted(_ cluster: String) -> [String] {
     SystemFiles.text(of: databaseNote(cluster))?.split(separator: "\n").map(String.init) ?? []
   }
-  /// Records the fallback databases, also in a file, because the next start may need one.
+  /// Records the databases to use if `postgres` and `template1` refuse connections.
+  ///
+  /// They are also written to a file, because after a restart they cannot be queried without a connection.
   func note(databases names: [String], of cluster: String) {
     // The file has one name per line, so it cannot store a name that contains a line feed.
     let names = names.filter { !$0.contains("\n") }

@@ -4,7 +4,7 @@ import BorealisFileSystem
 struct DataLayout {
   /// Main forks of tables and indexes, by their paths: `base/5/16384`, `base/5/16384.1`, `global/1260`.
   private(set) var relations: [[UInt8]: InodeNumber] = [:]
-  /// The free space maps, which take up to 24 KiB even for a small table.
+  /// The free space maps, which a reader's view need not preserve and which take up to 24 KiB even for a small table.
   ///
   /// Queries on a standby do not read them, and WAL replay accepts zeroed pages in them.
   private(set) var spaceMaps: Set<InodeNumber> = []
@@ -63,7 +63,8 @@ struct DataLayout {
   ]
   /// Returns whether a file name is that of a main fork, which has no suffix such as `_fsm`.
   ///
-  /// The blocks of other files either do not start with an LSN or can change without a new one.
+  /// Only the blocks of main forks can be compared by their page LSNs. Those of other files either have no LSN or can
+  /// change without getting a new one.
   static func isRelation(_ name: [UInt8]) -> Bool {
     let parts = name.split(separator: 46, maxSplits: 1, omittingEmptySubsequences: false)
     return parts.allSatisfy(isNumber)

@@ -20,7 +20,8 @@ extension PostgreSQLEngine {
     if let bounds = running.first?.configuration.bounds { configuration.bounds = bounds }
     // The WAL of the empty database must not reach the user's archive.
     var omitted = ["archive_command", "archive_library"]
-    // A parameter that the servers already leave out must not prevent the change of another one.
+    // After a change of the major version, the running servers omit the parameters that their version rejects. The
+    // trial omits them too, so that they do not prevent the change of another parameter.
     let current = self.parameters.current
     let unchanged = parameters.filter { current[$0.key] == $0.value }
     omitted += running.first?.installation.unsupported(among: unchanged, in: options.places) ?? []
@@ -49,7 +50,7 @@ extension PostgreSQLEngine {
         .directory
     ]
     let password = (0..<3).map { _ in String(UInt64.random(in: 0...UInt64.max), radix: 36) }.joined()
-    // The server runs as the cluster's own do, so it can load the same files and is as isolated as they are.
+    // The trial uses the OS user of the cluster's servers, so it can load the same files and has the same isolation.
     let account = try directories.account(of: cluster, options, mounter)
     try SystemFiles.makeDirectory(path, mode: 0o711)
     try account?.restrict(path)
@@ -83,7 +84,7 @@ extension PostgreSQLEngine {
     let messages = log.split(separator: "\n").compactMap { line in
       line.firstRange(of: ":  ").map { line[$0.upperBound...] }
     }.filter { message in !routine.contains { message.hasPrefix($0) } }
-    // The file that such a message names is temporary.
+    // The name of the configuration file is removed from the messages, because that file exists only for the trial.
     let causes = messages.map { message in
       message.firstRange(of: " in file \"").map { message[..<$0.lowerBound] } ?? message
     }

@@ -5,7 +5,7 @@ import BorealisFileSystem
 extension PostgreSQLEngineInstance: ActivityReportingEngineInstance {
   /// Lists the clients and the workers that are running a statement.
   ///
-  /// A lock on `pg_database` makes it fail after the `lock_timeout` of the connection, which costs only the sample.
+  /// If a user has locked `pg_database`, the query fails after the `lock_timeout`, and this sample is skipped.
   private static let activityQuery = """
     select coalesce(wait_event_type, '\(ActiveSession.cpu)'), coalesce(wait_event, '\(ActiveSession.cpu)'), query,
       coalesce(pg_get_userbyid(usesysid)::text, ''),

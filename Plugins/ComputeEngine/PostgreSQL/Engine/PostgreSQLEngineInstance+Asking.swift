@@ -20,10 +20,10 @@ struct ProbeAttempt: Sendable {
 extension PostgreSQLEngineInstance {
   /// The minimum interval between health checks on short-lived connections, in milliseconds.
   private static let briefMilliseconds: UInt64 = 1000
-  /// The timeout of the connection attempts that are repeated, in milliseconds, which is too long to expire.
+  /// The timeout of recurring connection attempts in milliseconds, which is deliberately too long to expire.
   ///
-  /// A backend takes its slot before it starts up and notices a lost client only afterwards, so abandoned attempts
-  /// would accumulate. An attempt ends at the latest when its server does.
+  /// A backend takes a connection slot before its startup, and notices a lost client only afterwards. Abandoned
+  /// attempts would therefore use up the slots of a slow server. An attempt ends at the latest when its server exits.
   static let attemptMilliseconds: UInt64 = 86_400_000
 
   /// Runs an internal query on the persistent health check connection.

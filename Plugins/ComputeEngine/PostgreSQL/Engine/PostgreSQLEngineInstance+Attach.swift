@@ -47,8 +47,8 @@ extension PostgreSQLEngineInstance {
       state.withLock { $0.own.isChanging = false }
       throw error
     }
-    // This connection is opened before the address is published, because clients can take all connection slots,
-    // including the reserved ones.
+    // The health check connection is opened before the address is published, because clients can take all connection
+    // slots, including the reserved ones. If this fails, the first health check opens it.
     let probe = try? await connectProbe(database.server)
     // This warms the cache. The first health query reads pages from storage, which can take longer than the timeout of
     // a health check on a busy machine.
@@ -66,7 +66,7 @@ extension PostgreSQLEngineInstance {
     guard storage.role == .writer else { return }
     if let line = database.server.lastLines.last { warnOfIgnoredSettings(after: line) }
     Task { [weak self] in await self?.reserveSession(database.server) }
-    // Readers that start now need the role to log in.
+    // `ClusterRole` is checked at once, because readers log in to the new writer with it.
     Task { [weak self] in await self?.checkRole(database.server, 10_000) }
   }
   /// Makes a started server the current attachment, and returns false if the instance was terminated meanwhile.
@@ -85,7 +85,7 @@ extension PostgreSQLEngineInstance {
       state.own.replay = ReplayState()
       state.own.visible = .zero
       state.own.isEndingRecord = false
-      // The old server's log may have set this value again before that server exited.
+      // `attach` has cleared this value, but a late log line of the old server may have set it again.
       state.own.staleness = nil
       state.own.probe = probe
       state.own.nextQueryAt = .zero

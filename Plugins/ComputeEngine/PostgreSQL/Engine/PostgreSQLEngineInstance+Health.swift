@@ -34,7 +34,8 @@ extension PostgreSQLEngineInstance {
     if self.isTerminated { throw state.ended }
     try state.checkNotFenced(attachment.database.storage)
     guard answered == true, acceptProblem == nil else {
-      // A timeout without an injected fault may be caused by the raised CPU share; see `ProcessorShare`.
+      // This process raises its CPU priority above that of the servers (`ProcessorShare`). That may have caused the
+      // timeout, so the priority is lowered again.
       if answered == nil, !isIsolated { ProcessorShare.own.giveBack() }
       let silence = answered == true ? acceptProblem : nil
       throw EngineError(
@@ -77,7 +78,7 @@ extension PostgreSQLEngineInstance {
       if active > 0 { state.statistics.lastUse = now }
       state.own.replay.note(
         end: try? row.get(3), replayed: (try? row.get(6)) ?? 0, lastCommit: (try? row.get(4)) ?? 0)
-      // Clients can influence the log, so staleness that was inferred from it counts only if the query confirms it.
+      // Clients can influence the log, so a log line that reports stopped replay counts only if the query confirms it.
       if wasStale, (try? row.get(5, as: Bool.self)) != true { state.own.staleness = nil }
     }
     countCommits(row, since: snapshot, on: attachment)
@@ -145,7 +146,7 @@ extension PostgreSQLEngineInstance {
     """
   /// Polls for up to 50 ms, and terminates each external client's backend that is between two transactions.
   ///
-  /// The loop runs in the server, because under load that interval is a fraction of a millisecond.
+  /// The loop runs in the server, because a busy client is idle for only a fraction of a millisecond at a time.
   private static let endBetweenTransactions = """
     do $$
     declare
@@ -234,9 +235,9 @@ extension PostgreSQLEngineInstance {
       } catch { return (false, false) }
     }
     state.withLock { state in
-      // The cached LSN is valid only for the same attachment. It also requires replay up to the insert position, not
-      // just the flush position, because a commit that is already on the volume may be acknowledged later at the same
-      // LSN.
+      // Later calls for `lsn` can skip the wait only if replay has reached the writer's WAL insert position. The flush
+      // position is not enough, because a commit beyond it may already be on the volume, and may be acknowledged later
+      // without a change of the volume's LSN.
       if showsAll, state.attachment?.generation == attachment.generation {
         state.own.visible = max(state.own.visible, lsn)
       }

@@ -18,8 +18,8 @@ extension PostgreSQLEngineInstance {
 
   /// Whether a client of another process is connected or logging in, or the server is doing work of its own.
   ///
-  /// Logical replication in either direction and running background jobs always count. Autovacuum counts for at most
-  /// one hour.
+  /// The cluster does not pause an idle serverless instance while this is true. Logical replication in either direction
+  /// and running background jobs always count. Autovacuum counts for at most one hour.
   public func hasOtherClients() async -> Bool {
     guard let database = attachment()?.database else { return false }
     let answer = await withTimeLimit(milliseconds: 5000) { [self] in
@@ -43,8 +43,9 @@ extension PostgreSQLEngineInstance {
   }
   /// Counts clients and jobs, and separately the autovacuum workers that are processing a table.
   ///
-  /// An extension chooses the `backend_type` of its workers. The launchers and schedulers that start jobs run forever,
-  /// and PostgreSQL's auxiliary processes have neither a state nor a transaction.
+  /// An extension chooses the `backend_type` of its workers, so any active process of an unknown type counts as a job.
+  /// Launchers and schedulers are excluded, because they never exit. PostgreSQL's auxiliary processes do not match,
+  /// because they have neither a state nor a transaction.
   private static let clientQuery = """
     select count(*) filter (
         where \(OwnConnection.isOther) or backend_type like 'logical replication%worker'

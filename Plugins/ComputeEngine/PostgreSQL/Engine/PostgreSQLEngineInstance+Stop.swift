@@ -5,13 +5,14 @@ import BorealisFileSystem
 import BorealisSystem
 import BorealisVolumeHost
 
-// The graceful shutdown. Killing a writer empties its unlogged tables and resets its statistics.
+// The graceful shutdown, for a stop or for the pause of an idle serverless instance. A writer is killed only as a last
+// resort, because crash recovery empties its unlogged tables and resets its statistics.
 extension PostgreSQLEngineInstance: PausableEngineInstance {
   /// The time without progress after which a reader, or a writer without a write quorum, is killed.
   ///
   /// A reader's writes are discarded in any case, and such a writer cannot finish its checkpoint.
   private static let briefStopTimeout = Duration.seconds(5)
-  /// The time after which a shutdown is reported as waiting.
+  /// The time after which the instance reports through `onWait` that it is waiting for the shutdown.
   private static let quietStop = Duration.seconds(3)
 
   /// Stops the server gracefully, after giving open transactions one second to finish.

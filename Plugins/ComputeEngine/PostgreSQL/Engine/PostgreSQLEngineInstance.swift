@@ -34,9 +34,9 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     var attempt: ProbeAttempt?
     /// Whether the cluster's own connections are the reason for which the server refuses clients.
     var slots = SlotWatch()
-    /// Since when autovacuum alone has kept the cluster from pausing.
+    /// Since when autovacuum has been the only activity that keeps the idle instance from pausing.
     var vacuumingSince: Instant?
-    /// The longest time for which it may do so.
+    /// The longest time for which autovacuum may delay a pause.
     var vacuumLimit = Duration.seconds(3600)
     /// The writer's connection for the checkpoints of a planned failover, when clients may hold all other slots.
     var reserve: SessionThread?
@@ -170,7 +170,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     guard await state.drain(until: deadline) else { return false }
     while !isTerminated {
-      // A server that does not answer is not asked again.
+      // A timeout ends the drain, because a hung server would only delay the failover further.
       let isBusy = await withTimeLimit(milliseconds: timeoutMilliseconds + 1000) { await self.othersAreBusy() }
       if isBusy == false { return true }
       if isBusy == nil { dropProbe() }

@@ -103,12 +103,14 @@ public struct PostgreSQLOptions: Sendable {
   public var serviceUser = "postgres" { didSet { hasServiceUser = true } }
   /// Whether `serviceUser` was assigned.
   package private(set) var hasServiceUser = false
-  /// Returns whether the cluster is part of a blue/green deployment; otherwise a new writer removes what one has left.
+  /// Returns whether the cluster is part of a blue/green deployment.
+  ///
+  /// If it is not, a new writer drops any replication slots and other objects that a deployment has left in its data.
   package var isInDeployment: @Sendable () -> Bool = { false }
   /// The time without progress after which a writer that is shutting down is killed.
   ///
-  /// A shutdown that makes progress may take any time. A pause applies this timeout only when a client, a change or
-  /// a stop is waiting for it.
+  /// A shutdown that makes progress may take any time. When an idle serverless instance pauses, the timeout applies
+  /// only while a client or a management operation is waiting for the instance.
   public var stopTimeout = Duration.seconds(60)
   /// The major version with which a new database is created, or nil for the newest one that is installed.
   public var majorVersion: Int?

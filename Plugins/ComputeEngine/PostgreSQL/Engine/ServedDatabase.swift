@@ -22,15 +22,15 @@ final class ServedDatabase: Sendable {
   let mount: any MountedFileSystem
   /// A reader's own changes; nil for the writer.
   let overlay: OverlaySpace?
-  /// Moves a reader's view; nil for the writer.
+  /// Advances the read point of a reader's view; nil for the writer.
   let upkeep: ViewUpkeep?
   /// The read point of a reader's view, or nil for the writer.
   var readPoint: LSN? { (overlay?.base as? ReadPointSpace)?.readPoint }
   /// Whether a reader's read point has expired, because too much was written since it last advanced.
   var hasLostReadPoint: Bool {
     guard case .reader(let reader, _) = storage else { return false }
-    // The lower bound is read first, because the view advances concurrently. A reader that is detached because its
-    // writer was replaced gets new storage in any case.
+    // The lowest valid read point is read before the view's, or a concurrent move could look like an expiry. A reader
+    // that is detached because its writer was replaced gets new storage in any case.
     let kept = reader.lowestReadPoint
     return reader.isAttached && readPoint.map { $0 < kept } ?? false
   }
@@ -65,8 +65,9 @@ final class ServedDatabase: Sendable {
       let promised = PromisedRoom(pageSize: view.files.pageSize, reserved: view.files.reservedBytes)
       let limit = view.overlay == nil ? GrowthLimit(order.engine.options, promised: promised) { onWait($0 ?? "") } : nil
       if isNew { try order.initialize(view.files, in: path, account, limit) }
-      // An external tablespace is a symbolic link, through which readers would overwrite the writer's files. Links are
-      // refused only after startup, because WAL replay must not fail. Prefetching must not delay startup either.
+      // The writer's mount refuses symbolic links, because readers would overwrite the writer's files through the link
+      // of an external tablespace. It does so only after startup, so that WAL replay cannot fail. The mount's
+      // prefetching also begins only then, so that it does not slow down startup.
       let (hasStarted, isWriter) = (Flag(), view.overlay == nil)
       let mount = try order.mount(
         view.files, in: path, account.map { $0.mapping(to: $0.user) }, limit,
@@ -91,7 +92,7 @@ final class ServedDatabase: Sendable {
     release = { directories.release(path) }
     upkeep = order.upkeep(storage, view.files, view.overlay, server)
     upkeep?.start()
-    // Killing the server makes clients reconnect and see the new writer's changes, instead of getting I/O errors.
+    // If the storage is lost, the server is killed, so that clients reconnect instead of getting I/O errors.
     let end: @Sendable () -> Void = { [weak server = self.server] in server?.terminate() }
     switch storage {
     case .writer(let volume): volume.whenLost(end)
@@ -157,7 +158,8 @@ private struct View {
       let spill = try? SpillFile(in: Files.parent(of: folder), pageSize: reader.pageSize, grantedBytes: usual)
       let overflow = spill.map { min(options.temporaryLimit?.value ?? .max, $0.room.bytes / 2) } ?? 0
       reader.trackChanges()
-      // With little memory, more pages go to the file, which the kernel caches only while it can.
+      // On a machine with little memory, more of the overlay goes to the spill file, whose cache the kernel can
+      // reclaim.
       let overlay = OverlaySpace(
         on: ReadPointSpace(reader), limit: ByteCount(usual + min(overflow, .max - usual)), spill: spill,
         memoryBytes: min(usual, SystemInfo.memoryBytes / 32))
@@ -174,7 +176,7 @@ private struct View {
       guard overlay == nil else {
         throw PostgreSQLError(.unusableData, "the volume", "does not contain a database yet; start a writer first")
       }
-      // An ordinary user may not write into root's directory.
+      // The top directory of a new file system belongs to root, so an unprivileged process could not write to it.
       var change = AttributeChange()
       (change.uid, change.gid) = (geteuid(), getegid())
       try files.setAttributes(of: .root, change)
@@ -184,7 +186,7 @@ private struct View {
     // The lock file belongs to a server that has exited or is fenced by the volume epoch. Its PID may have been reused,
     // which would prevent this server from starting.
     var names: [FileName] = ["postmaster.pid"]
-    // A volume that was made of a reader's view, a clone for instance, must come up as a primary.
+    // A writer must start as a primary even if its files were copied from a standby.
     if overlay == nil { names += ["standby.signal", "recovery.signal"] }
     // Versions 13 and 14 have this file during an exclusive backup. A reader must start from the writer's current
     // state, not from the start of that backup.

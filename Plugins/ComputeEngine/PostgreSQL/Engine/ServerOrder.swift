@@ -19,7 +19,7 @@ struct ServerOrder: Sendable {
 
   /// How long a reader waits for a checkpoint before it starts from the last one, in milliseconds.
   private static let checkpointMilliseconds: UInt64 = 8000
-  /// The time that is allowed for the checkpoint to reach the volume reader, in milliseconds.
+  /// The time that is allowed for the checkpoint's writes to reach this reader in the volume's stream, in milliseconds.
   private static let lagMilliseconds: UInt64 = 20
 
   /// Requests a checkpoint on the writer, so that a reader that starts now has little to read and replay.
@@ -82,13 +82,15 @@ struct ServerOrder: Sendable {
       at: path, superuser: engine.options.superuser, password: password, workDirectory: directory + "/initdb",
       serviceUser: account?.named.name ?? engine.options.serviceUser, group: account?.user.group, places: places)
   }
-  /// Calls `body` with the path of a mount for `initdb` and `pg_upgrade`, which cannot run under the servers' user ID.
+  /// Calls `body` with the path of a mount for `initdb` and `pg_upgrade`.
+  ///
+  /// These programs need an OS account with a name, which the numeric user ID of the cluster's servers lacks.
   func withInitializerMount(
     _ files: VolumeFileSystem, in directory: String, _ account: ServerAccount?, _ limit: GrowthLimit?,
     _ body: (String) throws -> Void
   ) throws {
     try engine.checkRoom(of: cluster, mebibytes: Self.newDatabaseMebibytes)
-    // Other servers may run under the account that these programs use.
+    // Other servers on this machine may run under that account, so the directory is closed to them meanwhile.
     try account?.restrict(directory)
     defer { chmod(directory, 0o711) }
     let mount = try self.mount(files, in: directory, account.map { $0.mapping(to: $0.initializer) }, limit) { false }
@@ -98,7 +100,7 @@ struct ServerOrder: Sendable {
     try body(mount.path)
   }
 
-  /// Mounts the files in the directory of one run of the instance.
+  /// Mounts the files below `directory`, which is the local working directory of the server.
   func mount(
     _ files: VolumeFileSystem, in directory: String, _ owners: OwnerMapping?, _ limit: GrowthLimit?,
     refusesLinks: @escaping @Sendable () -> Bool, prefetches: @escaping @Sendable () -> Bool = { false }
@@ -147,9 +149,9 @@ struct ServerOrder: Sendable {
       return (server, configuration.certificates)
     }
   }
-  /// Starts a server, and again with a higher limit if its WAL has more prepared transactions than it may hold.
+  /// Starts a server, and retries with a higher `max_prepared_transactions` if recovery fails for that reason.
   ///
-  /// Only recovery finds those that were prepared after the last checkpoint.
+  /// Transactions that were prepared after the last checkpoint are only in the WAL, and cannot be counted in advance.
   private func launch(_ configuration: ServerConfiguration, on storage: EngineStorage) throws(PostgreSQLError)
     -> PostgreSQLServer
   {
@@ -222,7 +224,7 @@ struct ServerOrder: Sendable {
       try engine.makeRole(of: cluster, on: session)
       if let kept { _ = try session.execute(kept, parameters: []) }
       if let superuser {
-        // Unlike `ALTER ROLE`, this does not fail if the role had another name at the time of the data.
+        // Unlike `ALTER ROLE`, this does not fail if the superuser has another name in the restored data.
         let name = engine.options.superuser
         _ = try session.execute(
           "UPDATE pg_authid SET rolpassword = $1 WHERE rolname = $2",

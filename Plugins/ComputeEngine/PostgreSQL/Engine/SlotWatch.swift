@@ -4,7 +4,8 @@ import BorealisSystem
 
 /// Detects a server that refuses clients because the cluster's own connections are stuck in their startup.
 ///
-/// Such backends hold a connection slot but are not listed in `pg_stat_activity`, so they are found by their titles.
+/// Such backends hold one of the `max_connections` slots but are not listed in `pg_stat_activity`, so they are found by
+/// their process titles.
 struct SlotWatch: Sendable {
   /// The time between two scans of the server's processes, in milliseconds.
   private static let scanMilliseconds: UInt64 = 1000
@@ -21,7 +22,7 @@ struct SlotWatch: Sendable {
   /// Whether the stuck backends hold more slots than are reserved for the cluster.
   var isExhausted: Bool { stuck > ServerParameter.reservedConnections }
 
-  /// Returns whether a line of the server log reports such a refusal.
+  /// Returns whether a line of the server log reports that a client was refused for lack of connection slots.
   static func isRefusal(_ line: String) -> Bool {
     line.contains("FATAL:  sorry, too many clients") || line.contains("FATAL:  remaining connection slots")
   }

@@ -25,7 +25,11 @@ public struct ViewStatistics: Sendable, Hashable {
 
 /// Maintains a reader's view, which is a private overlay on a read point of the volume, on a dedicated thread.
 ///
-/// It advances the read point, drops redundant pages from the overlay, and empties replayed WAL files.
+/// Each round advances the read point, drops redundant pages from the overlay, and empties replayed WAL files. The view
+/// normally moves only after the standby has replayed all WAL that the pages at the new read point reflect, so that it
+/// never reads a page from its future. If the old read point would expire first, the view *moves ahead of replay*: it
+/// copies the old versions of the changed pages into the overlay.
+///
 /// Documentation/Internals/PostgreSQL.md explains why this is safe.
 final class ViewUpkeep: Sendable {
   /// A read point that the view may move to when the standby has replayed up to a position of the writer's log.
@@ -53,11 +57,11 @@ final class ViewUpkeep: Sendable {
     let log: LogEmptier
     var candidate: Candidate?
     var progress = Progress()
-    /// The segment that replay had reached when the view last moved ahead of it; nil once replay has caught up.
+    /// The WAL segment that replay had reached when the view last moved ahead of it; nil once replay has caught up.
     var aheadAt: UInt64?
     /// Whether the last round has dropped so many pages that the next one should follow at once.
     var isTrimming = false
-    /// The number of moves when new relations were last looked for.
+    /// The value of `ViewStatistics.moves` when `trim` last scanned the data directory for new relations.
     var followedAt: UInt64 = 0
   }
   /// The polling interval in milliseconds.
@@ -105,7 +109,7 @@ final class ViewUpkeep: Sendable {
     let moved = movedAt.withLock { $0 }
     return (SystemClock.now.nanoseconds - min(moved.nanoseconds, SystemClock.now.nanoseconds)) / 1_000_000
   }
-  /// Why the reader should restart soon, before it reaches a limit and has to.
+  /// Why the reader should restart soon, if its read point's age or its overlay's size is close to the limit.
   var restartReason: String? {
     let (bytes, usual) = (overlay.statistics.bytes, options.overlayLimit.value)
     if heldMilliseconds > options.readPointMillisecondsMax / 5 * 4 {
@@ -205,7 +209,7 @@ final class ViewUpkeep: Sendable {
     counters.withLock { $0.moves += 1 }
     reader.forgetChanges()
   }
-  /// Returns false without moving the view if replay passes the read point meanwhile, which makes the copies needless.
+  /// Moves the view after copying the old page versions, or returns false if replay catches up during the copying.
   private func moveAheadOfReplay(to next: Candidate, _ follower: ViewFollower) throws -> Bool {
     guard let old = overlay.base as? ReadPointSpace, let changed = reader.pagesChanged(after: old.readPoint) else {
       throw FileSystemError(.volume, operation: "follow", detail: "the stream of the volume's changes was interrupted")
@@ -228,7 +232,8 @@ final class ViewUpkeep: Sendable {
     guard follower.isFollowing, work.aheadAt == nil, overlay.statistics.bytes > options.overlayLimit.value / 8,
       files.pageSize % Block.size == 0
     else { return }
-    // This adds the relations that were since created in both the overlay and the shared volume.
+    // Relations that were created after the view have different inodes in the overlay and on the volume. They are
+    // matched by path, so that their pages can be compared too.
     if !wasTrimming || work.followedAt != counters.withLock({ $0.moves }) {
       try follower.follow(try DataLayout(of: files).pairs(with: DataLayout(of: .readOnly(on: overlay.base))))
       work.followedAt = counters.withLock { $0.moves }
@@ -278,8 +283,10 @@ final class ViewUpkeep: Sendable {
   }
   /// Bytes of a page of the write-ahead log.
   private static let pageSize: UInt64 = 8192
-  /// Queries replay progress through functions, because their views need catalogs whose locks replicate from the
-  /// writer.
+  /// The query for the standby's replay progress.
+  ///
+  /// It calls functions in place of the system views that join catalogs, because a lock that a user takes on a catalog
+  /// of the writer also blocks queries on the standby.
   private static let progressQuery = """
     select (pg_last_wal_replay_lsn() >= $1::pg_lsn)::int,
       trunc((pg_last_wal_replay_lsn() - '0/0'::pg_lsn) / setting::numeric)::int8, setting::int8,

@@ -2,7 +2,7 @@ import BorealisComputeEngine
 
 // The roles and the functions that the PostgreSQL databases of a managed cluster have, as Aurora's do.
 extension AdminClient {
-  /// The role of the master user.
+  /// The group role from which the master user gets its privileges.
   package static let masterGroup = "rds_superuser"
 
   /// Creates the roles, and the functions in every database, unless that has been done for this major version.
@@ -14,7 +14,8 @@ extension AdminClient {
     try run(Self.roles)
     let hasTemplate = try !texts("SELECT datname::text FROM pg_database WHERE datname = 'template0'").isEmpty
     if hasTemplate { try run("ALTER DATABASE template0 ALLOW_CONNECTIONS true") }
-    // A database whose removal was interrupted has the limit -2. This session's own database comes last.
+    // A database whose removal was interrupted has the connection limit -2. This session's own database comes last,
+    // because its functions mark the installation as complete.
     let others = try texts(
       "SELECT datname::text FROM pg_database WHERE datallowconn AND datconnlimit <> -2 AND datname <> current_database()"
     )
@@ -28,7 +29,8 @@ extension AdminClient {
 
   /// Grants the group its privileges, and denies the master user the roles that access server files and programs.
   ///
-  /// Before PostgreSQL 16, a role with CREATEROLE can grant itself any role that is not a superuser.
+  /// Before PostgreSQL 16, a role with CREATEROLE can grant itself any role that is not a superuser. Those three roles
+  /// are therefore marked as superusers.
   private static let roles = """
     DO $$
     DECLARE one name; version int := current_setting('server_version_num')::int / 10000;
@@ -56,7 +58,8 @@ extension AdminClient {
     END $$
     """
 
-  /// The columns of Aurora's `aurora_replica_status()`, with the values of those that have one here.
+  /// The columns of Aurora's `aurora_replica_status()` with their SQL expressions, which are NULL where Borealis has
+  /// none.
   private static let replicaColumns: [(name: String, type: String, value: String)] = [
     ("server_id", "text", "field[2]"),
     ("session_id", "text", "CASE field[3] WHEN '1' THEN 'MASTER_SESSION_ID' ELSE md5(field[1])::uuid::text END"),
@@ -72,13 +75,18 @@ extension AdminClient {
     ("pending_read_ios", "bigint", "NULL"), ("read_ios", "bigint", "NULL"), ("iops", "integer", "NULL"),
     ("cpu", "real", "field[5]"),
   ]
-  /// The SQL that reads the lines of `AccessRules.topologyFile` through the link in the configuration directory.
+  /// The SQL that reads `AccessRules.topologyFile` through its symbolic link beside `postgresql.conf`.
+  ///
+  /// Each line has an instance's name, its identifier, 1 for the writer or 0, its lag in milliseconds and its CPU
+  /// usage.
   private static let topology = """
     regexp_split_to_table(
       pg_read_file(regexp_replace(current_setting('config_file'), '[^/]*$', '\(ServerFiles.topologyLink)'), 0, 65536, true),
       chr(10)) line, string_to_array(line, ' ') field WHERE line <> ''
     """
-  /// The privileges on the server's own functions count as initial ones, so that `pg_dump` omits them too.
+  /// The SQL that creates Aurora's functions, and lets the group reset statistics and manage replication origins.
+  ///
+  /// Those grants are recorded in `pg_init_privs`, so that `pg_dump` omits them.
   private static let functions = """
     CREATE OR REPLACE FUNCTION pg_catalog.aurora_replica_status()
     RETURNS TABLE (\(replicaColumns.map { "\($0.name) \($0.type)" }.joined(separator: ", ")))

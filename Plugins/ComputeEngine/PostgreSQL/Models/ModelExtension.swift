@@ -1,6 +1,8 @@
 import BorealisSystem
 
-/// Writes the extension `aws_ml` to the instance's directory, so that the installation is not modified.
+/// Installs the extension `aws_ml`, with which SQL calls machine learning models, in the instance's own directory.
+///
+/// The machine's PostgreSQL installation is not modified.
 enum ModelExtension {
   private static func root(_ directory: String) -> String { directory + "/extensions" }
 

@@ -3,11 +3,12 @@ import BorealisCore
 import BorealisModelEndpoint
 import BorealisSystem
 
-/// The Unix socket through which the extension `aws_ml` of one server calls the models; only the server's user can.
+/// The Unix socket through which the extension `aws_ml` of one server calls machine learning models.
 ///
-/// A request and a reply are each a length and then texts with their lengths. A request has the task, the model, the
-/// language, the number of features in a row, and the features. A reply has an SQLSTATE, and then a message, or a value
-/// and a confidence for each row. A backend cancels its request by closing the connection.
+/// Only the server's OS user can connect. Each message is a 32-bit length followed by length-prefixed strings. A
+/// request has the `ModelTask`, the model's name, the language of the input, the number of input values in a row, and
+/// the values of all rows. A reply has an SQLSTATE, followed either by an error message or by a result and a confidence
+/// for each row. A backend cancels its request by closing the connection.
 final class ModelSocket: Sendable {
   /// The environment variable that tells the server the directory of the socket.
   static let variable = "BOREALIS_MODELS"

@@ -1,9 +1,15 @@
 #if Router
   import NIOCore
 
-  /// The outstanding replies of a server, in the order in which it will send them.
+  /// The replies that the connection proxy expects on one server connection, in the order in which they will arrive.
+  ///
+  /// The proxy inserts messages of its own between those of the client, for example to prepare the client's statements
+  /// on this connection. The queue determines which replies are passed on to the client.
   struct PendingReplies {
     /// Why the proxy has sent a query of its own.
+    ///
+    /// In the order of the cases, the query reads the session's state, restores a client's settings, runs
+    /// `DISCARD ALL`, or runs `DISCARD SEQUENCES`.
     enum Purpose { case probing, restoring, discarding, forgetting }
     enum Reply {
       /// ReadyForQuery for a client's Sync, and for its Query or FunctionCall.
@@ -12,11 +18,12 @@
       case own(Purpose)
       /// ParseComplete, which the client gets unless the proxy has sent the request.
       case parse(name: [UInt8], PreparedStatement, isOwn: Bool)
-      /// CloseComplete, likewise; the name is nil for a portal.
+      /// CloseComplete, which the client gets unless the proxy has sent the request; the name is nil for a portal.
       case close(name: [UInt8]?, isOwn: Bool)
-      /// The description of a statement, which is compared with the client's if the proxy has prepared it again.
+      /// The reply to a Describe of the proxy; with `isCheck`, its columns are compared with those that the client
+      /// knows.
       case description(name: [UInt8], isCheck: Bool)
-      /// The error that is provoked when a statement's result columns differ from those that the client knows.
+      /// The error that the proxy causes deliberately if that comparison fails, so that the transaction is aborted.
       case changedResult
 
       fileprivate var isReadyForQuery: Bool {
@@ -42,7 +49,7 @@
     var ownError: ByteBuffer?
     /// The names in the `DEALLOCATE` statements that have not been answered.
     var deallocations: [[UInt8]] = []
-    /// The statements that the client has sent under a name and that have not been described yet.
+    /// The named statements for which the client has sent Parse, and which the server may not have confirmed yet.
     var proposed: [[UInt8]: PreparedStatement] = [:]
 
     var first: Reply? { queue.first }

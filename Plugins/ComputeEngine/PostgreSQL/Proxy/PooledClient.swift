@@ -7,7 +7,7 @@
   /// A client of the proxy, and the part of its session that moves with it from one server connection to the next.
   final class PooledClient: ProxySocket, @unchecked Sendable {
     static let applicationName = "application_name"
-    /// The length above which a statement is passed on unread, which pins its client.
+    /// The length above which a statement is not scanned for effects on the session, so that its client must be pinned.
     private static let statementBytesMax = 64 << 20
 
     let pooler: Pooler
@@ -79,12 +79,13 @@
       remaining = pass(remaining, to: server)
       return remaining == 0
     }
-    /// Tells the server's bookkeeping about a message; returns false if the message has to wait.
+    /// Records the effects of a message in the `PooledServer`, and returns false if the message cannot be sent yet.
     private func track(_ type: MessageType, _ length: Int, on server: PooledServer) -> Bool {
       let isReadable = length <= Self.statementBytesMax
       switch type {
       case "Q" where server.needsSync:
-        // A statement that this one names could not be prepared again, and the client has received that error.
+        // The query names a prepared statement that the proxy could not prepare on this connection. The client has
+        // received that error, so a Sync is sent instead of the query, to produce the ReadyForQuery.
         guard hasReceived(length) else { return false }
         input.moveReaderIndex(forwardBy: length)
         server.output.writeMessage("S")

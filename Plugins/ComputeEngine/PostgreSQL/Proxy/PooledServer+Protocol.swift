@@ -2,7 +2,10 @@
   import BorealisSystem
   import NIOCore
 
-  // The messages between a server and the client that owns its connection.
+  // The messages between a server and its owner, the client that currently has the connection.
+  //
+  // A client's prepared statements must follow it from one connection to the next. Before a message uses one, the proxy
+  // *aligns* it: it closes or prepares the statement on the server, so that the server has the client's definition.
   extension PooledServer {
     /// The beginnings of the command tags of statements that leave no state, unless they call a function that does.
     private static let statelessTags = [
@@ -24,7 +27,8 @@
         (replies.isUnsynced, replies.isSkipping) = (false, false)
         replies.append(.sync)
       case "Q", "F":
-        // An error in the messages before it would make the server skip it, which the replies do not show.
+        // If an earlier message without a Sync fails, the server skips this query without a reply. The proxy could then
+        // no longer match replies to requests, so the connection is never shared again.
         if replies.isUnsynced { pinForGood() }
         replies.isUnsynced = replies.isSkipping
         replies.append(.query)
@@ -41,7 +45,7 @@
         owner?.statements[name] = statement
         return
       }
-      // The server refuses a name that is taken.
+      // If the client already has a statement of this name, the server refuses the new one and keeps the old one.
       if !replies.isSkipping, owner?.statements[name] == nil { replies.proposed[name] = statement }
       output.writeMessage("D", statement: name)
       replies.append(.description(name: name, isCheck: false))
@@ -76,13 +80,15 @@
     func alignNew(_ name: [UInt8]) -> Bool {
       (replies.proposed[name] == nil && owner?.statements[name] == nil || catchUp()) && alignExistence(of: name)
     }
-    /// Aligns the prepared statements that SQL names.
+    /// Aligns the statements that `PREPARE`, `EXECUTE` or `DEALLOCATE` name, and returns false if the client must wait.
     func align(for scan: StatementScan) -> Bool {
-      // A command tag does not name the statement that was deallocated.
+      // Only one query with `DEALLOCATE` may be outstanding, because its command tag does not name the statement.
       (scan.deallocated.isEmpty || replies.deallocations.isEmpty || catchUp())
         && scan.namedStatements.allSatisfy(align) && scan.deallocated.allSatisfy(alignExistence)
     }
-    /// Aligns only whether a name is taken, which also works if the client's statement is no longer valid.
+    /// Makes the name exist on the server exactly if the client has it, and returns false if the client must wait.
+    ///
+    /// An empty statement is used, because the client's own may no longer be valid, for example after `DROP TABLE`.
     private func alignExistence(of name: [UInt8]) -> Bool {
       guard (owner?.statements[name] == nil) != (statements[name] == nil), !replies.isSkipping else { return true }
       replace(name, with: replies.isCurrent && statements[name] == nil ? .empty : nil)
@@ -211,7 +217,8 @@
       if !isCheck {
         owner?.statements[name] = statements[name]
       } else if statements[name] != owner?.statements[name] {
-        // The server has to fail too, so that it aborts the transaction and skips the client's messages.
+        // The result columns have changed, for which the client must get an error. Describing a nonexistent portal
+        // makes the server fail too, so that it aborts the transaction and skips the client's messages.
         output.writeMessage("D") { $0.writeTerminated("Pborealis: cached plan must not change result type".utf8) }
         output.writeMessage("H")
         replies.append(.changedResult)
@@ -239,11 +246,12 @@
     }
     /// Tracks an ErrorResponse, and returns whether the client gets it.
     private func noteError(_ body: ByteBuffer) -> Bool {
-      // An idle client gets another connection if this one ends.
+      // An error on an idle connection announces its end. A client without session state simply gets another one.
       guard isInUse else { return mayHaveState }
-      // The server answers the Sync before the data of a COPY only if it has failed before it has read any.
+      // The server ignores a Sync during COPY, but answers it if COPY fails before reading it. The proxy cannot know
+      // which has happened, so the connection is never shared again.
       if replies.isCopying { pinForGood() }
-      // The statement has no command tag, but it may have taken a lock before it has failed.
+      // An error with a context comes from a function or a DO block, which may have left a session-level advisory lock.
       if body.errorField("W") != "" { suspect() }
       let isChangedResult = if case .changedResult = replies.first { true } else { false }
       replies.isCopying = false

@@ -7,8 +7,8 @@
   /// A server connection of the proxy, and the known state of its session.
   ///
   /// The connection stays with its last client, the owner, until another client needs it. If the owner may have left
-  /// session state, a `SessionProbe` runs first. Settings then move with the client, and any other state pins the
-  /// client to this connection.
+  /// session state, the proxy first runs a probe, which is a query for that state (`SessionProbe`). Settings then move
+  /// with the client, and any other state pins the client to this connection.
   final class PooledServer: ProxySocket, @unchecked Sendable {
     /// The number of prepared statements above which they are deallocated when the connection gets a new owner.
     private static let statementsMax = 500
@@ -46,7 +46,9 @@
     private(set) var isInUse = false
 
     private var settings: [SessionProbe.Setting] = []
-    /// The names that may be those of custom settings which were set since the last probe.
+    /// The possible names of custom settings, such as `app.user`, in the statements since the last probe.
+    ///
+    /// A probe must ask for them by name, because `pg_settings` does not list them.
     private var watchedNames: Set<[UInt8]> = []
     /// Whether any statement has run since the last probe, and whether one of them looked as if it changes state.
     private var (isUnchecked, isSuspect) = (false, false)
@@ -192,7 +194,7 @@
         let asked = pool.routines.settingNames
         if let survey = probe.survey, error == nil { pool.noteSurvey(survey.changed) }
         guard let owner else { return }
-        // The routines may have set a custom setting for which the probe has not asked.
+        // The probe has found new names of custom settings in the database's functions, so it is repeated with them.
         guard pool.routines.settingNames == asked else { return startProbe() }
         let isOtherUser = parameters["session_authorization"] != user
         pin = probe.isBound || error != nil || isOtherUser ? .whileStateExists : .none
@@ -200,9 +202,9 @@
         (isUnchecked, isSuspect) = (false, false)
         guard error == nil else { break }
         (settings, owner.settings) = (probe.settings, probe.settings)
-        // A statement of `PREPARE` sets its names only when it is executed.
+        // A pinned session keeps the names, because a later `EXECUTE` can change those settings without naming them.
         if pin == .none { watchedNames = [] }
-        // A client that has waited for longer goes first.
+        // The pooler may now give the connection to a client that has waited longer than the owner.
         pool.pooler.noteIdle(self)
         guard self.owner === owner else { return }
       }
@@ -224,7 +226,7 @@
       pool.pooler.remove(self)
       guard let client else { return }
       if isInUse || mayHaveState {
-        // The client could not tell an error of the proxy from the rest of a message.
+        // An ErrorResponse cannot be sent in the middle of a partly forwarded message.
         guard remaining == 0 else { return client.close() }
         client.fail("08006", "the proxy has lost the server connection that had this session's transaction or state")
       } else if client.isGreeted {

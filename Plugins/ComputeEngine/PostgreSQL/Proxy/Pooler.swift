@@ -8,6 +8,10 @@
   import NIOPosix
 
   /// Decides which client gets which server connection, and when connections are opened and closed.
+  ///
+  /// The connections are grouped in pools by role, database and startup parameters (`ServerPool`). Before a connection
+  /// is taken from a client, a probe (`SessionProbe`) may have to query whether the client has left session state on
+  /// it.
   final class Pooler: @unchecked Sendable {
     // @unchecked: all objects of a pooler are used only on its event loop.
     /// The settings that can change while the pooler runs.
@@ -16,7 +20,7 @@
       var clientTLS: TLSStream.Context?
       var serverTLS: TLSStream.Context?
     }
-    /// The longest wait for a login or for a server connection, which is longer than the route waits for an instance.
+    /// The longest wait for a login or for a server connection, which exceeds an endpoint's own wait for an instance.
     private static let waitMilliseconds: UInt64 = 130_000
     /// The idle time after which a connection is probed, and after which it is closed.
     ///
@@ -77,7 +81,9 @@
       clients[client.cancelKey] = client
       return client
     }
-    /// Returns why the servers would refuse a client's address or its lack of TLS; they see only the proxy's.
+    /// Returns why a client's address or its lack of TLS is not allowed, or nil if the client may connect.
+    ///
+    /// The servers cannot check this, because they see only the proxy's connection.
     func objection(to address: String, isEncrypted: Bool) -> String? {
       let (rules, settings) = (engine.access.current, policy.settings)
       guard rules.admits(address) else { return "the address \(address) is not in the cluster's allow-list" }
@@ -132,7 +138,7 @@
         $0.writeInteger(StartupCode.cancel)
         $0.writeImmutableBuffer(server.cancelKey)
       }
-      // The server closes the connection when it has signaled its process.
+      // The server closes this connection after it has signaled the backend.
       connect(to: server.lease).flatMap { [request] channel in
         channel.writeAndFlush(request, promise: nil)
         channel.eventLoop.scheduleTask(in: .seconds(10)) { channel.close(promise: nil) }
@@ -169,7 +175,9 @@
       servers.removeAll { $0 === server }
       pool.servers.removeAll { $0 === server }
     }
-    /// A pool of readers moves to new readers, and away from those that are leaving, as its connections expire.
+    /// Returns whether a connection has reached its maximum age.
+    ///
+    /// That age is low for the reader endpoint, so that the load follows the addition and the removal of readers.
     private func isExpired(_ server: PooledServer) -> Bool {
       server.idleSince >= server.openedAt.advanced(byMilliseconds: start.endpoint == "reader" ? 30_000 : 600_000)
     }
@@ -189,7 +197,7 @@
       isDispatching = true
       while needsDispatch, isReusing {
         needsDispatch = false
-        // A pool with few connections gets the first chance to replace one of another pool.
+        // Pools with few connections go first, because at the connection limit a pool can grow only at another's cost.
         if starved.count > 1 { starved.sort { $0.sharedCount < $1.sharedCount } }
         for pool in starved { while pool.nextClient != nil, serve(pool) {} }
         starved.removeAll { $0.nextClient == nil }
@@ -271,7 +279,7 @@
         if !isReusing || idle >= Self.idleMilliseconds {
           retire(server)
         } else if idle >= Self.settleMilliseconds, server.mayHaveState {
-          // A client whose state is known survives a crash of the server.
+          // Once a probe has saved its settings, an idle client can move to another connection if the server crashes.
           probeIfNecessary(server)
         }
       }

@@ -80,7 +80,9 @@
         $0.sweep()
       }
     }
-    /// The route limits the connections of all pools together, and the pooler divides them as the clients need them.
+    /// Sets whether server connections are reused.
+    ///
+    /// `serverConnections` is ignored, because `ProxyStart.lease` already enforces that limit for each new connection.
     func limit(serverConnections: Int, reusing: Bool) async throws(ProxyError) {
       try await onLoop { $0.isReusing = reusing }
     }
@@ -134,7 +136,7 @@
       return Pooler.Policy(settings: settings, clientTLS: client, serverTLS: isPlain ? nil : server)
     }
     private func load(_ names: [String]) throws(ProxyError) -> (TLSStream.Context, TLSStream.Context) {
-      // The directory lies beside those of the instances, none of whose names begins with a dot.
+      // The leading dot keeps this directory's name distinct from those of the instances beside it.
       let name: InstanceIdentifier = start.endpoint == "cluster" ? ".proxy" : ".proxy-\(start.endpoint)"
       let (directory, files): (String, ServerCertificates)
       do throws(ServerError) {

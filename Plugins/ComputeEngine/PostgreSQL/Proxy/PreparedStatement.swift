@@ -1,9 +1,9 @@
 #if Router
   import NIOCore
 
-  /// A statement that a client has prepared with a Parse message, which the proxy can prepare again elsewhere.
+  /// A statement that a client has prepared with Parse, which the proxy can prepare again on another server connection.
   struct PreparedStatement: Equatable {
-    /// The statement that stands in for one of which only the name matters.
+    /// A placeholder that occupies a statement's name on a server, for example so that `DEALLOCATE` finds it.
     static let empty = PreparedStatement(text: [], parameterTypes: [0, 0], scan: StatementScan())
 
     let text: [UInt8]
@@ -17,7 +17,8 @@
       one.text == other.text && one.parameterTypes == other.parameterTypes && one.columns == other.columns
     }
 
-    /// Takes the contents of a RowDescription, without the numbers that change when a table is created again.
+    /// Sets `columns` from a RowDescription, omitting table OIDs and column numbers, which change if a table is
+    /// recreated.
     mutating func describe(by description: ByteBuffer) {
       var fields = description
       columns = fields.readBytes(length: 2) ?? []

@@ -3,9 +3,10 @@ import BorealisConnectionProxy
 import BorealisCore
 import BorealisSystem
 
-/// Looks up what a server would check at a login, which a client of an open server connection would otherwise skip.
+/// Looks up a role's password and its right to connect, so that the connection proxy can check a login itself.
 ///
-/// All methods block, and one thread calls them.
+/// The server does not check a client that is given an existing connection. All methods but `stop` block, and only one
+/// thread calls them.
 final class ProxyAccounts: @unchecked Sendable {
   // @unchecked: `session` and `usedAt` are used only on that thread.
   struct Account: Sendable {
@@ -14,7 +15,8 @@ final class ProxyAccounts: @unchecked Sendable {
     var usesTokens = false
     /// Whether the role may connect to the database.
     var isAdmitted = false
-    /// A text that changes with everything that a server reads about the role and the database at a login.
+    /// A fingerprint of the role, the database and their default settings; clients share connections only if it is
+    /// equal.
     var defaults = ""
   }
   private let engine: PostgreSQLEngine
@@ -70,7 +72,10 @@ final class ProxyAccounts: @unchecked Sendable {
     return opened
   }
 
-  /// `pg_has_role` cannot decide who uses tokens, because it is true for every superuser.
+  /// The query for the fields of `Account`.
+  ///
+  /// Members of `rds_iam` log in with IAM tokens. The query follows the memberships itself, because `pg_has_role` is
+  /// true for every superuser.
   private static let query = """
     SELECT CASE WHEN own.rolvaliduntil < now() THEN NULL ELSE own.rolpassword END, \
     EXISTS (WITH RECURSIVE held(id) AS (SELECT own.oid UNION SELECT roleid FROM pg_auth_members, held WHERE member = id) \

@@ -2,7 +2,7 @@
   import BorealisCrypto
   import NIOCore
 
-  /// A connection of the proxy with its buffers and its TLS.
+  /// A client or server connection of the connection proxy, with its buffers and its TLS state.
   ///
   /// A subclass consumes `input` only while it can pass the bytes on, and reading stops when `input` is full.
   class ProxySocket: ChannelDuplexHandler, @unchecked Sendable {
@@ -76,7 +76,7 @@
     /// Encrypts everything after the current output.
     final func startTLS(_ settings: TLSStream.Context) {
       flush()
-      // Bytes that came before the handshake must not count as protected.
+      // Unread bytes from before the handshake are refused, because they would be mistaken for encrypted input.
       guard input.readableBytes == 0, let stream = TLSStream(settings) else { return close() }
       tls = stream
       decrypt([], stream)

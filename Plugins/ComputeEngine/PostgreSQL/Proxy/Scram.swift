@@ -38,7 +38,7 @@ struct ScramServer {
 /// The client's side of SCRAM-SHA-256, with a key that `ScramServer` has recovered.
 struct ScramClient {
   private let opening = "n=,r=" + Crypto.base64(Crypto.random(18))
-  /// The last message of a server that has the verifier; nil before `answer`.
+  /// The final message with which the server proves that it has the verifier; nil before `answer`.
   private(set) var expectedSignature: String?
 
   var first: String { "n,," + opening }

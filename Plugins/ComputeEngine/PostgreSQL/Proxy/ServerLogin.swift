@@ -13,7 +13,7 @@
     private let key: ServerPool.Key
     private let secret: RoleSecret
     private let applicationName: [UInt8]?
-    /// The settings of TLS until the server has agreed to it.
+    /// The TLS settings while the reply to the SSLRequest is outstanding; nil afterwards, or without TLS.
     private var tls: TLSStream.Context?
     private var scram = ScramClient()
 
@@ -30,7 +30,7 @@
         for text in key.parameters.joined() + application + [[]] { body.writeTerminated(text) }
       }
     }
-    /// Reads the server's answer to the request for TLS, and returns whether its input consists of messages now.
+    /// Handles the one-byte reply to the SSLRequest, and returns true if no such reply was outstanding.
     mutating func negotiate(with server: PooledServer) -> Bool {
       guard let settings = tls else { return true }
       guard let answer = server.input.readInteger(as: UInt8.self) else { return false }
@@ -44,7 +44,8 @@
       var body = request
       switch (body.readInteger().flatMap(AuthenticationStep.init), secret) {
       case (.complete, _): break
-      // The cluster accepts a verifier as the password of a role that is being rotated, if a proxy confirms the login.
+      // During a password rotation, the server asks for a clear-text password and lets the cluster check it. The proxy
+      // has only the SCRAM verifier, which the cluster accepts while its proxy is logging in as that role.
       case (.cleartext, .token(let text)), (.cleartext, .password(_, let text)):
         server.output.writeMessage("p") { $0.writeTerminated(text.utf8) }
       case (.sasl, .password):

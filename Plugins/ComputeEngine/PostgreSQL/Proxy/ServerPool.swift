@@ -11,7 +11,7 @@
       var database = ""
       /// The other names and values of the startup message.
       var parameters: [[[UInt8]]] = []
-      /// See `ProxyAccounts.Account.defaults`.
+      /// A fingerprint of the default settings of the role and the database, from `ProxyAccounts.Account.defaults`.
       var defaults = ""
     }
     let key: Key
@@ -26,7 +26,7 @@
     var retryAt = Instant.zero
     /// Whether a client has called `currval` or `lastval` in a transaction that has not advanced a sequence.
     var readsSequences = false
-    /// The connection that is scanning the database's functions and procedures for effects on session state.
+    /// The connection that is running a survey, which scans the database's functions for effects on session state.
     var surveyor: PooledServer?
     private(set) var routines = SessionProbe.Routines()
     private var surveyExpiry = Instant.zero
@@ -35,7 +35,7 @@
 
     var isSurveyDue: Bool { SystemClock.now >= surveyExpiry }
     var openingCount: Int { servers.count { $0.login != nil } }
-    /// The connections that may become available.
+    /// The number of connections that are not pinned to a client.
     var sharedCount: Int { servers.count { $0.pin == .none } }
     /// The first client that still waits.
     var nextClient: PooledClient? {
@@ -44,7 +44,7 @@
     }
 
     func expireSurvey() { surveyExpiry = .zero }
-    /// Records a survey of the routines, which has found no change if `changed` is nil.
+    /// Records the result of a survey, which is valid for one second; `changed` is nil if no function has changed.
     func noteSurvey(_ changed: SessionProbe.Routines?) {
       routines = changed ?? routines
       surveyExpiry = SystemClock.now.advanced(byMilliseconds: 1000)

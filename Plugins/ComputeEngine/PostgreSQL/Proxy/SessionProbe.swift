@@ -2,7 +2,8 @@ import BorealisSystem
 
 /// The query with which the proxy finds out what state a session has, and its result.
 ///
-/// Names and values travel as hexadecimal UTF-8, so they do not depend on the client's encoding and are never SQL.
+/// Names and values are sent as hexadecimal UTF-8, so they do not depend on the client's encoding and cannot inject
+/// SQL.
 struct SessionProbe {
   /// A setting that the proxy can carry to another server connection.
   struct Setting: Equatable {
@@ -21,7 +22,7 @@ struct SessionProbe {
   private(set) var settings: [Setting] = []
   /// Whether the session has state that cannot be carried, or the query has failed.
   var isBound = false
-  /// The fingerprint of the routines, and what they do if that has changed; nil if the query has not asked.
+  /// The routines' fingerprint, with their effects if it has changed; nil if the query did not examine the routines.
   private(set) var survey: (fingerprint: [UInt8], changed: Routines?)?
 
   /// Adds a row of the query's result.
@@ -41,9 +42,9 @@ struct SessionProbe {
     }
   }
 
-  /// Returns the query; it surveys the routines too if it is given their last `fingerprint`.
+  /// Returns the query, which also examines the routines if it is given their last known `fingerprint`.
   static func query(customSettings: [[UInt8]], fingerprint: [UInt8]?) -> String {
-    // The role comes last, because it may lack the privilege for another setting.
+    // Settings are restored in this order. `role` comes last, because that role may not be allowed to set the others.
     """
     WITH known AS MATERIALIZED (SELECT name, setting, source, context FROM pg_catalog.pg_settings) \
     SELECT kind, \(hexadecimal("name")), \(hexadecimal("value")) FROM ( \
@@ -63,10 +64,10 @@ struct SessionProbe {
     return "RESET ROLE; RESET ALL; DISCARD SEQUENCES; SELECT " + calls.joined(separator: ", ")
   }
 
-  /// The settings that end with each transaction, and the one that the server reports by itself.
+  /// The settings that are omitted: those of a transaction, and `application_name`, which ParameterStatus reports.
   private static let ownSettings =
     "'{application_name,transaction_isolation,transaction_read_only,transaction_deferrable}'"
-  /// Sources that have rows if the session has state that belongs to its server process.
+  /// The FROM clauses that yield rows if the session has state that cannot move to another connection.
   private static let boundStates = [
     "pg_catalog.pg_prepared_statements WHERE from_sql", "pg_catalog.pg_cursors WHERE is_holdable",
     "pg_catalog.pg_listening_channels()",
@@ -74,7 +75,7 @@ struct SessionProbe {
       + "AND refobjid = pg_catalog.pg_my_temp_schema()",
     "pg_catalog.pg_locks WHERE locktype = 'advisory' AND pid = pg_catalog.pg_backend_pid()",
   ]
-  /// Reads the source of the routines that `initdb` has not created, but only if one of them has changed.
+  /// Returns the SQL that searches the source of user-defined routines, if they no longer match `fingerprint`.
   private static func survey(_ fingerprint: [UInt8]) -> String {
     let words = #"set_config|advisory_(un)?lock|\m(set|reset|temp|temporary|pg_temp|listen|prepare|hold)\M"#
     let names = #"(?:'|\mset\s+(?:session\s+)?)"?([a-z_]\w*\.[\w.]+)"#

@@ -66,7 +66,7 @@ struct StatementScan: Sendable {
   static func settingNames(inParameters bytes: UnsafeRawBufferPointer) -> [[UInt8]] {
     var names: [[UInt8]] = []
     var at = 0
-    // Each value follows its length, whose first two bytes are zero for anything as short as a name.
+    // Each value follows its 32-bit length, whose first three bytes are zero for anything as short as a name.
     while at + 4 < bytes.count {
       let length = Int(bytes[at + 3])
       if bytes[at] | bytes[at + 1] | bytes[at + 2] == 0, length > 2, at + 4 + length <= bytes.count {
@@ -114,7 +114,7 @@ struct StatementScan: Sendable {
     if word.equals("prepare") || word.equals("execute") { return .names }
     if word.equals("deallocate") { return .deallocate }
     if word.equals("insert") || word.equals("copy") { traits.insert(.advancesSequence) }
-    // CREATE TABLE AS has the command tag of a query.
+    // `CREATE TEMP TABLE AS` and `UPDATE pg_settings` change the session, but have the tags SELECT and UPDATE.
     if word.equals("create") || word.lastComponent.equals("pg_settings") { traits.insert(.changesState) }
     return nil
   }

@@ -4,6 +4,8 @@ import BorealisSystem
 
 extension ServerConfiguration {
   /// Returns the lines of `pg_hba.conf` for TCP connections.
+  ///
+  /// For IAM tokens and during password rotations, the server delegates the check to this process through LDAP.
   func clientRules(_ access: AccessRules, hasLDAP: Bool) -> [String] {
     guard !access.isClosed else { return [] }
     let remote = certificates == nil ? "host" : "hostssl"
@@ -14,7 +16,8 @@ extension ServerConfiguration {
       guard hasLDAP, let port = access.loginPort else { return nil }
       return "ldap ldapserver=127.0.0.1 ldapport=\(port) ldapprefix=\"\(prefix):\""
     }
-    // The first line that matches decides. No grant to the cluster's role may keep the readers from streaming.
+    // The first matching line decides. The role with which readers stream comes first, so that a user cannot change its
+    // authentication method by adding it to one of the groups below.
     var rules: [(type: String?, role: String, method: String?)] = [(nil, ClusterRole.name, "scram-sha-256")]
     if access.acceptsTokens {
       let members = "+" + PostgreSQLEngine.tokenGroup
@@ -25,7 +28,7 @@ extension ServerConfiguration {
       (type, "+" + PostgreSQLEngine.rotationGroup, ldap("password:\(instance)")), (type, "all", "scram-sha-256"),
     ]
     return rules.flatMap { rule in
-      // A physical copy would show the users of a managed cluster its files.
+      // Users of a managed cluster get no physical replication, with which they could copy the server's files.
       let databases = access.topologyFile == nil || rule.role == ClusterRole.name ? "all,replication" : "all"
       return sources.compactMap { source in
         rule.method.map { "\(rule.type ?? source.type)  \(databases)  \(rule.role)  \(source.address)  \($0)" }
@@ -58,11 +61,11 @@ extension PostgreSQLServer {
 extension PostgreSQLEngine {
   /// The role whose members log in with IAM tokens.
   package static let tokenGroup = "rds_iam"
-  /// The role whose members have their passwords checked by the cluster, because two passwords may be valid.
+  /// The role whose members are in a password rotation, during which the cluster accepts the old password too.
   package static let rotationGroup = "borealis_rotating"
   /// The SQL expression for the name of the role that keeps the previous password of the `pg_authid` row `own`.
   ///
-  /// The name depends on the current password, so any other change of that password ends the overlap.
+  /// The name depends on the current password, so any further change of that password invalidates the previous one.
   package static let previousRoleName =
     "'borealis_previous_' || left(encode(sha256(convert_to(own.oid || own.rolpassword, 'UTF8')), 'hex'), 32)"
 
@@ -77,7 +80,7 @@ extension PostgreSQLEngine {
     let session = try PQSession(server.ownTarget(for: .role), timeoutMilliseconds: 10_000)
     defer { session.close() }
     _ = try session.execute("SET search_path = pg_catalog, pg_temp", parameters: [])
-    // Only a superuser can create or change a role that is a superuser.
+    // `previous` must be a superuser, so that an ordinary user cannot add a password by creating a role of that name.
     let query = """
       SELECT own.rolpassword, previous.rolpassword FROM pg_authid own LEFT JOIN pg_authid previous
         ON previous.rolname = \(Self.previousRoleName) AND previous.rolsuper AND previous.rolvaliduntil > now()

@@ -6,14 +6,14 @@ struct LogRoom: Sendable {
   private static let part = GrowthLimit.logPart
   /// The upper bounds in MiB, which apply if there is enough space.
   private static let (checkpointsMax, readersMax): (UInt64, UInt64) = (512, 256)
-  /// The lower bounds in MiB, because a checkpoint needs two segments of 16 MiB and readers always lag slightly.
+  /// The lower bounds in MiB, because a checkpoint needs two WAL files of 16 MiB and readers always lag slightly.
   private static let (checkpointsMin, readersMin): (UInt64, UInt64) = (64, 32)
   /// The bounds on the WAL that replication slots retain, in MiB.
   ///
-  /// With less, every bulk load would break logical replication. More than an hour of WAL is not needed.
+  /// Below the minimum, every bulk load would invalidate the slots. The maximum is meant to hold about an hour of WAL.
   private static let slots: ClosedRange<UInt64> = 64...65_536
 
-  /// The capacity for one copy of the volume, or nil if it is unknown.
+  /// The capacity of the storage nodes' disks divided by the number of copies, in MiB, or nil if it is unknown.
   private let mebibytes: UInt64?
 
   /// Creates the limits for the capacity that one copy of the volume may use, which is nil if unknown.

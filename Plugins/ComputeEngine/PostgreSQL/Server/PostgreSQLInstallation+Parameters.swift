@@ -20,7 +20,7 @@ extension PostgreSQLInstallation {
   private func accepts(_ name: String, _ value: String) -> Bool? {
     // The parameters of an extension are not checked until it is loaded.
     guard !name.contains(".") else { return true }
-    // Every user can read a command line, so anything longer than a keyword or a number stays off it.
+    // Only keywords and numbers are checked. Other values may be secrets, and every OS user can read a command line.
     let isWord = value.count <= 32 && value.allSatisfy { $0.isLetter || $0.isNumber || "_-.,".contains($0) }
     let arguments =
       ["-C", name, "-D", "/", "-c", "config_file=/dev/null"] + (isWord ? ["-c", "\(name)=\(value)"] : [])
@@ -55,7 +55,7 @@ extension PostgreSQLInstallation {
 }
 
 extension PostgreSQLEngine {
-  /// Refuses the parameters that the servers of a new database would leave out; blocks.
+  /// Throws if a parameter is `unsupported` by the version with which a new database would be created; blocks.
   func checkParametersOfNewDatabase() throws(PostgreSQLError) {
     let installation = try PostgreSQLInstallation.find(version: options.majorVersion, in: options.places)
     guard let name = installation.unsupported(among: parameters.current, in: options.places).first else { return }
@@ -63,7 +63,7 @@ extension PostgreSQLEngine {
       .refusedParameter, name,
       "PostgreSQL \(installation.version) does not accept this parameter or its value; remove it")
   }
-  /// A sentence for each parameter without which the running servers have started; blocks.
+  /// A warning for each parameter that the running servers omit because it is `unsupported`; blocks.
   package var notesOnOmittedParameters: [String] {
     guard let installation = servers.first?.installation else { return [] }
     return installation.unsupported(among: parameters.current, in: options.places).map {

@@ -3,7 +3,7 @@ import BorealisComputeEngine
 import BorealisCore
 import BorealisSystem
 
-// Support for comparing a cluster with servers on ordinary directories.
+// Support for benchmarks that compare a cluster with plain PostgreSQL servers on a local disk.
 extension PostgreSQLServer {
   /// Creates a standby's data directory at `path` from this running server; blocks.
   ///

@@ -92,12 +92,13 @@ package final class PostgreSQLServer: Sendable {
     var program = Program(
       path: installation.program("postgres"), arguments: files.arguments(parameters), user: owner,
       directory: files.directory)
-    // SIGQUIT makes the postmaster end its backends immediately. After SIGKILL, a backend that waits for another
-    // backend's lock would wait forever.
+    // The postmaster gets SIGQUIT if this process dies, and then ends its backends immediately. After SIGKILL, a
+    // backend that waits for another backend's lock would wait forever.
     (program.signalAtDeath, program.group) = (SIGQUIT, configuration.resources?.group)
     program.environment = MemoryScore.environmentOfServers + (try files.prepareManaged(version: version))
     if hasModels { program.environment += ["\(ModelSocket.variable)=\(files.directory)"] }
-    // Without an account, libpq has no default user name for dblink and for the programs that the server runs.
+    // A private user ID has no entry in /etc/passwd, from which libpq would take the default user name for dblink and
+    // for the programs that the server runs.
     if let account = configuration.account, account.isPrivate {
       program.environment += ["PGUSER=\(account.named.name)"]
     }
@@ -166,8 +167,8 @@ package final class PostgreSQLServer: Sendable {
   private func waitForConnections(_ milliseconds: UInt64, _ isWanted: () -> Bool) throws(PostgreSQLError) {
     let pause = ThreadSignal()
     let begin = SystemClock.now
-    // The end-of-recovery checkpoint shares one CPU with the mount's threads. It writes one page at a time, and nothing
-    // else runs because clients are waiting for it.
+    // During the end-of-recovery checkpoint, the checkpointer and the mount's threads are bound to one CPU. They take
+    // turns for each page, so this saves wake-ups across CPUs, and no client can run queries yet.
     var cpuAffinity: OneProcessor?
     var written = (bytes: UInt64(0), at: begin)
     var (hasReportedDelay, nextCheck) = (false, begin)

@@ -23,7 +23,7 @@ extension ProcessTree {
         let title = SystemFiles.text(of: "/proc/\(pid)/cmdline"), let parent = parent(of: pid), !isServer(parent)
       else { continue }
       if title.hasPrefix("postgres: ") { _ = signal(pid, SIGKILL) }
-      // A server that `pg_upgrade` has started does not end with the process that runs the cluster.
+      // `-b` marks a postmaster that `pg_upgrade` has started, which would outlive an interrupted upgrade.
       if title.split(separator: "\0").contains("-b") { _ = signal(pid, SIGQUIT) }
     }
   }

@@ -15,7 +15,7 @@ package struct ServerConfiguration: Sendable {
   }
   /// The instance's name.
   package var instance: InstanceIdentifier
-  /// The data directory, made by `initialize`.
+  /// The data directory, which `PostgreSQLServer.initialize` has created.
   package var dataDirectory: String
   /// The local directory for the instance's configuration and socket.
   package var runDirectory: String
@@ -23,7 +23,7 @@ package struct ServerConfiguration: Sendable {
   package var address: EngineAddress
   /// The minimum and the maximum capacity of the instance.
   package var bounds = InstanceClass.localSmall.capacity...InstanceClass.localSmall.capacity
-  /// The control group and the memory budget, or nil for a server that belongs to no instance.
+  /// The cgroup and the memory budget, or nil for a server that belongs to no instance.
   var resources: InstanceResources?
   var features = EngineFeatures()
   /// The replication role.
@@ -43,9 +43,9 @@ package struct ServerConfiguration: Sendable {
   /// Whether local TCP clients must also use TLS.
   package var encryptsLocally = false
   var access = AccessRules()
-  /// The cluster's folder, which decides where files with a secret in plaintext are kept.
+  /// The directory of the cluster's secrets, which provides a safe location for the password file if it is encrypted.
   var secrets: SecretFolder?
-  /// Parameters of the user.
+  /// The server parameters that the user has set.
   package var parameters: [String: String] = [:]
   /// The lowest values with which a server starts on its data directory; they override `parameters`.
   var requirements = DataRequirements()
@@ -55,7 +55,7 @@ package struct ServerConfiguration: Sendable {
   var progressMilliseconds = 10_000
   /// The account that runs the server if this process runs as root.
   package var serviceUser = "postgres"
-  /// The cluster's identity, which takes the place of `serviceUser`.
+  /// The OS user and group of this cluster's servers, which override `serviceUser`.
   var account: ServerAccount?
   /// Reads a file by its name in the data directory, or is nil to read it through the operating system.
   ///
@@ -69,7 +69,7 @@ package struct ServerConfiguration: Sendable {
   package var places = PostgreSQLInstallation.places
   /// Whether the data directory has in-place tablespaces (`LOCATION ''`).
   package var hasOwnTablespaces = false
-  /// Called with every line of its log, on a thread of its own; must not block for long.
+  /// Called with every line of the server's log, on a dedicated thread; must not block for long.
   package var onLog: @Sendable (String) -> Void = { _ in }
   /// Called with the reason for a slow start.
   package var onWait: @Sendable (String) -> Void = { _ in }

@@ -16,7 +16,7 @@ struct ServerFiles: Sendable {
   /// The link to a temporary socket directory, so that the next start can remove that directory.
   private static let socketNote = "/socket"
 
-  /// The name of the link to `AccessRules.topologyFile`.
+  /// The name of the link to `AccessRules.topologyFile`, which lists the instances of a managed cluster.
   static let topologyLink = "topology"
 
   let directory: String
@@ -54,7 +54,7 @@ struct ServerFiles: Sendable {
   /// - Parameter directory: The directory of the server's configuration files.
   static func removeLeftovers(notedIn directory: String) {
     if let text = SystemFiles.text(of: directory + memoryNote), let found = SharedLeftovers(text) {
-      // This may be a copy of a directory whose server runs.
+      // If the cluster directory was copied, the file may describe a server that still runs in the original.
       if found.isInUse { return }
       found.remove()
     }
@@ -72,12 +72,12 @@ struct ServerFiles: Sendable {
   static func temporaryPath() -> String { elsewhere + String(UInt64.random(in: 0...UInt64.max), radix: 16) }
   /// Creates the directory of `temporaryPath()`, so that `removeLeftovers` finds it.
   static func makeTemporaryDirectory(_ path: String, notedIn directory: String) throws(PostgreSQLError) {
-    // The link comes first, because this process may be killed at any moment.
+    // The link is created first, so that a crash cannot leave a directory that no link refers to.
     guard symlink(path, directory + socketNote) == 0 else {
       throw PostgreSQLError(
         .file, directory + socketNote, "could not create the symbolic link: \(SystemFiles.reason())")
     }
-    // The link shows the name to all users, so the directory must be new.
+    // Another user could read the link and create the directory first, so an existing one is an error.
     guard mkdir(path, 0o700) == 0 else {
       throw PostgreSQLError(.file, path, "could not create the directory: \(SystemFiles.reason())")
     }
@@ -107,7 +107,7 @@ struct ServerFiles: Sendable {
     guard let topology = configuration.access.topologyFile, symlink(topology, link) == 0,
       let library = AccessLibrary.path
     else { return [] }
-    // The server's user may be unable to reach the original.
+    // The library is copied, because the server's OS user may have no access to the installed file.
     try SystemFiles.write(Files.bytes(of: library), to: "\(directory)/\(AccessLibrary.name)", mode: 0o755)
     return ["LD_PRELOAD=./\(AccessLibrary.name)", "BOREALIS_POSTGRESQL_VERSION=\(version)"]
   }
@@ -150,7 +150,7 @@ struct ServerFiles: Sendable {
       // those that are meant for other servers.
       all += [("ssl_ca_file", ""), ("ssl_crl_file", ""), ("ssl_min_protocol_version", "TLSv1.2")]
     } else {
-      // There is no certificate: with `ALTER SYSTEM SET ssl = on` it would not start.
+      // Without a certificate, `ALTER SYSTEM SET ssl = on` would keep the server from starting.
       all += [("ssl", "off"), ("ssl_ca_file", ""), ("ssl_cert_file", ""), ("ssl_key_file", "")]
     }
     if case .standby(let primary, let authority) = configuration.role {
@@ -167,7 +167,7 @@ struct ServerFiles: Sendable {
       ("application_name", configuration.instance.name), ("connect_timeout", "2"), ("gssencmode", "disable"),
       // This keeps libpq from using files in the home directory of the server's user.
       ("sslcert", "/dev/null/none"), ("sslcrl", "/dev/null/none"),
-      // Other consumers of the WAL keep PostgreSQL's longer default.
+      // The timeout is set for this connection only, so that other replication clients keep the longer default.
       ("options", "-c wal_sender_timeout=10s"),
       // An unreachable writer is detected after about five seconds.
       ("keepalives_idle", "2"), ("keepalives_interval", "1"), ("keepalives_count", "3"), ("tcp_user_timeout", "5000"),
@@ -182,8 +182,8 @@ struct ServerFiles: Sendable {
 
   /// Replaces `pg_hba.conf`, which a running server may read at any time.
   func writeClientRules(_ access: AccessRules, hasLDAP: Bool) throws(PostgreSQLError) {
-    // Peer authentication needs an account name, which a private user ID lacks. The socket's permissions admit the same
-    // users that the map would.
+    // Peer authentication needs an OS account name, which a cluster's own numeric user ID lacks. `trust` is then safe,
+    // because only that user and root can access the socket.
     let method = configuration.account?.isPrivate == true ? "trust" : "peer map=borealis"
     let text = """
       # Written by Borealis. Only the server's user and root can access the socket, and they need no password for the

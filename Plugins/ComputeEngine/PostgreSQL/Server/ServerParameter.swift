@@ -40,7 +40,7 @@ struct ServerSettings: Sendable {
   var grantedBuffers: UInt64?
   /// Whether the number of parallel workers follows the processors of the instance.
   var hasParallelQuery = false
-  /// The parameter with which the server finds the extension `aws_ml`, if it has models.
+  /// The parameter with which the server finds the extension `aws_ml`, if the cluster has machine learning models.
   var extensionPath: ServerParameter?
 
   var bounds: ClosedRange<InstanceCapacity> { (least ?? capacity)...capacity }
@@ -58,7 +58,7 @@ extension ClosedRange<InstanceCapacity> {
 }
 
 extension ServerParameter {
-  /// The connection slots that are reserved for health checks, queries for the writer's position, and repairs.
+  /// The connection slots that are reserved for the cluster's own connections, such as those of health checks.
   static let reservedConnections = 5
 
   /// The size of the lock table with PostgreSQL's defaults of 64 locks for each of 100 connections.
@@ -75,7 +75,7 @@ extension ServerParameter {
     guard settings.hasParallelQuery else {
       return [ServerParameter(name: "max_worker_processes", value: "8", reason: "the PostgreSQL default")] + path
     }
-    // The backend of a query is one of the processes that scan.
+    // A query needs one worker fewer than there are processors, because its leader process also does work.
     let processors = Int(settings.capacity.processors.rounded(.up))
     let values = [
       ("max_worker_processes", processors + 8), ("max_parallel_workers", processors),

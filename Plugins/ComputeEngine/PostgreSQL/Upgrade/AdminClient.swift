@@ -2,7 +2,7 @@ import BorealisComputeEngine
 import BorealisSystem
 import CBorealisPQ
 
-/// Runs statements in any database of a server as the cluster's own role, from any process; all calls block.
+/// Runs statements in any database of a server as the cluster's internal superuser, `ClusterRole`; all calls block.
 ///
 /// The sessions fire no triggers, and can write while the server's default is read-only.
 package final class AdminClient {
@@ -31,7 +31,7 @@ package final class AdminClient {
   /// The password with which another server of the same cluster can connect as this client does.
   var password: String { target.password ?? "" }
 
-  /// Runs statements, by default in a database that always exists, and returns the rows of the last one.
+  /// Runs statements, by default in `postgres` or else `template1`, and returns the rows of the last one.
   @discardableResult
   func run(_ sql: String, _ parameters: String..., in database: String? = nil) throws(SQLError) -> [SQLRow] {
     try session(in: database).query(sql, parameters: parameters.map(SQLValue.text))
@@ -45,7 +45,7 @@ package final class AdminClient {
     sessions[database ?? ""] = session
     return session
   }
-  /// Calls `body` while statements run, and then waits for them and ignores their outcome.
+  /// Sends `sql`, calls `body` while the server runs it, and then waits for `sql` and ignores its outcome.
   func during<T>(_ sql: String, in database: String, _ body: () throws(SQLError) -> T) throws(SQLError) -> T {
     let session = try session(in: database)
     guard PQsendQuery(session.connection, sql) == 1 else {

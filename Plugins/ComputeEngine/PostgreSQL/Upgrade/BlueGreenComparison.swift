@@ -1,11 +1,12 @@
 import BorealisComputeEngine
 import BorealisSystem
 
-/// Proves that a standby has the rows of production, while clients keep writing; all calls block.
+/// Verifies that the standby of a blue/green deployment has the same rows as production, while clients keep writing.
 ///
-/// Replication keeps equal tables equal unless one of the servers is rewound or a client writes to the standby. After
-/// `startWatching()` and `differencesInRows`, it is therefore enough that `breaches()` finds neither, which takes no
-/// longer in a large database.
+/// Logical replication keeps equal tables equal, unless a server restarts on older data or a client writes to the
+/// standby. The slow `differencesInRows` can therefore run before the switch, after `startWatching()`. During the
+/// switch, `breaches()` only checks for those two events, in a time that does not depend on the size of the database.
+/// All calls block.
 package final class BlueGreenComparison {
   private struct Table {
     let name: String
@@ -13,7 +14,7 @@ package final class BlueGreenComparison {
   }
   /// The number of tables in one transaction, which holds a lock on each.
   private static let batchSize = 100
-  /// The longest time for which the writes to a table wait, and the part of it in which open transactions can end.
+  /// The longest time for which writes to a table are blocked, and how much of it is spent waiting for open writers.
   private static let (holdMilliseconds, drainTime) = (2000, Duration.milliseconds(300))
   private static let slot = "'borealis_comparison_' || left(md5(current_database()), 16)"
 
@@ -22,7 +23,7 @@ package final class BlueGreenComparison {
   /// The sessions that hold the snapshots of production and of the standby.
   private let readers: [AdminClient]
   private let gate: AdminClient
-  /// The sessions that own the temporary slots of the standby, which any error in them would drop.
+  /// The sessions that own the standby's temporary replication slots; they are separate because an error drops those.
   private let watcher: AdminClient
   private let startTimes: [String]
 
@@ -56,7 +57,7 @@ package final class BlueGreenComparison {
     guard try Self.startTimes(of: [production, standby]) == startTimes else {
       return ["a writer has restarted during the comparison; run the command again"]
     }
-    // Only flushed WAL is decoded, and a client may have committed asynchronously.
+    // This commit flushes the WAL. Only flushed WAL is decoded, and a client may have committed asynchronously.
     try standby.client.run("SELECT pg_logical_emit_message(true, '\(BlueGreenServer.name)', '')::text")
     // A replicated transaction has a message 'O' with its origin; the other letters are the four kinds of changes.
     let query = """
@@ -110,7 +111,9 @@ package final class BlueGreenComparison {
       Table(name: try row.get(0), isMaterializedView: try row.get(1, as: String.self) == "m")
     }
   }
-  /// Takes a snapshot of production, and one of the standby that includes its commits; false if the standby is late.
+  /// Takes an MVCC snapshot on production, and then one on the standby that includes all commits of the first.
+  ///
+  /// Returns false if the standby does not catch up within the timeout.
   private func takeSnapshots(in database: String, within timeout: Duration) throws(SQLError) -> Bool {
     let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY; SELECT 1"
     for reader in readers { try reader.rollBack(in: database) }
@@ -137,7 +140,7 @@ package final class BlueGreenComparison {
     let difference =
       "the standby has other rows in \(table.name) than production; make them equal, or run `borealis blue-green "
       + "finish` and create a new deployment"
-    // No statement can lock such a view, and the guard refuses to refresh it.
+    // A materialized view cannot be locked, and cannot have changed, because a deployment refuses `REFRESH`.
     guard !table.isMaterializedView else { return difference }
     let deadline = ContinuousClock.now + patience
     repeat {
@@ -145,7 +148,7 @@ package final class BlueGreenComparison {
         let open = try takeSnapshotsHoldingWriters(of: table, in: database)
       else { continue }
       if try unequal([table], in: database).isEmpty { return nil }
-      // A transaction that was already writing may have committed between the snapshots.
+      // The difference is real only if no transaction that was already writing has ended since before the snapshots.
       if try Set(writers(of: table, in: database)).isSuperset(of: open) { return difference }
     } while .now < deadline
     return "the table \(table.name) could not be compared, because the standby is too far behind or long transactions "

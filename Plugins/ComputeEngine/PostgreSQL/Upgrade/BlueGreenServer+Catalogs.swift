@@ -1,7 +1,8 @@
 import BorealisComputeEngine
 import BorealisSystem
 
-// Replication carries only rows, and event triggers do not fire for roles, databases, settings or REASSIGN OWNED.
+// Comparing the catalogs of the two clusters of a blue/green deployment. Logical replication carries only rows, so
+// event triggers refuse DDL, but they do not fire for roles, databases, settings or REASSIGN OWNED.
 //
 // The queries return a name and a description of each object. They contain only what `pg_upgrade` preserves, in a form
 // that is the same in all major versions.
@@ -9,7 +10,7 @@ extension BlueGreenServer {
   private static let userSchemas = "SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_|^information_schema$'"
   private static let userClasses = "SELECT oid FROM pg_class WHERE relnamespace IN (\(userSchemas))"
 
-  /// In SQL: the owner and the effective privileges, without MAINTAIN, which an upgrade to version 17 adds.
+  /// Returns the SQL for an owner and the effective privileges, without MAINTAIN, which an upgrade to version 17 adds.
   private static func access(_ list: String, _ kind: String, _ owner: String) -> String {
     """
     \(owner)::regrole, ARRAY(
@@ -18,7 +19,7 @@ extension BlueGreenServer {
       WHERE privilege_type <> 'MAINTAIN' AND grantee::regrole::text <> '\(name)' ORDER BY 1)
     """
   }
-  /// In SQL: the object is not one that PostgreSQL creates as a part of another, such as an array type.
+  /// Returns the SQL condition that an object is not an internal part of another one, as an array type is.
   private static func isIndependent(_ catalog: String, _ oid: String) -> String {
     "NOT EXISTS (SELECT FROM pg_depend p WHERE p.classid = \(catalog) AND p.objid = \(oid) AND p.deptype = 'i')"
   }
@@ -111,8 +112,8 @@ extension BlueGreenServer {
 
   /// Returns a digest that changes with the definition of any view, policy, constraint, default, trigger or function.
   ///
-  /// An upgrade rewrites expressions, so two servers cannot be compared with it. It shows instead that no DDL has
-  /// bypassed the guard of one server.
+  /// An upgrade rewrites expressions, so the digests of two servers cannot be compared. Two digests of the same server
+  /// show whether DDL has bypassed its event triggers in between.
   package func digestOfDefinitions() throws(SQLError) -> String {
     let catalogs = [
       "pg_rewrite x WHERE ev_class IN (\(Self.userClasses))", "pg_policy x WHERE polrelid IN (\(Self.userClasses))",
@@ -125,7 +126,7 @@ extension BlueGreenServer {
         WHERE relnamespace IN (\(Self.userSchemas)) AND relkind NOT IN ('i', 'I')) x
       """,
     ]
-    // REASSIGN OWNED and REINDEX CONCURRENTLY are allowed, and change these columns.
+    // These columns are omitted, because REASSIGN OWNED and REINDEX CONCURRENTLY are allowed and change them.
     let rows = catalogs.map { "SELECT to_jsonb(x) - '{proowner,proacl,conindid,tgconstrindid}'::text[] FROM \($0)" }
     let query = """
       SELECT coalesce(sum(hashtextextended(line::text, 0)), 0)::text FROM (\(rows.joined(separator: " UNION ALL "))) o (line)

@@ -3,7 +3,7 @@ import BorealisSystem
 
 // Detecting the objects and settings of a server that logical replication does not support.
 extension BlueGreenServer {
-  /// In SQL: the row `i` of `pg_index` is the replica identity of the table `c`, or its primary key.
+  /// The SQL condition that the row `i` of `pg_index` is the replica identity or the primary key of the table `c`.
   private static let isKey = """
     i.indrelid = c.oid AND i.indimmediate AND CASE relreplident WHEN 'i' THEN i.indisreplident ELSE i.indisprimary END
     """

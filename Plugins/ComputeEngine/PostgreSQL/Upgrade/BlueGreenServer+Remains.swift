@@ -2,11 +2,13 @@ import BorealisComputeEngine
 import BorealisFileSystem
 import BorealisSystem
 
-// A clone, a restore or a backtrack can give the data of a deployment to a cluster that belongs to none.
+// Removing the replication slots, publications and settings that a blue/green deployment has left in a database. A
+// clone, a restore or a backtrack can bring them into a cluster that is not part of any deployment.
 extension BlueGreenServer {
   /// Returns whether a stopped server's files show the slots of production or the read-only default of a standby.
   ///
-  /// Other writers start without a query, so a failover takes no longer.
+  /// Checking the files first saves all other writers a query at startup, which would delay a failover. A file that
+  /// cannot be read counts as absent, because the server needs the same files to start.
   static func mayHaveRemains(on files: VolumeFileSystem) -> Bool {
     let data = "/\(ServedDatabase.folder)"
     let slots = (try? files.all(of: files.attributes(at: data + "/pg_replslot").inode)) ?? []

@@ -3,9 +3,9 @@ import BorealisSystem
 
 /// The writer of one of the two clusters of a blue/green deployment; all calls block, and all changes can be repeated.
 ///
-/// Both clusters have the same publication, DDL guard and marker table in each database, because green is a copy of
-/// blue. Production has a replication slot for each database, and the standby has a read-only default and the
-/// subscriptions.
+/// Green is a copy of blue, so each database of both has the same publication, the event triggers that refuse DDL, and
+/// a one-row marker table, whose updates show how far replication has come. Production has a replication slot for each
+/// database. The standby has the subscriptions, and `default_transaction_read_only` is on there.
 package struct BlueGreenServer {
   /// The name of the schema, the publication and the subscription, and the prefix of the slots and the triggers.
   static let name = "borealis_blue_green"
@@ -83,7 +83,8 @@ package struct BlueGreenServer {
     if try !client.texts("SELECT to_regrole('\(Self.name)')::text").isEmpty {
       try client.run("DROP OWNED BY \(Self.name); DROP ROLE \(Self.name)")
     }
-    // The first database and the slots are cleaned up last, because they mark an incomplete teardown.
+    // `removeRemains` looks only at the first database and the slots. They are cleaned up last, so that it detects an
+    // interrupted teardown.
     for database in databases.reversed() {
       try client.run(
         "DROP PUBLICATION IF EXISTS \(Self.name); DROP SCHEMA IF EXISTS \(Self.name) CASCADE", in: database)
@@ -116,7 +117,7 @@ package struct BlueGreenServer {
       }
     }
   }
-  /// Returns the position in the source's WAL at which the crash recovery of a copy has ended.
+  /// Returns the WAL position at which green's crash recovery has ended, from which it must replicate blue's changes.
   package func endOfRecovery() throws(SQLError) -> String {
     guard let position = try client.texts("SELECT pg_last_wal_replay_lsn()::text").first else {
       throw SQLError(.engine, "the copy has restarted, so the position at which it was taken is unknown; try again")
@@ -130,8 +131,8 @@ package struct BlueGreenServer {
   }
   /// Follows another server in a way that gives the users of neither server the privileges of a superuser.
   ///
-  /// Members of `pg_read_all_data` can read the password of a subscription. Before version 16, the expressions of a
-  /// table run as the owner of the subscription.
+  /// A separate unprivileged role is used for two reasons. Members of `pg_read_all_data` can read the password of a
+  /// subscription. Before version 16, a table's index expressions and constraints run as the subscription's owner.
   package func subscribeWithoutPrivileges(to source: BlueGreenServer, at address: EngineAddress, after position: String)
     throws(SQLError)
   {
@@ -178,7 +179,7 @@ package struct BlueGreenServer {
         continue
       }
       let slot = try client.texts("SELECT \(Self.slot)", in: database).first ?? ""
-      // One transaction, so that a subscription never exists without its position.
+      // Both statements run in one transaction, so that a subscription never exists without its position.
       let advance = position.map {
         "SELECT pg_replication_origin_advance('pg_' || oid, \(AdminClient.literal($0)))::text FROM \(Self.subscription)"
       }
@@ -189,7 +190,7 @@ package struct BlueGreenServer {
         """, in: database)
     }
   }
-  /// Drops the subscriptions without contacting their source; its commit also makes all applied changes durable.
+  /// Drops the subscriptions without contacting their source; those commits also make all applied changes durable.
   package func unsubscribe() throws(SQLError) {
     for database in databases where try !client.run("SELECT FROM \(Self.subscription)", in: database).isEmpty {
       try client.run(
@@ -208,7 +209,7 @@ package struct BlueGreenServer {
     let slots = try row?.get(1, as: Int.self) ?? 0
     return (UInt64(clamping: try row?.get(0, as: Int.self) ?? 0), slots < databases.count)
   }
-  /// Returns how much WAL production has flushed and its standby has confirmed, or nil if a database is not followed.
+  /// Returns the WAL positions that production has flushed and its standby has confirmed, or nil if a slot is inactive.
   package static func positions(ofProduction client: AdminClient) throws(SQLError) -> (flushed: Int, confirmed: Int)? {
     let query = """
       SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint, (min(confirmed_flush_lsn) - '0/0')::bigint
@@ -217,7 +218,9 @@ package struct BlueGreenServer {
     guard let row = try client.run(query).first else { return nil }
     return (try row.get(0), try row.get(1))
   }
-  /// Returns whether a standby applies changes in all databases; a worker that fails is restarted at once.
+  /// Returns whether a standby applies changes in all databases.
+  ///
+  /// Only workers that have run for three seconds count, because one that keeps failing is restarted again and again.
   package static func isApplying(onStandby client: AdminClient) throws(SQLError) -> Bool {
     try !client.run(
       """
@@ -269,7 +272,8 @@ package struct BlueGreenServer {
       JOIN pg_authid kept ON kept.rolname = \(previous) AND kept.rolsuper AND kept.rolvaliduntil > now()
       """)
     if !overlaps.isEmpty { try standby.run("CREATE ROLE \(group) NOLOGIN") }
-    // The name of the role that keeps a password depends on an OID, which may differ between the servers.
+    // A previous password is kept in a helper role. Its name is computed again, because it depends on the OID of the
+    // user's role, which may differ between the servers.
     let creation = """
       SELECT format('CREATE ROLE %I SUPERUSER NOLOGIN PASSWORD %L VALID UNTIL %L; GRANT \(group) TO %I', \(previous),
         $2::text, $3::text, rolname) FROM pg_authid own WHERE rolname = $1
@@ -295,14 +299,14 @@ package struct BlueGreenServer {
   }
   /// Makes all commits durable, including asynchronous ones.
   package func checkpoint() throws(SQLError) { try client.run("CHECKPOINT") }
-  /// Sets the default of all transactions, and returns when new sessions have it.
+  /// Sets `default_transaction_read_only` for the whole server, and returns when new sessions have the value.
   package func setReadOnly(_ isReadOnly: Bool) throws(SQLError) {
     let loaded = "SELECT pg_conf_load_time()::text"
     try client.run(
       "ALTER SYSTEM \(isReadOnly ? "SET" : "RESET") default_transaction_read_only\(isReadOnly ? " = on" : "")")
     let before = try client.texts(loaded)
     try client.run("SELECT pg_reload_conf()")
-    // The postmaster reloads before it signals the sessions.
+    // Once this session has reloaded the configuration, so has the postmaster, from which new sessions inherit it.
     for _ in 0..<30_000 {
       guard try client.texts(loaded) == before else { return }
       usleep(1000)

@@ -46,7 +46,7 @@ struct MajorUpgrade {
     let (engine, files) = (order.engine, try VolumeFileSystem.mount(volume))
     defer { try? files.unmount() }
     try Self.cleanUp(files)
-    // The directory is the writer's, whose next start removes what a killed process leaves there.
+    // The writer's working directory is used, so that its next start cleans up if this process is killed.
     let path = engine.directories.claim(order.cluster, order.instance, engine.mounter)
     defer { engine.directories.release(path) }
     let account = try engine.directories.account(of: order.cluster, engine.options, engine.mounter)
@@ -126,7 +126,8 @@ struct MajorUpgrade {
     }
     var (ending, ticks, idleRounds) = (child.waitForEnd(milliseconds: 10_000), UInt64(0), 0)
     while ending == nil {
-      // The servers are not its descendants, but each step starts new client programs or keeps one busy.
+      // A change in the PIDs or the CPU time of pg_upgrade and its descendants counts as progress. Its servers are not
+      // among those, but each of its steps starts new client programs or keeps one busy.
       let now = ([child.pid] + ProcessTree.descendants(of: child.pid)).reduce(0) {
         $0 + UInt64($1) + ProcessTree.processorTicks(of: $1)
       }
