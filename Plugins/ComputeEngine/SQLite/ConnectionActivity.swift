@@ -4,7 +4,7 @@ import BorealisSystem
 import CBorealisSQLite
 import Synchronization
 
-/// What a connection is doing, which its own thread publishes and a sampler reads.
+/// The current statement and wait event of a connection, which its thread sets and Performance Insights samples.
 final class ConnectionActivity: Sendable {
   enum Wait: UInt8 {
     case none, pageRead, commit, writeLock, client, model
@@ -42,7 +42,7 @@ final class ConnectionActivity: Sendable {
 final class StatementLog: Sendable {
   private static let entriesMax = 100
 
-  /// It is `.max`, and nothing is collected, until the first sample.
+  /// The duration from which a statement is slow; until the first sample, it is `.max` and nothing is collected.
   private let slowNanoseconds = Atomic(UInt64.max)
   private let pending = Mutex(EngineActivity())
 
@@ -55,7 +55,7 @@ final class StatementLog: Sendable {
     sqlite3_trace_v2(
       connection, UInt32(SQLITE_TRACE_STMT),
       { _, context, statement, text in
-        // A trigger is reported with another text than that of its statement.
+        // SQLite also calls this for each trigger. Those calls are skipped, and have another text than the statement's.
         guard let context, case let statement = OpaquePointer(statement), sqlite3_stmt_readonly(statement) == 0,
           let sql = sqlite3_sql(statement), UnsafeRawPointer(sql) == UnsafeRawPointer(text)
         else { return 0 }

@@ -3,7 +3,7 @@ import BorealisVolume
 
 /// The kind of access that a connection declares before it runs a statement.
 public enum SQLiteIntent: Int32, Sendable {
-  /// The default for programs that are unaware of volumes, which read at the VDL and wait for durability in COMMIT.
+  /// The default for programs that are unaware of Borealis: reads see the VDL, and COMMIT waits for durability.
   case undeclared = 0
   /// The connection only reads, at the VDL.
   case read = 1
@@ -16,16 +16,17 @@ public enum SQLiteIntent: Int32, Sendable {
 
 /// The snapshot and commit state that all attached databases of one connection share.
 ///
-/// SQLite calls on behalf of one connection from one thread at a time: no lock is needed.
+/// A `Snapshot` is an open read point of the volume. Each database file has a `DatabaseHandle`, which stages the pages
+/// that a transaction writes until the commit submits them to the volume.
 final class ConnectionScope: @unchecked Sendable {
   // @unchecked: only its connection uses the object, and calls on a connection are serialized.
 
   var intent = SQLiteIntent.undeclared
   /// Whether the caller waits for `owed` itself, so that COMMIT can return before the transaction is durable.
   ///
-  /// A session sets this for one SQLite call only, because code that uses its raw `handle` does not wait.
+  /// `SQLiteSession` sets this for one SQLite call only, because code that uses its raw `handle` does not wait.
   var isOwedWaitedFor = false
-  /// How long a declared writer waits for the write lock.
+  /// How long a connection with the intent `.write` waits for the write lock.
   var lockTimeoutMilliseconds: UInt64 = 5000
   /// The LSN that must be durable before results are returned.
   var owed = LSN.zero
@@ -71,7 +72,7 @@ final class ConnectionScope: @unchecked Sendable {
     }
     return new
   }
-  /// Advances the snapshot if that has no visible effect, so that a long commit does not outlast its read point.
+  /// Advances the snapshot if that has no visible effect, so that its read point does not expire during a long commit.
   func renewSnapshot() {
     _ = enter()
     leave()
@@ -83,7 +84,7 @@ final class ConnectionScope: @unchecked Sendable {
     if shared == nil { registry.close(last) }
   }
 
-  /// Spills the file with the most staged pages in memory if all files together use at least `bytes`.
+  /// Moves the largest set of staged pages to a temporary file, if all databases together have `bytes` in memory.
   func spillToFit(within bytes: Int) throws(VolumeError) {
     guard handles.reduce(0, { $0 + $1.staging.bytes }) >= bytes else { return }
     try handles.max { $0.staging.bytes < $1.staging.bytes }?.staging.spill()
@@ -91,7 +92,7 @@ final class ConnectionScope: @unchecked Sendable {
 
   // MARK: Commits of several files
 
-  /// Whether a prepared file has not yet reached the second phase of the current commit.
+  /// Whether a file has passed the first phase of SQLite's two-phase commit, and has not yet reached the second.
   var isCommitIncomplete: Bool { handles.contains { $0.isPrepared && !$0.isFinal } }
   /// Abandons the current commit, and invalidates the files in which SQLite already considers it complete.
   func abandonCommit() {

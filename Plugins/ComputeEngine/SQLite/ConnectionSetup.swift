@@ -2,7 +2,7 @@ import CBorealisSQLite
 
 /// Applies the pragmas that a connection to a volume needs before the application uses it.
 enum ConnectionSetup {
-  /// Sets up a connection that was just opened, where its main database is on a volume.
+  /// Sets up a connection that was just opened, if its main database is on a volume.
   static func opened(_ connection: OpaquePointer) {
     guard handle(of: "main", connection) != nil else { return }
     // Debian's library zeroes every freed page, so DROP TABLE would rewrite the whole table. That protects nothing,
@@ -15,10 +15,10 @@ enum ConnectionSetup {
     sqlite3_exec(connection, "", nil, nil, nil)
   }
 
-  /// Has SQLite write the journals of a connection's databases to a `JournalFile`, and not to its own memory, where
-  /// they would hold each page that a transaction changes.
+  /// Makes SQLite write the rollback journals of a connection's databases to a `JournalFile`, which can spill to disk.
   ///
-  /// A database that is being written keeps its mode until this is called again.
+  /// SQLite's in-memory journal would hold every page that a transaction changes. A database that is being written
+  /// keeps its journal mode until this is called again.
   static func boundJournals(_ connection: OpaquePointer) {
     var number: Int32 = 0
     while let name = borealis_sqlite_database_name(connection, number).map({ String(cString: $0) }) {

@@ -4,6 +4,9 @@ import BorealisSystem
 import Synchronization
 
 /// The write lock and recent versions of a database file, which all connections of the writer share.
+///
+/// Each connection accesses the file through a `DatabaseHandle`, and reads the version at its `Snapshot`, which is an
+/// open read point. `Upkeep` also takes the write lock, to move and free pages in the background.
 final class DatabaseFile: Sendable {
   /// The state of the file after a commit or an `Upkeep` step.
   struct Version: Sendable {
@@ -31,11 +34,11 @@ final class DatabaseFile: Sendable {
     let owner: UInt64
     let signal: ThreadSignal
   }
-  /// A commit that is being submitted.
+  /// A commit that is being passed to the volume's writer, and whose version is not recorded yet.
   private struct Submission: Sendable {
     /// An exclusive lower bound on the commit's LSN, which is not assigned yet.
     var floor: LSN
-    /// The time until which readers wait for the submission.
+    /// The time until which reading connections wait for the submission.
     var deadline: Instant
   }
   private struct State: Sendable {
@@ -51,16 +54,16 @@ final class DatabaseFile: Sendable {
     /// Pages on the freelist, as far as that is known.
     var freePages: UInt32 = 0
   }
-  /// The time that readers wait for a submission, which takes microseconds without backpressure.
+  /// The time that reading connections wait for a submission, which takes microseconds without backpressure.
   private static let submissionMilliseconds: UInt64 = 1
-  /// The minimum lock timeout while `Upkeep` holds the lock, even without a busy timeout.
+  /// The minimum lock timeout while `Upkeep` holds the lock, even for a connection without a busy timeout.
   ///
-  /// A step takes milliseconds.
+  /// Background work must not cause `SQLITE_BUSY`. It normally holds the lock for only milliseconds.
   private static let upkeepMilliseconds: UInt64 = 5000
 
   /// The file, held open.
   let file: OpenFile
-  /// A lease that stays valid while only SQLite changes the file.
+  /// A token that becomes invalid if anything other than SQLite changes the file.
   let lease: EngineLease
   let upkeep: Upkeep
   private let state: Mutex<State>
@@ -147,7 +150,7 @@ final class DatabaseFile: Sendable {
     let deadline = now.advanced(byMilliseconds: DatabaseFile.submissionMilliseconds)
     state.withLock { $0.submission = Submission(floor: floor, deadline: deadline) }
   }
-  /// Wakes readers after the commit was recorded or has failed.
+  /// Wakes the connections that wait in `version(at:)`, after the commit was recorded or has failed.
   func endCommit() {
     state.withLock { $0.submission = nil }
     turn.raise()

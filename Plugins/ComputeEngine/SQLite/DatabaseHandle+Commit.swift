@@ -3,7 +3,8 @@ import BorealisFileSystem
 import BorealisVolume
 import CBorealisSQLite
 
-// How a transaction becomes one mini-transaction.
+// Committing a SQLite transaction. Each database file of a connection has a handle, which stages the written pages
+// privately. The commit submits the staged pages of all these files to the volume as one mini-transaction.
 extension DatabaseHandle {
   /// Handles the first commit phase, in which a file with staged changes registers as a participant.
   func prepare() {
@@ -11,8 +12,9 @@ extension DatabaseHandle {
   }
   /// The second phase of SQLite's commit: the transaction is submitted, with those of the connection's other files.
   ///
-  /// With a journal in memory SQLite goes through the first phase in all files of a connection and then through the
-  /// second in each. So the last one to come submits for all; the ones before keep their locks until then.
+  /// SQLite runs the first phase in all files of a connection, and then the second phase in each. The last file to
+  /// reach the second phase submits for all. The commits of the others are postponed, and they keep their locks until
+  /// then.
   func commitPhaseTwo() -> Int32 {
     if isTentative, !staging.isEmpty {
       isBroken = true
@@ -55,9 +57,9 @@ extension DatabaseHandle {
     completePostponed()
   }
 
-  /// Writes a large transaction's pages without making them visible.
+  /// Writes the pages of a transaction that did not fit in memory to the volume, without making them visible.
   ///
-  /// Returns nil for a small transaction.
+  /// Returns nil for any other transaction.
   func prepareLarge(in files: VolumeFileSystem) throws(FileSystemError) -> PreparedPages? {
     guard staging.isLarge, let file else { return nil }
     var change = LargeChange(size: size, changed: staging.changed(oldSize: view.size, newSize: size)) {
@@ -95,7 +97,7 @@ extension DatabaseHandle {
         ))
       databasePageSize = first[17] == 1 ? 65536 : Int(first[16]) << 8
     } else if staging.contains(0) {
-      // The header page was spilled, so readers must read it from the volume.
+      // The header page is in the temporary file. Its change counter is not cached, so connections read the page.
       stamp = nil
     }
     let (isLarge, isShorter) = (staging.isLarge, attributes.size < view.size)

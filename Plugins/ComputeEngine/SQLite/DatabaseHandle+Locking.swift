@@ -4,7 +4,8 @@ import BorealisVolume
 import BorealisVolumeHost
 import CBorealisSQLite
 
-// Implements SQLite's five lock levels with snapshots and one write lock.
+// Implements SQLite's five lock levels. SHARED takes a `Snapshot`, which is an open read point of the volume. RESERVED
+// and the higher levels take the file's one write lock, under which writes are staged privately until the commit.
 extension DatabaseHandle {
   /// Raises the lock level, and returns a SQLite result code.
   func lock(to wanted: Int32) -> Int32 {
@@ -32,9 +33,9 @@ extension DatabaseHandle {
 
   /// Takes a snapshot.
   ///
-  /// A declared writer first acquires the write lock, and sees the latest version.
+  /// A connection that has declared `SQLiteIntent.write` first acquires the write lock, and sees the latest version.
   private func share() throws -> Int32 {
-    // Check explicitly, because SQLite may serve the whole transaction from its own cache.
+    // A fenced or closed volume must be detected here, because SQLite may serve the whole transaction from its cache.
     if case .writer(let volume) = vfs.origin, volume.isFenced { throw VolumeError(.fenced, operation: "lock") }
     if vfs.origin.hasEnded { throw VolumeError(.closed, operation: "lock") }
     if let file, scope.intent == .write, !isTentative {
@@ -95,7 +96,7 @@ extension DatabaseHandle {
       return SQLITE_BUSY | 2 << 8
     }
     self.moment = nil
-    // Upkeep may have moved pages since the snapshot.
+    // Background maintenance may have moved pages since the snapshot, without changing their contents.
     view = head.view
     stamp = nil
     writing = .staging

@@ -7,9 +7,9 @@ import Synchronization
 
 /// The implementation of `sqlite3_file` for a database that one connection has opened.
 ///
-/// SHARED is implemented as a snapshot, and RESERVED as the file's write lock. PENDING and EXCLUSIVE add nothing,
-/// because a writer never blocks readers. Writes collect in `staging` and reach the volume atomically (`+Commit`). The
-/// *head* of a file is its latest version, which may not be durable yet.
+/// SHARED is implemented as a `Snapshot`, which is an open read point, and RESERVED as the file's write lock. PENDING
+/// and EXCLUSIVE add nothing, because writes never block reads. Writes collect in `staging`, and `commitPhaseTwo`
+/// submits them to the volume atomically. The *head* of a file is its latest version, which may not be durable yet.
 ///
 /// ## States
 ///
@@ -37,8 +37,9 @@ import Synchronization
 ///
 /// A handle that `isTentative` is always unlocked or reading, and has `staging` on top of its snapshot.
 ///
-/// Only `unlock` clears `isPrepared`. A file is `isBroken` for good when SQLite was told that its commit is done, and
-/// the last file then fails or gives up. From then on it refuses every lock.
+/// Only `unlock` clears `isPrepared`. If a file has reported a postponed commit to SQLite as successful, and the last
+/// file then fails or rolls back, SQLite's cache has uncommitted pages. The handle then `isBroken`, and refuses all
+/// locks.
 final class DatabaseHandle: @unchecked Sendable {
   // @unchecked: only its connection uses the object, and calls on a connection are serialized.
 
@@ -64,7 +65,7 @@ final class DatabaseHandle: @unchecked Sendable {
   }
   /// Where SQLite keeps the file's rollback journal.
   enum Journal {
-    /// In its own memory, however large it grows.
+    /// In SQLite's own memory, without a size limit.
     case inMemory
     /// The `journal_mode` pragma of `ConnectionSetup` is running, and must not be intercepted.
     case changing
@@ -77,7 +78,7 @@ final class DatabaseHandle: @unchecked Sendable {
   let path: String
   /// The shared file state, or nil on a read-only instance.
   let file: DatabaseFile?
-  /// What the files of the connection share; the handle has one of its own until SQLite names the connection.
+  /// The state that the connection's files share; it is private until `SQLITE_FCNTL_PDB` identifies the connection.
   var scope: ConnectionScope
   let pageSize: Int
 
@@ -94,7 +95,7 @@ final class DatabaseHandle: @unchecked Sendable {
   var journal = Journal.inMemory
   /// Whether writes are only staged, at the snapshot and without the write lock; such a handle never commits.
   var isTentative = false
-  /// The scans of the running statement whose leaves the storage nodes filter.
+  /// The table scans of the running statement that use Parallel Query.
   var scans: [TableScan] = []
 
   var writing = Writing.no
@@ -105,7 +106,7 @@ final class DatabaseHandle: @unchecked Sendable {
 
   var needsBoundedJournal: Bool { journal == .inMemory && (file != nil || isTentative) }
   var holdsWriteLock: Bool { writing != .no }
-  /// Whether the second phase of a commit has come.
+  /// Whether the second phase of a commit has begun.
   var isFinal: Bool { writing != .no && writing != .staging }
 
   init(_ vfs: SQLiteVFS, path: String, file: DatabaseFile?) {
@@ -142,7 +143,7 @@ final class DatabaseHandle: @unchecked Sendable {
   /// The size that the connection sees.
   var size: UInt64 { staging.size ?? view.size }
 
-  /// Runs `body` with a valid `view` even without a lock, which SQLite does not take to read the header on open.
+  /// Runs `body` with the file's layout in `view`, even without a lock, because SQLite first reads the header unlocked.
   private func withView<T>(_ body: () throws -> T) throws -> T {
     guard level == Level.none else { return try body() }
     let now = scope.enter()
@@ -225,7 +226,7 @@ final class DatabaseHandle: @unchecked Sendable {
     UnsafeMutableRawBufferPointer(rebasing: buffer[Int(end0 - start)...])
       .initializeMemory(as: UInt8.self, repeating: 0)
   }
-  /// Returns where the volume has a page, by SQLite's number, or nil if that cannot be found.
+  /// Returns the volume page for one of SQLite's page numbers, which begin at 1, or nil if it cannot be located.
   func location(of number: UInt64) -> PageID? {
     guard number >= 1, number <= view.size / UInt64(pageSize) else { return nil }
     return try? locator.locate(number - 1, in: view) { id, buffer throws(VolumeError) in try read(id, buffer) }
@@ -279,7 +280,8 @@ final class DatabaseHandle: @unchecked Sendable {
           + "transaction")
     }
     if staging.isAtEndOfSlab {
-      // A large transaction reuses one slab, because repeatedly allocating and freeing many would fragment the heap.
+      // The block of staging memory is full. A transaction that has already spilled to disk reuses that one block,
+      // because repeatedly allocating and freeing many would fragment the heap.
       if staging.isLarge { try staging.spill() } else { try scope.spillToFit(within: vfs.options.memoryBytesMax) }
     }
     return try staging.add(page) { target throws(VolumeError) in

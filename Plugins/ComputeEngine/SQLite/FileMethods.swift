@@ -8,7 +8,7 @@ public enum SQLiteFileControl {
   public static let intent: Int32 = 0x0B0A_0001
   /// Returns and resets the LSN that must be durable before results are exposed, as a `UInt64`.
   public static let owed: Int32 = 0x0B0A_0002
-  /// Sets a declared writer's timeout for the write lock from a `UInt64`, in milliseconds.
+  /// Sets the write lock timeout of a connection with `SQLiteIntent.write` from a `UInt64`, in milliseconds.
   public static let lockTimeout: Int32 = 0x0B0A_0003
 }
 
@@ -18,7 +18,7 @@ enum FileMethods {
   nonisolated(unsafe) static let table: UnsafeMutablePointer<sqlite3_io_methods> = {
     let table = UnsafeMutablePointer<sqlite3_io_methods>.allocate(capacity: 1)
     table.initialize(to: sqlite3_io_methods())
-    // Version 1: no shared memory, so no WAL, and no memory mapping.
+    // Version 1 of the interface has neither memory mapping nor the shared memory that WAL mode needs.
     table.pointee.iVersion = 1
     table.pointee.xClose = { file in close(file) }
     table.pointee.xRead = { file, buffer, count, offset in read(file, buffer, count, offset) }
@@ -112,8 +112,8 @@ enum FileMethods {
       }
       return SQLITE_OK
     case SQLITE_FCNTL_SYNC:
-      // The argument names a super-journal for a commit with local files. SQLite would ignore a later failure of the
-      // volume, so reject the commit now.
+      // An argument names a super-journal, which means that the transaction also changes local databases. SQLite would
+      // commit those even if the volume failed in the second phase, so the commit is rejected now.
       if argument != nil { return SQLITE_IOERR }
       handle.prepare()
       return SQLITE_OK
@@ -165,7 +165,7 @@ enum FileMethods {
       return code
     }
     if strcasecmp(name, "volume_lsn") == 0 {
-      // The writer's last commit may not be durable yet.
+      // The result includes the file's last commit, which may still be above the VDL.
       arguments[0] = borealis_sqlite_text("\(max(handle.vfs.origin.current, handle.file?.head.changed ?? .zero).value)")
       return SQLITE_OK
     }

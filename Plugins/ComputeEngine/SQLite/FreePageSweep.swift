@@ -3,7 +3,10 @@ import BorealisFileSystem
 import BorealisVolume
 import BorealisVolumeHost
 
-/// Discards the free pages of a database without shadow pages, one freelist trunk at a time.
+/// Discards the free pages of a SQLite database from the volume, so that they take no space on the storage nodes.
+///
+/// SQLite's freelist is a chain of *trunk* pages, each of which lists free *leaf* pages. Each step of a sweep discards
+/// the leaves of one or more trunks. The file must have no shadow pages.
 ///
 /// A page is discarded only under the write lock, and only if its trunk is reachable from the header in that same
 /// version. A former trunk may still look valid, but list pages that are in use.
@@ -49,8 +52,8 @@ struct FreePageSweep {
     var budget = 1
     if plannedAt != head.changed {
       guard let found = try walk(list, read) else { return end() }
-      // Each concurrent commit forces another walk of the chain. Steps grow with its length to keep the total work
-      // linear.
+      // Each concurrent commit forces another walk of the chain. A step then handles more trunks the longer the chain
+      // is, which keeps the total work linear.
       if plannedAt != nil { budget += trunks / 512 }
       (plan, plannedAt) = (found, head.changed)
     }
@@ -66,7 +69,8 @@ struct FreePageSweep {
     guard !done.isEmpty else { return end() }
     let lsn = try files.discard(pages, file.lease)
     for (number, lsn) in done { swept[number] = lsn }
-    // End with the current plan, because nearly every commit changes the first trunk again.
+    // The chain is not checked again, or the sweep might never end, because nearly every commit changes the first
+    // trunk.
     if plan.isEmpty { return end() }
     return .stepped(lsn)
   }

@@ -1,10 +1,9 @@
 import BorealisCore
 import BorealisVolume
 
-/// The list of a database's free pages, as SQLite's file format has it: a chain of trunk pages, each of which names
-/// leaves.
+/// A database's free pages in SQLite's file format: a chain of *trunk* pages, each of which lists free *leaf* pages.
 ///
-/// SQLite ignores the contents of leaf pages.
+/// SQLite ignores the contents of leaf pages, so the volume can discard them.
 struct Freelist {
   /// Reads bytes of the file, and returns the highest LSN of their pages.
   typealias Read = (_ offset: UInt64, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
@@ -17,9 +16,9 @@ struct Freelist {
   }
   private static let headerBytes = 100
 
-  /// Bytes of a page of the database.
+  /// The database's page size in bytes.
   let pageSize: Int
-  /// The first trunk; 0 where nothing is free.
+  /// The page number of the first trunk, or 0 if no page is free.
   let first: UInt32
   /// The number of free pages, including trunks.
   let count: UInt32

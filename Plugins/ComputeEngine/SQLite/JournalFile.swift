@@ -3,20 +3,21 @@ import CBorealisSQLite
 
 /// A private rollback or statement journal, which spills from memory to a temporary file.
 ///
-/// It serves only ROLLBACK and savepoints. Crash recovery does not need it, because the volume has nothing to undo.
+/// It serves only ROLLBACK and savepoints. Crash recovery does not need it, because commits reach the volume
+/// atomically.
 final class JournalFile {
   /// Bytes of memory that a journal may take.
   ///
-  /// The databases of a connection share 4 MiB. A statement journal has a fixed limit, because SQLite does not identify
-  /// its database, and each of eleven databases may have one.
+  /// The rollback journals of a connection share 4 MiB. A statement journal has a small fixed limit, because SQLite
+  /// does not say to which connection it belongs, and a connection can have one for each of its up to eleven databases.
   private var memoryMax: Int { scope.map { (4 << 20) / max(1, $0.handles.count) } ?? 512 << 10 }
 
-  /// The bytes from `spilled` on.
+  /// The part of the journal that is in memory, which begins at the offset `spilled`.
   private var tail: [UInt8] = []
   /// Bytes that are in `file`.
   private var spilled: UInt64 = 0
   private var file: TemporaryFile?
-  /// The scope in which errors are recorded.
+  /// The state of the journal's connection, in which errors are recorded, or nil if the connection is unknown.
   private let scope: ConnectionScope?
 
   /// Creates a journal with an initial capacity of `bytes`, which should suffice for a small transaction.

@@ -155,7 +155,7 @@ public final class SQLiteConnection: Sendable {
 private final class RunningStatement: Sendable {
   /// The address of SQLite's handle, or 0 if it is not open.
   private let handle = Mutex<UInt>(0)
-  /// Ends a wait for a model, which SQLite's own flag does not.
+  /// The flag that cancels a call of a machine learning model, which `sqlite3_interrupt` cannot do.
   let isInterrupted = Guarded(false)
 
   func begin(on open: OpaquePointer) { handle.withLock { $0 = UInt(bitPattern: open) } }

@@ -30,7 +30,7 @@ enum SQLiteErrorCode {
       switch operation {
       case .read: 1
       case .write: 3
-      // The outcome of a commit that was submitted is not known.
+      // This is `SQLITE_IOERR_FSYNC`: the commit was submitted, but it is unknown whether it became durable.
       case .durability: 4
       case .truncate: 6
       case .size: 7
@@ -41,7 +41,7 @@ enum SQLiteErrorCode {
     return SQLITE_IOERR | detail << 8
   }
 
-  /// SQLite's name of a result code with its number, `SQLITE_BUSY_SNAPSHOT (517)`.
+  /// Returns the name of the primary result code with the extended code's number, such as `SQLITE_BUSY (517)`.
   static func name(_ code: Int32) -> String {
     let primary: String =
       switch code & 0xFF {

@@ -6,9 +6,10 @@ import CBorealisSQLite
 
 /// A blocking connection to a database on a volume, for use by one thread at a time.
 ///
-/// Each statement declares in advance whether it writes. A writer queues for the write lock, releases it once its
-/// transaction is submitted, and then waits for durability, so that sessions share storage flushes. Neither a commit
-/// nor a query returns before its data is durable. `SQLiteConnection` is the asynchronous equivalent.
+/// Before each statement, the session declares to the VFS whether it writes. A writing session queues for the write
+/// lock, releases it once its transaction is submitted to the volume, and then waits for durability, so that sessions
+/// share storage flushes. The next writing session can thus read data that is not durable yet, but neither a commit nor
+/// a query returns before its data is durable. `SQLiteConnection` is the asynchronous equivalent.
 public final class SQLiteSession {
   /// What a transaction may do.
   public enum TransactionKind: Sendable {
@@ -267,7 +268,7 @@ public final class SQLiteSession {
     let bound = statement.bind(parameters)
     guard bound == SQLITE_OK else { throw error(bound, statement.sql) }
     var code = statement.step()
-    // Wait once before streaming rows. The first step has locked all files, so `owed` cannot increase.
+    // One wait for durability covers all rows, because the first step has fixed the version of every file.
     if code == SQLITE_ROW, statement.isReadOnly, !isInBody {
       do throws(SQLiteError) { try settle(statement.sql) } catch {
         statement.reset()
@@ -286,7 +287,8 @@ public final class SQLiteSession {
     if refusal == nil { boundNewJournals() }
     if let refusal { throw refusal }
   }
-  /// Does for databases that were attached what `ConnectionSetup` does for the main one.
+  /// Limits the memory of the rollback journals of newly attached databases, as `ConnectionSetup` does for the main
+  /// one.
   private func boundNewJournals() {
     guard let scope, scope.handles.contains(where: \.needsBoundedJournal), isAutocommit else { return }
     scope.intent = .read
@@ -395,8 +397,8 @@ public final class SQLiteSession {
       try execute("RELEASE borealis")
       return result
     } catch {
-      // If the savepoint cannot be undone, the outer transaction must fail. A rollback through `execute` would count as
-      // the body's own, after which `transaction` returns normally.
+      // If the savepoint cannot be undone, the outer transaction must fail. `execute` is bypassed, because it would
+      // treat the ROLLBACK as intended by the caller, and `transaction` would then return without an error.
       if !rollBack("ROLLBACK TO borealis; RELEASE borealis") { sqlite3_exec(handle, "ROLLBACK", nil, nil, nil) }
       throw error
     }

@@ -5,9 +5,9 @@ import CBorealisSQLite
 final class SQLiteStatement {
   let sql: String
   let isReadOnly: Bool
-  /// Whether it may commit.
+  /// Whether the statement may commit.
   ///
-  /// SQLite classifies COMMIT and RELEASE as read-only, but they have no columns.
+  /// SQLite classifies COMMIT and RELEASE as read-only, so every statement without result columns counts too.
   let mayCommit: Bool
   private let handle: OpaquePointer
   private let connection: OpaquePointer
@@ -87,14 +87,14 @@ final class SQLiteStatement {
   func value(ofParameter number: Int, in values: [SQLiteValue]) -> SQLiteValue? {
     places.indices.contains(number - 1) ? values[places[number - 1]] : nil
   }
-  /// Whether it is a PRAGMA, which must not run more than once.
+  /// Whether this is a PRAGMA, which can have side effects, so that Parallel Query and model calls must not repeat it.
   private(set) lazy var isPragma = StatementKind.firstWord(of: sql) == "pragma"
-  /// Whether its text names a function that calls a model.
+  /// Whether the text names a SQL function that calls a machine learning model.
   private(set) lazy var callsModels = sql.withCString { text in
     sqlite3_strlike("%ml!_%", text, 33) == 0
       && ModelFunctions.names.contains { sqlite3_strlike("%\($0.name)%", text, 0) == 0 }
   }
-  /// False if `noteHasNoScan` was called since SQLite last prepared it.
+  /// Whether the statement may have a table scan for Parallel Query; false from `noteHasNoScan` until it is replanned.
   var mayScan: Bool { preparationWithoutScan != sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
   func noteHasNoScan() { preparationWithoutScan = sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
   var runCount: Int32 { sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_RUN, 0) }

@@ -16,7 +16,9 @@ public struct SQLiteVFSOptions: Sendable {
   /// The number of bytes of changed pages that a connection keeps in memory, from 1 MiB to 256 MiB.
   ///
   /// A transaction up to this size is one mini-transaction, and uses three times its size in memory while it commits. A
-  /// larger one is staged in a temporary file and committed in slices.
+  /// A transaction up to this size is one mini-transaction, and uses three times its size in memory while it commits. A
+  /// larger one is buffered in a temporary file and written in several mini-transactions, of which the last makes it
+  /// visible.
   public var memoryBytesMax = 16 << 20 {
     didSet { memoryBytesMax = min(max(memoryBytesMax, 1 << 20), 256 << 20) }
   }
@@ -118,7 +120,7 @@ public final class SQLiteVFS: Sendable {
   // MARK: Connections
 
   func makeScope() -> ConnectionScope { ConnectionScope(origin, registry, shared) }
-  /// Adds a handle to its connection's scope, whose files share a snapshot and commit together.
+  /// Adds a handle to the `ConnectionScope` of its connection, whose files share a read point and commit together.
   func join(_ handle: DatabaseHandle, connection: UInt) {
     guard handle.connection == 0 else { return }
     handle.connection = connection
@@ -130,7 +132,7 @@ public final class SQLiteVFS: Sendable {
   }
   /// The number of open connections that use this VFS.
   var connections: Int { scopes.withLock { $0.count } }
-  /// The connections that are running a statement and publish it.
+  /// The connections that are running a statement, for Performance Insights.
   var activeSessions: [ActiveSession] {
     scopes.withLock { $0.values.map(\.scope.activity) }.compactMap(\.session)
   }
@@ -239,7 +241,7 @@ public final class SQLiteVFS: Sendable {
   /// Sets a hook that is called after each submission, before the commit is acknowledged.
   func onSubmit(_ hook: @escaping @Sendable () -> Void) { submitHook.current = hook }
 
-  /// Submits what these files of one connection have staged: one mini-transaction makes all of it visible.
+  /// Submits the uncommitted pages of these files of one connection; one mini-transaction makes all of them visible.
   func commit(_ parts: [DatabaseHandle]) throws -> LSN {
     guard let fileSystem, case .writer(let volume) = origin else {
       throw FileSystemError(.readOnly, operation: "commit")
@@ -249,7 +251,7 @@ public final class SQLiteVFS: Sendable {
     var prepared: [PreparedPages] = []
     defer {
       for pages in prepared { fileSystem.abandon(pages) }
-      // What is still staged was not committed, and may have left pages beyond the end of its file.
+      // A large transaction that has failed may have left pages beyond the end of its file, which maintenance frees.
       for part in parts where part.staging.isLarge {
         if let file = part.file { file.upkeep.request(for: file, after: .zero, self) }
       }
@@ -267,7 +269,7 @@ public final class SQLiteVFS: Sendable {
     submissions.wrappingAdd(1, ordering: .relaxed)
     defer {
       if let hook = submitHook.current {
-        // The records are sent only once there is a waiter, and the hook may prevent any other wait.
+        // The volume sends the records only once something waits for them, and the hook may kill the instance first.
         volume.whenDurable(lsn) { _ in }
         hook()
       }

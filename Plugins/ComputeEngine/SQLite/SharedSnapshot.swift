@@ -1,14 +1,14 @@
 import BorealisCore
 import Synchronization
 
-/// Shares a reader's latest snapshot among connections while it is in use and still current.
+/// Lets the connections of a reader share one `Snapshot`, an open read point, while it is in use and still current.
 final class SharedSnapshot: Sendable {
   private struct Last: Sendable {
     weak var snapshot: Snapshot?
   }
   private let last = Mutex(Last())
 
-  /// Returns a snapshot at the origin's current LSN.
+  /// Returns a snapshot at the latest LSN that `origin` can read.
   func current(_ origin: PageOrigin) -> Snapshot {
     last.withLock { last in
       if let known = last.snapshot, known.lsn == origin.current { return known }

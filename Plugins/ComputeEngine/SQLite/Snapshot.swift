@@ -5,7 +5,7 @@ import BorealisVolume
 import BorealisVolumeHost
 import Synchronization
 
-/// The source of an instance's pages: the writer, a reader, or an immutable page space.
+/// The source of an instance's pages: the writer, a reader, or a set of pages that never changes.
 enum PageOrigin: Sendable {
   case writer(Volume)
   case reader(VolumeReaderHost)
@@ -36,12 +36,12 @@ enum PageOrigin: Sendable {
   }
 }
 
-/// A consistent view of the volume, which holds its read point open for the lifetime of this object.
+/// A consistent state of the volume for SQLite transactions, which holds a read point open while this object exists.
 ///
 /// A read first tries the latest version of a page, which is usually cached. It requests an older version from storage
 /// unless the page's LSN shows that it has not changed since the requested LSN.
 final class Snapshot: Sendable {
-  /// How long a reader that has lost its stream is waited for.
+  /// How long a read waits for a reader to reconnect to the writer's stream.
   private static let reattachMilliseconds: UInt64 = 5000
 
   /// The read point.
@@ -73,7 +73,8 @@ final class Snapshot: Sendable {
   func read(_ page: PageID, at moment: LSN?, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     let last =
       if let moment, case .writer(let volume) = origin, moment == lsn {
-        // The latest version may belong to a commit that is too large for the cache and still awaits a write quorum.
+        // This call may return any version from `moment` on. Insisting on the latest one could block, because that may
+        // belong to a commit that is too large for the cache and still awaits a write quorum.
         try volume.read(page, atOrAfter: moment, into: buffer)
       } else {
         try origin.space.read(page, into: buffer)
@@ -131,7 +132,7 @@ final class Snapshot: Sendable {
   }
 }
 
-/// Exposes a snapshot as a page space, so that its directories can be read.
+/// Adapts a snapshot to `PageSpace`, so that the volume's file system can look up files in it.
 private final class SnapshotSpace: PageSpace {
   let pageSize: Int
   private let snapshot: Snapshot

@@ -4,9 +4,9 @@ import BorealisVolume
 
 /// The pages that a transaction has written, private until it commits: in memory, or in a temporary file.
 ///
-/// Pages have the volume's page size, regardless of the database's. Only one connection uses an instance.
+/// Pages have the volume's page size, regardless of the database's. Only one connection uses each object.
 final class Staging {
-  /// Bytes that are allocated together.
+  /// The size of a slab, which is one allocation that is divided into slots for pages.
   private static let slabBytes = 1 << 20
 
   private let pageSize: Int
@@ -21,7 +21,7 @@ final class Staging {
   ///
   /// If a page is also in memory, that version is newer.
   private var spilled = PageSet()
-  /// Pages that are staged, in memory or not.
+  /// The number of staged pages, in memory and in the temporary file.
   private(set) var count = 0
   /// The file size that the transaction sees, or nil if it is unchanged.
   var size: UInt64?

@@ -51,7 +51,7 @@ final class TemporaryFile {
     for done in stride(from: 0, to: buffer.count, by: TemporaryFile.partBytes) {
       let count = Int32(min(TemporaryFile.partBytes, buffer.count - done))
       let code = file.pointee.pMethods.pointee.xRead(file, start + done, count, Int64(offset) + Int64(done))
-      // A write reads the cipher block at its end, which may be beyond the end of the file.
+      // An encrypted write first reads any cipher block that it changes only in part, even beyond the end of the file.
       let isZeroFilled = cipher != nil && code == SQLITE_IOERR | 2 << 8
       guard code == SQLITE_OK || isZeroFilled else { throw TemporaryFile.error(code) }
     }

@@ -14,26 +14,26 @@ final class Upkeep: Sendable {
     var isRunning = false
     /// Whether work was requested since the thread last checked.
     var isWanted = false
-    /// The grace period for readers whose snapshots precede the requesting commit.
+    /// The period for which work waits, because readers at earlier read points may still need the replaced pages.
     var grace: ReaderGrace?
-    /// The fewest free pages that the database has had since the last sweep.
+    /// The fewest free pages that the database has had since its free pages were last discarded.
     var leastFree: UInt32 = 0
-    /// Bytes of a page of the database; 0 until its header was read.
+    /// The database's page size in bytes, or 0 until its header was read.
     var pageSize = 0
-    /// Kept between two runs of the thread.
+    /// The record of the free pages that were already discarded, which the next thread continues with.
     var sweep: FreePageSweep?
   }
-  /// The holder of the write lock, as `DatabaseFile` knows it; no handle has this number.
+  /// The number with which this type takes the write lock of a `DatabaseFile`; no connection uses the same number.
   static let owner = UInt64.max
   private static let pauseMilliseconds: UInt64 = 50
 
   private let state = Mutex(State())
   private let pause = ThreadSignal()
 
-  /// Bytes of a page of the database; 0 where that is not known yet.
+  /// The database's page size in bytes, or 0 if it is not known yet.
   var pageSize: Int { state.withLock { $0.pageSize } }
 
-  /// Records the number of free pages, and returns whether it has grown enough for a sweep.
+  /// Records the number of free pages, and returns whether they have grown by `bytes` and should be discarded.
   func isSweepDue(free: UInt32, pageSize: Int?, keeping bytes: Int) -> Bool {
     state.withLock { state in
       state.pageSize = pageSize ?? state.pageSize
@@ -41,7 +41,7 @@ final class Upkeep: Sendable {
       return free > state.leastFree && Int(free - state.leastFree) * state.pageSize >= bytes
     }
   }
-  /// Schedules maintenance for when the readers with snapshots before `lsn` have finished.
+  /// Schedules maintenance for when the transactions with read points before `lsn` have finished.
   func request(for file: DatabaseFile, after lsn: LSN, _ vfs: SQLiteVFS) {
     guard let files = vfs.fileSystem, case .writer(let volume) = vfs.origin else { return }
     let isRunning = state.withLock { state in

@@ -66,8 +66,8 @@ final class VFSRegistration: @unchecked Sendable {
   ) -> Int32 {
     guard let owner = owner(vfs), let file else { return SQLITE_MISUSE }
     file.pointee.pMethods = nil
-    // A super-journal coordinates a commit of several local files. It cannot be on the volume, and crash recovery would
-    // not find it elsewhere.
+    // SQLite uses a super-journal to commit several local databases atomically. It is refused, because their crash
+    // recovery could find it neither on the volume nor in a temporary file.
     if flags & SQLITE_OPEN_SUPER_JOURNAL != 0 { return SQLITE_CANTOPEN }
     // SQLite's own temporary files cannot be encrypted, so with encryption, sorts and temporary tables use
     // `JournalFile`.

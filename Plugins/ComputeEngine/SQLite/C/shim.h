@@ -1,4 +1,4 @@
-// SQLite, with what Swift cannot say: variadic functions and macros that cast.
+// SQLite's API, with wrappers for the variadic functions and the macros that Swift cannot import.
 #ifndef BOREALIS_SQLITE_H
 #define BOREALIS_SQLITE_H
 
@@ -14,7 +14,7 @@ static inline char *borealis_sqlite_text(const char *text) { return sqlite3_mpri
 
 static inline void borealis_sqlite_log(int code, const char *message) { sqlite3_log(code, "%s", message); }
 
-// URIs for everybody; refused once the library has begun.
+// Enables URI file names for all connections of the process. This fails once SQLite is initialized.
 static inline int borealis_sqlite_enable_uris(void) { return sqlite3_config(SQLITE_CONFIG_URI, 1); }
 
 static inline void borealis_sqlite_result_text(sqlite3_context *c, const char *text, int count) {
@@ -26,17 +26,17 @@ static inline void borealis_sqlite_result_bytes(sqlite3_context *c, const void *
   else sqlite3_result_blob(c, count ? bytes : "", count, SQLITE_TRANSIENT);
 }
 
-// Has a function called with each connection that this process opens from now on, before its program gets it.
+// Registers a function that SQLite calls for each new connection of this process, before `sqlite3_open` returns.
 typedef int (*borealis_sqlite_opened)(sqlite3 *, char **, const struct sqlite3_api_routines *);
 static inline int borealis_sqlite_on_open(borealis_sqlite_opened function) {
 #if defined(__APPLE__)
-  return SQLITE_MISUSE;  // Apple's library has no such thing.
+  return SQLITE_MISUSE;  // Apple's SQLite does not support automatic extensions.
 #else
   return sqlite3_auto_extension((void (*)(void))function);
 #endif
 }
 
-// The name of a connection's database by its number; NULL behind the last. Libraries before 3.39 tell only the first.
+// Returns the name of a connection's database by its index, or NULL after the last. Before 3.39, only "main" is known.
 static inline const char *borealis_sqlite_database_name(sqlite3 *connection, int number) {
 #if SQLITE_VERSION_NUMBER >= 3039000
   return sqlite3_db_name(connection, number);

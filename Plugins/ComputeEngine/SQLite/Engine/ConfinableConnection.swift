@@ -11,7 +11,8 @@ extension SQLiteSession {
   /// Denies access to the machine's files, to native code, and to the settings of the whole process.
   func confine() throws(SQLiteError) {
     models?.isForApplication = true
-    // This function of FTS3 accepts the address of native code. It is removed, because a schema can also call it.
+    // This function of FTS3 accepts the address of native code. It is removed instead of being denied by the
+    // authorizer, because an expression in the schema can also call it.
     let removals = [Int32(1), 2].map {
       sqlite3_create_function_v2(handle, "fts3_tokenizer", $0, SQLITE_UTF8, nil, nil, nil, nil, nil)
     }

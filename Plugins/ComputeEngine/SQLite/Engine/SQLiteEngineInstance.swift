@@ -20,7 +20,7 @@ public final class SQLiteEngineInstance: EngineInstance {
   /// The database's path on the volume.
   public var databasePath: String { engine.path }
   let state: InstanceState<Attachment, Void>
-  /// The threads of its connections.
+  /// Measures the CPU time of the connections' threads.
   let threads = ThreadAccount()
   let log = StatementLog()
   let features: EngineFeatures
@@ -135,7 +135,7 @@ public final class SQLiteEngineInstance: EngineInstance {
     old?.storage.close()
   }
 
-  /// Immediately applies the connection limit of a capacity that is outside the instance's bounds.
+  /// Sets the capacity; a value outside the bounds replaces them, which changes the connection limit immediately.
   public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }
   /// Sets the capacity bounds, and immediately applies their connection limit.
   public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { state.withLock { $0.bounds = bounds } }

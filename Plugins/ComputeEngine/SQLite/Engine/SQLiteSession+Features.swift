@@ -3,7 +3,7 @@ import BorealisComputeEngine
 import BorealisSystem
 import CBorealisSQLite
 
-// The optional features of a connection of the engine.
+// Parallel Query, machine learning functions, and the replay of tentative transactions.
 extension SQLiteSession {
   private struct Undone: Error { let matches: Bool }
 
@@ -15,14 +15,15 @@ extension SQLiteSession {
     }
   }
 
-  /// Runs the statements of a tentative transaction, and commits them only if all their results are the same.
+  /// Replays a tentative transaction, and commits it if that is requested and all results match the recorded ones.
   ///
-  /// - Returns: Whether they were the same.
+  /// - Returns: Whether the results matched.
   func replay(_ request: [UInt8], on instance: InstanceIdentifier) throws -> Bool {
     let (replay, rowid) = (try TransactionRecord.Replay(request), sqlite3_last_insert_rowid(handle))
     do {
       try transaction {
-        // A statement that ends the transaction would let the others commit without the comparison.
+        // The hooks refuse commits and detect rollbacks during the replay. If a statement ended the transaction, the
+        // following ones would otherwise commit in autocommit mode, whatever their results.
         let hasEnded = Guarded(false)
         sqlite3_commit_hook(handle, { _ in 1 }, nil)
         sqlite3_rollback_hook(

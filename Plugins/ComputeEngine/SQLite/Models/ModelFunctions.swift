@@ -9,7 +9,7 @@ import CBorealisSQLite
 /// and whose changes are rolled back. The models are called between the passes, without any lock. The last pass then
 /// finds the answers in memory.
 final class ModelFunctions {
-  /// The functions; the last argument of a sentiment is an optional language.
+  /// The names of the SQL functions, with the task that each gives to its model.
   static let names: [(name: String, task: ModelTask)] = [
     ("ml_embed", .embedding), ("ml_predict", .prediction), ("ml_sentiment", .sentiment),
   ]
@@ -30,13 +30,13 @@ final class ModelFunctions {
     case calling
     /// Calls without a result are collected until they fill `batches`, and return NULL or an empty value.
     case gathering(batches: Int, usesNull: Bool)
-    /// An unknown answer ends the statement, because that holds the write lock.
+    /// An unknown answer aborts the statement for another pass, so that no model is called under the write lock.
     case refusing
   }
   /// The memory for the inputs and the answers of one statement.
   private static let bytesMax = 512 << 20
 
-  /// Whether the client has an application's bundle.
+  /// Whether the client is a remote application, which may call only the models that set `allowsApplications`.
   var isForApplication = false
   private let connection: OpaquePointer
   private unowned let scope: ConnectionScope
@@ -99,7 +99,8 @@ final class ModelFunctions {
       let failure = try rollingBack(statement) { () throws(SQLiteError) in try run { _ in true } }
       if let failure, !hasStopped {
         guard ![SQLITE_BUSY, SQLITE_INTERRUPT].contains(failure.code) else { throw failure }
-        // Any other error comes from a placeholder, as with NOT NULL, or the last pass reports it.
+        // A NULL placeholder may have caused the error, for example in a NOT NULL column, so the pass is repeated with
+        // empty values. A real error occurs again in the last pass, which reports it.
         guard usesNull, !missing.isEmpty else { return }
         usesNull = false
         continue
@@ -112,7 +113,7 @@ final class ModelFunctions {
       if hasStopped { batches = min(batches * 4, 1 << 20) } else { remaining -= 1 }
     }
   }
-  /// Runs a pass, undoes its changes, and returns its error; throws that if it has ended the caller's transaction.
+  /// Runs a pass, undoes its changes, and returns its error, or throws if the caller's transaction was rolled back too.
   private func rollingBack(_ statement: SQLiteStatement, _ pass: () throws(SQLiteError) -> Void) throws(SQLiteError)
     -> SQLiteError?
   {

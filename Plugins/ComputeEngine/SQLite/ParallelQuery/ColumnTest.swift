@@ -11,7 +11,7 @@ package struct ColumnTest: Hashable, Sendable {
   package enum Constant: Hashable, Sendable {
     /// A number that is known to lie within these bounds.
     case number(low: Double, high: Double)
-    /// A text; if `keepsNumerals`, SQLite would convert a value that looks like a number before it compares.
+    /// A text; `keepsNumerals` keeps every row whose value looks like a number, which SQLite would compare as one.
     case text([UInt8], keepsNumerals: Bool)
   }
   package let column: Int
@@ -22,7 +22,7 @@ package struct ColumnTest: Hashable, Sendable {
     (self.column, self.relation, self.constant) = (column, relation, constant)
   }
 
-  /// Returns bounds for an integer, which a column with REAL affinity rounds.
+  /// Returns an interval that contains an integer both before and after its conversion to a floating-point number.
   static func bounds(of integer: Int64) -> (low: Double, high: Double) {
     let rounded = Double(integer)
     return integer.magnitude <= 1 << 53 ? (rounded, rounded) : (rounded.nextDown, rounded.nextUp)
@@ -41,7 +41,10 @@ package struct ColumnTest: Hashable, Sendable {
     return true
   }
 
-  /// Returns whether a value of a record certainly fails the test; `value` has the size that its serial type implies.
+  /// Returns whether a stored column value certainly fails the test.
+  ///
+  /// `type` is its serial type, the code for its data type and size in SQLite's record format. `value` must have that
+  /// size.
   func rejects(type: UInt64, _ value: UnsafeRawBufferPointer) -> Bool {
     guard type != 0 else { return true }
     switch constant {

@@ -108,7 +108,8 @@ package struct LeafFilter: PageFilter, Hashable {
     var (type, size) = (UInt64(0), 0)
     tests: for test in tests {
       while column <= test.column {
-        // A column that was added later has a default, which only SQLite knows.
+        // A row lacks the columns that were added after it was written. Only SQLite knows their defaults, so it is
+        // kept.
         guard let next = Self.varint(page, &types, values) else { break tests }
         (value, type, size, column) = (value + size, next, Self.size(of: next), column + 1)
         guard value + size <= end else { return false }
@@ -116,7 +117,7 @@ package struct LeafFilter: PageFilter, Hashable {
       if test.rejects(type: type, UnsafeRawBufferPointer(rebasing: page[value..<value + size])) { return true }
     }
     guard let reduced = project(page, types: at..<max(at, values), valuesEnd: end) else { return false }
-    // A record that fits in a page has less than 2^21 bytes.
+    // Three varint bytes suffice for the size, because a record that fits in a page has less than 2^21 bytes.
     for shift in [14, 7] where reduced.count >> shift > 0 { cells.append(UInt8(reduced.count >> shift & 0x7F) | 0x80) }
     cells.append(UInt8(reduced.count & 0x7F))
     cells.append(contentsOf: page[rowid..<record])
@@ -147,7 +148,9 @@ package struct LeafFilter: PageFilter, Hashable {
     return record
   }
 
-  /// The leaf that stands for one without rows, which SQLite would call malformed; its row of NULLs fails every test.
+  /// The page that replaces a leaf from which all rows were removed, because SQLite treats an empty leaf as corrupt.
+  ///
+  /// It has one row of NULLs, which fails every test and so never appears in a result.
   var placeholder: [UInt8] {
     var leaf: [UInt8] = []
     Self.appendLeaf([UInt8(used.count + 1), 0, UInt8(used.count + 1)] + used.map { _ in 0 }, [0], to: &leaf)

@@ -6,14 +6,15 @@ import CBorealisSQLite
 
 /// Runs the large scans of one connection on pages that the storage nodes have filtered.
 ///
-/// A filtered page never reaches the volume's cache. It stays in SQLite's own cache only while its statement runs,
-/// during which a connection of the engine runs no other statement.
+/// The scans are found in the statement's *listing*, the bytecode that `EXPLAIN` returns. A filtered page lacks rows,
+/// so no other statement may see it. It never reaches the volume's cache, and stays in SQLite's own cache only while
+/// its statement runs, during which the connection runs nothing else.
 final class ParallelScans {
   /// The values of `PRAGMA parallel_query`; `force` also filters small tables and cached pages.
   enum Mode: String { case on, off, force }
   typealias Run = (SQLiteStatement, _ body: (() -> SQLRow) -> Bool) throws(SQLiteError) -> Void
 
-  /// The number of instructions within which a statement finishes without being examined.
+  /// The number of bytecode instructions for which a statement is first tried without Parallel Query.
   private static let instructionsMax: Int32 = 2000
   /// The versions of SQLite whose listings `ScanPlan` is written for.
   private static let versions: Range<Int32> = 3_037_000..<4_000_000
@@ -41,7 +42,7 @@ final class ParallelScans {
       mode == .force || mode == .on && handle.view.size >= TableScan.bytesMin,
       sqlite3_txn_state(connection, nil) != SQLITE_TXN_WRITE
     else { return try run(statement, body) }
-    // A frequent short statement is occasionally examined too, so that it can skip these checks if it has no scan.
+    // Every 256th run gets a listing even if it is short. If that shows no scan, later runs skip all of this work.
     if mode == .on, statement.runCount % 256 != 8, let rows = rowsIfShort(statement, with: run) {
       for row in rows { _ = body { row } }
       return
@@ -67,7 +68,7 @@ final class ParallelScans {
     try run(fresh, body)
   }
 
-  /// Returns the result of a statement that has at most one row and finishes quickly, so that it needs no listing.
+  /// Tries a statement without Parallel Query, and returns nil if it fails, runs long or has more than one row.
   private func rowsIfShort(_ statement: SQLiteStatement, with run: Run) -> [SQLRow]? {
     var rows: [SQLRow] = []
     statement.resetInstructionCount()

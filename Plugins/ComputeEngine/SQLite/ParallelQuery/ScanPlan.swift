@@ -2,8 +2,10 @@ import BorealisComputeEngine
 
 /// Finds the full table scans in the `EXPLAIN` listing of a statement, and what each needs from its table.
 ///
-/// The listing is not a stable interface, so every instruction that this type does not know ends a filter or rules out
-/// a scan. Source: SQLite's document "The SQLite Bytecode Engine".
+/// The listing is not a stable interface, so unknown instructions are treated conservatively. No comparison after one
+/// is added to the filter, and a scan whose cursor one may use is not filtered at all.
+///
+/// Source: SQLite's document "The SQLite Bytecode Engine".
 struct ScanPlan {
   struct Instruction {
     let name: String
@@ -58,7 +60,7 @@ struct ScanPlan {
     case "Integer": constants[step.p2] = Self.constant(.integer(Int64(step.p1)))
     case "Int64": constants[step.p2] = step.p4.flatMap { Int64($0) }.flatMap { Self.constant(.integer($0)) }
     case "Real":
-      // The listing has only 15 or 16 digits.
+      // The listing rounds the number to 15 or 16 digits, so the constant becomes an interval.
       constants[step.p2] = step.p4.flatMap { Double($0) }.flatMap { Self.number([$0 * (1 - 1e-14), $0 * (1 + 1e-14)]) }
     case "String8": constants[step.p2] = step.p4.flatMap { Self.constant(.text($0)) }
     case "Variable": constants[step.p2] = parameter(step.p1).flatMap(Self.constant)
@@ -75,7 +77,7 @@ struct ScanPlan {
     }
     return true
   }
-  /// Returns an interval that contains the exact results of which these are roundings.
+  /// Returns an interval around `values` that is wide enough to cover their rounding errors.
   private static func number(_ values: [Double]) -> ColumnTest.Constant? {
     guard values.allSatisfy(\.isFinite), let low = values.min(), let high = values.max() else { return nil }
     return .number(low: low.nextDown, high: high.nextUp)
@@ -94,14 +96,15 @@ struct ScanPlan {
 
   /// The root pages of the tables that nothing reads except one loop over all rows, with their filters.
   var scans: [(root: Int, filter: LeafFilter)] {
-    // A virtual table can read any table, and each further database would keep pages in the cache.
+    // A virtual table or a trigger could read the filtered pages. With a second database, `ParallelScans` could not
+    // verify from the size of SQLite's cache that those pages have been dropped.
     let isPlain = program.allSatisfy {
       !["VOpen", "Program"].contains($0.name) && ($0.name != "Transaction" || $0.p1 == 0 && $0.p2 == 0)
     }
     guard isPlain else { return [] }
     let openings = program.filter { ["OpenRead", "OpenWrite", "ReopenIdx"].contains($0.name) }
     return openings.compactMap { opening in
-      // An index and a table without rowids have a description of their key instead of a number of columns.
+      // Only rowid tables are filtered. Their fourth operand is a column count, and that of an index describes its key.
       guard opening.name == "OpenRead", opening.p3 == 0, opening.p2 > 1, Int(opening.p4 ?? "") != nil,
         openings.count(where: { $0.p2 == opening.p2 }) == 1
       else { return nil }
@@ -144,7 +147,7 @@ struct ScanPlan {
     }
     return tests
   }
-  /// Returns a constant as a node has to compare it, or nil if the comparison converts it or has a collation.
+  /// Returns the constant for a `ColumnTest`, or nil if the comparison converts it or uses a non-binary collation.
   private static func compared(_ constant: ColumnTest.Constant, by step: Instruction) -> ColumnTest.Constant? {
     guard step.p5 >= 0, step.p5 & (jumpIfNull | nullsAreEqual) == jumpIfNull else { return nil }
     let affinity = step.p5 & affinityMask

@@ -4,10 +4,11 @@ import BorealisVolume
 import BorealisVolumeHost
 import BorealisWire
 
-/// Requests the leaves of a table ahead of SQLite's scan, and gives SQLite the filtered ones in their place.
+/// Prefetches the B-tree leaves of a table for Parallel Query, filtered by the storage nodes, and gives them to SQLite.
 ///
-/// Any leaf may also be read whole, so whatever fails here only makes the scan slower.
+/// A leaf that this type does not supply is read unfiltered as usual, so a failure here only makes the scan slower.
 final class TableScan {
+  /// The leaves that one request for a range of up to 64 volume pages covers.
   private struct Run {
     /// The numbers of the leaves in the order of the table, with their positions in the request.
     var leaves: ArraySlice<(page: UInt64, position: Int)>
@@ -15,7 +16,7 @@ final class TableScan {
     /// The reply and the bytes of each page in it, once the first leaf has been read.
     var reply: (bytes: [UInt8], images: [Range<Int>])?
   }
-  /// The size from which a table is filtered.
+  /// The minimum estimated size of a table that is filtered.
   static let bytesMin: UInt64 = 32 << 20
   /// The most requests in flight, and the most pages of other tables that a request spans between two leaves.
   private static let (windowMax, gapMax): (Int, UInt64) = (32, 8)
