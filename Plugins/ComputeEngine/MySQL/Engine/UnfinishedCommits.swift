@@ -80,15 +80,20 @@
             return true
           }
         } catch {
-          // A crash can cut the last event of a file, which the server reports after the complete ones. After a lost
-          // connection or an interrupted statement, however, complete events may be unread.
-          guard error.isAnswer, !error.engineCode.hasPrefix("SQLSTATE 70100") else { throw error }
+          guard Self.isEndOfLog(error) else { throw error }
         }
         for (identifier, verb) in last.sorted(by: <) {
           open.remove(identifier)
           if verb == "COMMIT" || verb == "ROLLBACK" { try session.execute("XA \(verb) \(identifier)") }
         }
       }
+    }
+    /// Returns whether an error of `SHOW BINLOG EVENTS` is one that a crash explains, so that no event is left unread.
+    ///
+    /// The server reports a truncated file with error 1220 after its complete events. A file that was being purged can
+    /// be listed but missing, which is error 29 with `ENOENT`.
+    static func isEndOfLog(_ error: SQLError) -> Bool {
+      error.has(1220) || error.has(29) && error.message.contains(": \(ENOENT) \"")
     }
     /// Returns a row of `XA RECOVER` as the binary log spells it, such as `X'61',X'',1`.
     private static func identifier(_ row: SQLRow) throws -> String {
