@@ -34,25 +34,37 @@
       let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
       let isIdle = await state.drain(until: deadline)
       guard let database else { return isIdle }
-      let isDrained = await withTimeLimit(milliseconds: timeoutMilliseconds + 1000) {
-        await onThread { [admin = database.server.admin] in
+      let isDrained = await withTimeLimit(milliseconds: timeoutMilliseconds + 1000) { [context] in
+        await onThread { [server = database.server, context] in
           let query = """
             SELECT CONCAT(id, ' ', trx_started, ' ', IF(trx_rows_modified > 0, trx_id, '')) \
             FROM information_schema.innodb_trx JOIN information_schema.processlist ON id = trx_mysql_thread_id \
             WHERE \(Self.isOtherClient)
             """
-          func open() -> Set<SQLValue> { Set(((try? admin.query(query)) ?? []).map { $0[0] }) }
-          var waiting = open()
-          while !waiting.isEmpty, SystemClock.now < deadline {
-            // The server refreshes this table only if it has not been read for 100 ms.
-            usleep(110_000)
-            waiting.formIntersection(open())
+          let hasFinished = Self.waitForTransactions(until: deadline) {
+            guard server.isRunning else { return [] }
+            return (try? server.admin.query(query)).map { rows in Set(rows.map { $0[0] }) }
           }
-          if database.replica == nil { _ = try? admin.query("SET GLOBAL read_only = ON") }
-          return waiting.isEmpty
+          guard database.replica == nil else { return hasFinished }
+          do throws(SQLError) { try server.admin.query("SET GLOBAL read_only = ON") } catch {
+            if error.isAnswer { context.warn("the server could not be made read-only: \(error.message)") }
+          }
+          return hasFinished
         }
       }
       return isIdle && isDrained == true
+    }
+    /// Blocks until the transactions that `list` first reports have ended, and returns false after the deadline.
+    ///
+    /// `list` returns nil if its query has failed, and is then called again.
+    static func waitForTransactions(until deadline: Instant, list: () -> Set<SQLValue>?) -> Bool {
+      var waiting = list()
+      while waiting?.isEmpty != true, SystemClock.now < deadline {
+        // The server refreshes `innodb_trx` only if it has not been read for 100 ms.
+        usleep(110_000)
+        if let open = list() { waiting = waiting?.intersection(open) ?? open }
+      }
+      return waiting?.isEmpty == true
     }
     /// Kills the server, because recovery loses nothing and takes less time than a normal shutdown.
     func finishHandover(timeoutMilliseconds: UInt64) async {

@@ -169,13 +169,18 @@ extension PostgreSQLEngineInstance {
     where \(OwnConnection.isOther)
     """
 
-  /// Disconnects the external clients that are between transactions, and returns whether any is still in one.
+  /// Disconnects the external clients that are between transactions, and returns whether any may still be in one.
   ///
   /// Clients that stayed connected would start new transactions, so draining would never finish.
   func othersAreBusy() async -> Bool {
     // This fails if PL/pgSQL was dropped, which only makes draining slower.
     _ = try? await ask(PostgreSQLEngineInstance.endBetweenTransactions, 1000)
-    guard let rows = try? await ask(PostgreSQLEngineInstance.drainQuery, 1000) else { return false }
+    guard let rows = try? await ask(PostgreSQLEngineInstance.drainQuery, 1000) else {
+      // Transactions may be open for as long as the server runs. The pause limits the errors in its log.
+      guard !hasEnded else { return false }
+      try? await Task.sleep(for: .milliseconds(100))
+      return true
+    }
     return rows.contains { (try? $0.get(0, as: Bool.self)) ?? false }
   }
 
