@@ -50,9 +50,11 @@
       try server.runUnlogged(server.flavor.follow(address, password: password, authority: authority))
       // The view has the writer's old binary logs. Unless they are removed here, they would have to be copied into the
       // overlay when the writer purges them.
-      if let current = try? server.admin.query("SHOW BINARY LOGS").last?[0] {
-        _ = try? server.admin.query("PURGE BINARY LOGS TO \(BoundStatement.quoted("\(current)"))")
-      }
+      do throws(SQLError) {
+        if let current = try server.admin.query("SHOW BINARY LOGS").last?[0] {
+          try server.admin.query("PURGE BINARY LOGS TO \(BoundStatement.quoted("\(current)"))")
+        }
+      } catch { order.start.log("[Note] The reader could not purge its copy of the binary logs: \(error.message)") }
       (self.server, self.view, context, self.startSeconds) = (server, view, order.start, startSeconds)
       own = KeptConnection(server.target())
       writer = KeptConnection(

@@ -18,9 +18,12 @@
     init(_ server: MySQLServer, _ context: InstanceContext) {
       (self.server, self.context, connection) = (server, context, KeptConnection(server.target()))
       _ = WorkerThread("writer upkeep") { [self] in
+        var (purges, repairs) = (FailureFilter(), FailureFilter())
         repeat {
-          try? purgeLogs()
-          try? restoreAccounts()
+          if let message = purges.run(purgeLogs) { context.warn("the binary logs could not be purged: \(message)") }
+          if let message = repairs.run(restoreAccounts) {
+            context.warn("the cluster's accounts could not be restored: \(message)")
+          }
           server.rotateSlowLog()
         } while !signal.wait(milliseconds: 5000)
       }
@@ -55,6 +58,24 @@
           return context.warn("an account of the cluster could not log in (\(error.message)), so it was restored")
         }
       }
+    }
+  }
+
+  /// Selects the failures of a periodic task that are logged, so that a lasting one appears only once.
+  struct FailureFilter {
+    private var last: String?
+
+    /// Runs the task, and returns the message of its error unless the previous run has failed with the same one.
+    ///
+    /// A server that does not respond is left to the health checks.
+    mutating func run(_ task: () throws(SQLError) -> Void) -> String? {
+      do throws(SQLError) { try task() } catch {
+        guard error.code != .connectionLost, error.code != .unavailable, error.message != last else { return nil }
+        last = error.message
+        return last
+      }
+      last = nil
+      return nil
     }
   }
 
