@@ -102,12 +102,27 @@ extension PostgreSQLEngineInstance {
     if let known = engine.notes.verifier(of: cluster), rows.first?[0] == .text(known) { return }
     state.withLock { $0.own.isMendingRole = true }
     Task { [weak self, engine, cluster, identifier] in
-      let session = try? await SessionThread.connect(
-        server.ownTarget(for: .role), instance: identifier.name, timeoutMilliseconds: Self.attemptMilliseconds)
-      _ = try? await session?.perform { try engine.makeRole(of: cluster, on: $0) }
-      session?.close()
-      self?.state.withLock { $0.own.isMendingRole = false }
+      var failure: SQLError?
+      do {
+        let session = try await SessionThread.connect(
+          server.ownTarget(for: .role), instance: identifier.name, timeoutMilliseconds: Self.attemptMilliseconds)
+        defer { session.close() }
+        try await session.perform { try engine.makeRole(of: cluster, on: $0) }
+      } catch { failure = error as? SQLError }
+      self?.finishRoleRepair(on: server, failure: failure)
     }
+  }
+  /// Allows the next repair, and logs a new kind of failure unless it is transient, as a lost connection is.
+  private func finishRoleRepair(on server: PostgreSQLServer, failure: SQLError?) {
+    // Only the message is logged, because the statement contains the password's verifier.
+    let problem = failure.flatMap { $0.isRetryable || $0.code == .connectionLost ? nil : $0.message }
+    let previous = state.withLock { state in
+      state.own.isMendingRole = false
+      return exchange(&state.own.roleProblem, with: problem)
+    }
+    guard let problem, problem != previous else { return }
+    server.configuration.onLog(
+      "[\(getpid())] borealis WARNING:  could not repair the role \(ClusterRole.name), which readers need: \(problem)")
   }
   /// Selects the fallback databases that are used if `postgres` and `template1` refuse connections.
   private static let databaseQuery = """

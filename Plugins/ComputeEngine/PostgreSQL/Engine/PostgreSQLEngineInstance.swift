@@ -42,6 +42,8 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     var reserve: SessionThread?
     /// Whether a repair of `ClusterRole` is in progress.
     var isMendingRole = false
+    /// The error of the last such repair, which is not logged again.
+    var roleProblem: String?
     var roleCheckableAt = Instant.zero
     /// Whether a request that the writer flush its WAL to a record boundary is in progress.
     var isEndingRecord = false
