@@ -104,11 +104,16 @@ struct ServerFiles: Sendable {
   func prepareManaged(version: Int) throws(PostgreSQLError) -> [String] {
     let link = "\(directory)/\(Self.topologyLink)"
     unlink(link)
-    guard let topology = configuration.access.topologyFile, symlink(topology, link) == 0,
-      let library = AccessLibrary.path
-    else { return [] }
+    guard let topology = configuration.access.topologyFile else { return [] }
+    guard symlink(topology, link) == 0 else {
+      throw PostgreSQLError(.file, link, "could not create the symbolic link: \(SystemFiles.reason())")
+    }
+    guard let library = AccessLibrary.path else { return [] }
+    // The dynamic linker would ignore an empty library, and the server would run without its access checks.
+    let contents = Files.bytes(of: library)
+    guard !contents.isEmpty else { throw PostgreSQLError(.file, library, "the file is empty or cannot be read") }
     // The library is copied, because the server's OS user may have no access to the installed file.
-    try SystemFiles.write(Files.bytes(of: library), to: "\(directory)/\(AccessLibrary.name)", mode: 0o755)
+    try SystemFiles.write(contents, to: "\(directory)/\(AccessLibrary.name)", mode: 0o755)
     return ["LD_PRELOAD=./\(AccessLibrary.name)", "BOREALIS_POSTGRESQL_VERSION=\(version)"]
   }
   /// Replaces the configuration file, which a running server may read at any time.
