@@ -3,6 +3,7 @@ import BorealisFileSystem
 import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost
+import CBorealisSQLite
 import Synchronization
 
 /// Maintains a database in the background: it merges shadow pages after a large commit, and discards free pages.
@@ -53,7 +54,10 @@ final class Upkeep: Sendable {
     guard !isRunning else { return }
     file.opened(by: .upkeep)
     _ = WorkerThread("sqlite upkeep") { [self, weak vfs] in
-      do { try run(file, volume, files) { vfs } } catch { state.withLock { $0.isRunning = false } }
+      do { try run(file, volume, files) { vfs } } catch {
+        borealis_sqlite_log(SQLITE_WARNING, "the maintenance of a database has stopped: \(error)")
+        state.withLock { $0.isRunning = false }
+      }
       vfs?.release(file, by: .upkeep)
     }
   }
