@@ -4,6 +4,9 @@
   import BorealisSystem
 
   /// The files of a database on the volume or in a reader's view, accessed directly and not through a mount.
+  ///
+  /// Errors from closing a file are ignored, because a close writes only timestamps. `write` makes the contents
+  /// durable.
   struct DataDirectory: Sendable {
     let files: VolumeFileSystem
     let flavor: MySQLFlavor

@@ -163,6 +163,7 @@
     {
       guard engine.directories.folder(of: start.cluster).isEncrypted else { return nil }
       let name = FileName(ServerConfiguration.encryptedTemporaryFolder)
+      // If the lookup has failed although the folder exists, `makeDirectory` throws.
       if (try? files.lookup(name, in: .root)) == nil {
         let user = account?.named
         _ = try files.makeDirectory(

@@ -56,6 +56,7 @@ final class ClusterNotes: Sendable {
       return databases[cluster] != names
     }
     guard isNew, noted(cluster) != names else { return }
+    // This process uses the list in memory. A later one needs the file only if both default databases refuse it.
     try? SystemFiles.write(names.map { $0 + "\n" }.joined(), to: databaseNote(cluster), mode: 0o600)
   }
   private func databaseNote(_ cluster: String) -> String { directories.secrets(of: cluster) + "/databases" }

@@ -103,6 +103,7 @@ extension PostgreSQLEngineInstance {
     if anywhere {
       target = target.orElse(engine.notes.databases(of: cluster), version: server.installation.version)
     }
+    // After a failure, `writeCheckpoint` tries again when it needs the connection.
     let session = try? await SessionThread.connect(target, instance: identifier.name, timeoutMilliseconds: 10_000)
     guard let session else { return }
     let isKept = state.withLock { state in

@@ -155,6 +155,7 @@ private struct View {
     case .reader(let reader, _):
       let (options, folder) = (order.engine.options, order.engine.directories.secrets(of: order.cluster))
       let usual = options.overlayLimit.value
+      // Without a spill file, the overlay is limited to memory, and the reader restarts sooner when it falls behind.
       let spill = try? SpillFile(in: Files.parent(of: folder), pageSize: reader.pageSize, grantedBytes: usual)
       let overflow = spill.map { min(options.temporaryLimit?.value ?? .max, $0.room.bytes / 2) } ?? 0
       reader.trackChanges()

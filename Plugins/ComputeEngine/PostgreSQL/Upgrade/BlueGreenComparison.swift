@@ -175,6 +175,7 @@ package final class BlueGreenComparison {
       ).first
     }
     return try gate.during("DO \(AdminClient.literal(block))", in: database) { () throws(SQLError) -> [String]? in
+      // If the cancellation fails, `statement_timeout` releases the lock.
       defer { _ = try? production.client.run("SELECT pg_cancel_backend(\(pid))") }
       let deadline = ContinuousClock.now + .milliseconds(Self.holdMilliseconds)
       while try request() == nil {

@@ -44,6 +44,7 @@ struct MajorUpgrade {
 
   func run(on volume: Volume) throws {
     let (engine, files) = (order.engine, try VolumeFileSystem.mount(volume))
+    // An error here loses nothing, because a successful upgrade ends with `syncAll` and a failed one is undone.
     defer { try? files.unmount() }
     try Self.cleanUp(files)
     // The writer's working directory is used, so that its next start cleans up if this process is killed.

@@ -158,6 +158,7 @@ public final class SQLiteEngineInstance: EngineInstance {
   }
   /// Terminates the instance after waiting up to one second for its transactions.
   public func stop() async {
+    // Transactions that are still open after the timeout fail without being acknowledged.
     _ = await drain(timeoutMilliseconds: 1000)
     terminate()
   }
