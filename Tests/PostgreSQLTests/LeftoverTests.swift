@@ -39,7 +39,7 @@ extension PostgreSQLTests {
         try await blocking {
           let dead = try Self.leaveServer(of: servers, in: home + "/1")
           let used = try Self.leaveServer(of: servers, in: home + "/2")
-          defer { for files in [dead, used] { files.removeElsewhere() } }
+          defer { for files in [dead, used] { files.removeTemporarySocket() } }
           #expect(dead.socketDirectory.hasPrefix("/tmp/borealis-"))
           try Self.leaveMount(at: home + "/1/data-mount")
           defer { umount2(home + "/1/data-mount", Int32(MNT_DETACH)) }

@@ -313,7 +313,7 @@ extension PostgreSQLTests {
     @Test(arguments: [(1, "64MB", "32MB", "64MB"), (8, "256MB", "128MB", "512MB"), (1024, "512MB", "256MB", "65536MB")])
     func theLogFitsIntoTheRoom(gibibytes: UInt64, checkpoints: String, readers: String, slots: String) {
       var settings = ServerSettings(version: 15, capacity: InstanceClass.localSmall.capacity)
-      settings.room = .gibibytes(gibibytes)
+      settings.diskCapacity = .gibibytes(gibibytes)
       let all = ServerParameter.table(settings)
       let values = ["max_wal_size", "wal_keep_size", "max_slot_wal_keep_size"].map { name in
         all.first { $0.name == name }?.value

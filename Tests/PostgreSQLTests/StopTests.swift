@@ -122,7 +122,7 @@ extension PostgreSQLTests {
         let instance = writer.instance
         let server = try #require(instance.attachment()?.database.server)
         try await waitUntil("the role has been checked") {
-          instance.state.withLock { $0.own.reserve != nil && !$0.own.isMendingRole }
+          instance.state.withLock { $0.own.reserve != nil && !$0.own.isRepairingRole }
         }
         let watcher = try await SessionThread.connect(server.ownTarget(), instance: nil)
         func run(_ sql: String) async throws -> SQLValue? {

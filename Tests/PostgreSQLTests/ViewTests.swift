@@ -387,7 +387,7 @@ extension PostgreSQLTests {
       ("0/5000018", "0/5000018"),
     ])
     func aPositionBehindAPagesHeaderIsThePagesBeginning(position: String, end: String) {
-      #expect(ViewUpkeep.endOfRecord(position, segmentSize: 16 << 20) == end)
+      #expect(ViewMaintenance.endOfRecord(position, segmentSize: 16 << 20) == end)
     }
 
     /// The superuser's password is its user's, and the roles of another cluster have passwords of their own.
@@ -482,10 +482,10 @@ extension PostgreSQLTests {
         _ = try await connection.execute("INSERT INTO t VALUES (1)", parameters: [])
         pair.writer.terminate()
         connection.close()
-        let upkeep = try #require(reader.attachment()?.database.upkeep)
+        let maintenance = try #require(reader.attachment()?.database.maintenance)
         var longest: UInt64 = 0
         try await eventually("its time begins anew", seconds: 60) {
-          let held = upkeep.heldMilliseconds
+          let held = maintenance.heldMilliseconds
           defer { longest = max(longest, held) }
           return held < longest
         }

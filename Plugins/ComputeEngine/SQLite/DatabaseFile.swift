@@ -6,16 +6,16 @@ import Synchronization
 /// The write lock and recent versions of a database file, which all connections of the writer share.
 ///
 /// Each connection accesses the file through a `DatabaseHandle`, and reads the version at its `Snapshot`, which is an
-/// open read point. `Upkeep` also takes the write lock, to move and free pages in the background.
+/// open read point. `FileMaintenance` also takes the write lock, to move and free pages in the background.
 final class DatabaseFile: Sendable {
-  /// The state of the file after a commit or an `Upkeep` step.
+  /// The state of the file after a commit or a `FileMaintenance` step.
   struct Version: Sendable {
     var lsn: LSN
     /// The LSN of the last commit.
     ///
-    /// An `Upkeep` step does not advance it, because it only moves pages.
+    /// A `FileMaintenance` step does not advance it, because it only moves pages.
     var changed: LSN
-    var view: FileLayout
+    var layout: FileLayout
     /// Bytes 24...39 of the header, with which SQLite detects changes by other connections.
     var stamp: Stamp?
   }
@@ -48,30 +48,30 @@ final class DatabaseFile: Sendable {
     /// Oldest first; never empty.
     var versions: [Version]
     var handles = 0
-    /// The number of `Upkeep` threads, which may outlive the handles.
-    var upkeeps = 0
+    /// The number of `FileMaintenance` threads, which may outlive the handles.
+    var maintenanceThreads = 0
     var submission: Submission?
     /// Pages on the freelist, as far as that is known.
     var freePages: UInt32 = 0
   }
   /// The time that reading connections wait for a submission, which takes microseconds without backpressure.
   private static let submissionMilliseconds: UInt64 = 1
-  /// The minimum lock timeout while `Upkeep` holds the lock, even for a connection without a busy timeout.
+  /// The minimum lock timeout while `FileMaintenance` holds the lock, even for a connection without a busy timeout.
   ///
   /// Background work must not cause `SQLITE_BUSY`. It normally holds the lock for only milliseconds.
-  private static let upkeepMilliseconds: UInt64 = 5000
+  private static let maintenanceMilliseconds: UInt64 = 5000
 
   /// The file, held open.
   let file: OpenFile
   /// A token that becomes invalid if anything other than SQLite changes the file.
   let lease: EngineLease
-  let upkeep: Upkeep
+  let maintenance: FileMaintenance
   private let state: Mutex<State>
-  private let turn = ThreadSignal()
+  private let commitSignal = ThreadSignal()
 
-  init(_ file: OpenFile, view: FileLayout, lsn: LSN, upkeep: Upkeep) {
-    (self.file, lease, self.upkeep) = (file, EngineLease(file), upkeep)
-    state = Mutex(State(versions: [Version(lsn: lsn, changed: lsn, view: view, stamp: nil)]))
+  init(_ file: OpenFile, layout: FileLayout, lsn: LSN, maintenance: FileMaintenance) {
+    (self.file, lease, self.maintenance) = (file, EngineLease(file), maintenance)
+    state = Mutex(State(versions: [Version(lsn: lsn, changed: lsn, layout: layout, stamp: nil)]))
   }
 
   // MARK: Write lock
@@ -88,7 +88,9 @@ final class DatabaseFile: Sendable {
         isOwner = true
         return nil
       }
-      if state.owner == Upkeep.owner, state.queue.isEmpty { timeout = max(timeout, DatabaseFile.upkeepMilliseconds) }
+      if state.owner == FileMaintenance.owner, state.queue.isEmpty {
+        timeout = max(timeout, DatabaseFile.maintenanceMilliseconds)
+      }
       guard timeout > 0 else { return nil }
       let waiter = Waiter(owner: handle, signal: ThreadSignal())
       state.queue.append(waiter)
@@ -133,13 +135,13 @@ final class DatabaseFile: Sendable {
       let (known, deadline) = state.withLock { state -> (Version, Instant?) in
         let known = state.versions.last { $0.lsn <= lsn }
         return (
-          known ?? Version(lsn: .zero, changed: .zero, view: .empty, stamp: nil),
+          known ?? Version(lsn: .zero, changed: .zero, layout: .empty, stamp: nil),
           state.submission.flatMap { lsn > $0.floor ? $0.deadline : nil }
         )
       }
       guard let deadline else { return known }
-      if !turn.wait(until: deadline) {
-        return Version(lsn: lsn, changed: lsn, view: try snapshot.file(file.inode), stamp: nil)
+      if !commitSignal.wait(until: deadline) {
+        return Version(lsn: lsn, changed: lsn, layout: try snapshot.file(file.inode), stamp: nil)
       }
     }
   }
@@ -153,7 +155,7 @@ final class DatabaseFile: Sendable {
   /// Wakes the connections that wait in `version(at:)`, after the commit was recorded or has failed.
   func endCommit() {
     state.withLock { $0.submission = nil }
-    turn.raise()
+    commitSignal.raise()
   }
   /// Records a version, and drops those that no snapshot at or above `lowest` can see.
   func committed(_ version: Version, lowest: LSN) {
@@ -172,20 +174,22 @@ final class DatabaseFile: Sendable {
   }
   /// Bytes of the file, and those of them that are on its freelist.
   var space: (bytes: UInt64, free: UInt64) {
-    let pageSize = UInt64(upkeep.pageSize)
-    return state.withLock { ($0.versions[$0.versions.count - 1].view.size, UInt64($0.freePages) * pageSize) }
+    let pageSize = UInt64(maintenance.pageSize)
+    return state.withLock { ($0.versions[$0.versions.count - 1].layout.size, UInt64($0.freePages) * pageSize) }
   }
 
   // MARK: Users
 
-  enum User { case handle, upkeep }
+  enum User { case handle, maintenance }
 
-  func opened(by user: User) { state.withLock { if user == .handle { $0.handles += 1 } else { $0.upkeeps += 1 } } }
+  func opened(by user: User) {
+    state.withLock { if user == .handle { $0.handles += 1 } else { $0.maintenanceThreads += 1 } }
+  }
   /// Drops a reference, and returns whether it was the last one.
   func closed(by user: User) -> Bool {
     state.withLock { state in
-      if user == .handle { state.handles -= 1 } else { state.upkeeps -= 1 }
-      return state.handles + state.upkeeps == 0
+      if user == .handle { state.handles -= 1 } else { state.maintenanceThreads -= 1 }
+      return state.handles + state.maintenanceThreads == 0
     }
   }
   /// Whether no handle has the file open and it was changed outside SQLite.

@@ -62,7 +62,7 @@ extension DatabaseHandle {
   /// Returns nil for any other transaction.
   func prepareLarge(in files: VolumeFileSystem) throws(FileSystemError) -> PreparedPages? {
     guard staging.isLarge, let file else { return nil }
-    var change = LargeChange(size: size, changed: staging.changed(oldSize: view.size, newSize: size)) {
+    var change = LargeChange(size: size, changed: staging.changed(oldSize: layout.size, newSize: size)) {
       [self] page, buffer throws(VolumeError) in try readPart(page, 0, buffer)
     }
     change.progress = { [scope] done, total in
@@ -70,15 +70,15 @@ extension DatabaseHandle {
       scope.progress.committing(done, of: total)
     }
     change.stepped = { [self] lsn throws(FileSystemError) in
-      try vfs.enterStep(of: file, at: lsn)
-      view = file.head.view
+      try vfs.publishLayout(of: file, at: lsn)
+      layout = file.head.layout
     }
     return try files.prepare(file.file, change)
   }
   /// What this file contributes to the mini-transaction.
   func engineWrite(_ prepared: PreparedPages?) -> EngineWrite? {
     guard let file else { return nil }
-    let (staging, old, new) = (staging, view.size, size)
+    let (staging, old, new) = (staging, layout.size, size)
     if let prepared { return EngineWrite(file.file, size: new, prepared: prepared) }
     return EngineWrite(file.file, size: new) { object, transaction in
       staging.write(to: object, oldSize: old, newSize: new, into: &transaction)
@@ -100,15 +100,15 @@ extension DatabaseHandle {
       // The header page is in the temporary file. Its change counter is not cached, so connections read the page.
       stamp = nil
     }
-    let (isLarge, isShorter) = (staging.isLarge, attributes.size < view.size)
-    view = attributes.layout
+    let (isLarge, isShorter) = (staging.isLarge, attributes.size < layout.size)
+    layout = attributes.layout
     staging.removeAll()
-    file.committed(DatabaseFile.Version(lsn: lsn, changed: lsn, view: view, stamp: stamp), lowest: lowest)
+    file.committed(DatabaseFile.Version(lsn: lsn, changed: lsn, layout: layout, stamp: stamp), lowest: lowest)
     let isSweepDue = stamp.map {
-      file.upkeep.isSweepDue(free: $0.freePages, pageSize: databasePageSize, keeping: vfs.options.freeBytesKept)
+      file.maintenance.isSweepDue(free: $0.freePages, pageSize: databasePageSize, keeping: vfs.options.freeBytesKept)
     }
     if isLarge || isSweepDue == true || attributes.isUnsettled && isShorter {
-      file.upkeep.request(for: file, after: lsn, vfs)
+      file.maintenance.request(for: file, after: lsn, vfs)
     }
   }
 }

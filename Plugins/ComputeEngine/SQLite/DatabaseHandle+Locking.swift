@@ -41,16 +41,18 @@ extension DatabaseHandle {
     if let file, scope.intent == .write, !isTentative {
       guard waitForWriteLock(of: file) else { return SQLITE_BUSY }
       // If another file was read at an earlier LSN, data that moved between the two files could be seen twice.
-      if scope.handles.contains(where: { $0 !== self && $0.level > Level.none && $0.moment ?? .max < file.head.changed }
+      if scope.handles.contains(where: {
+        $0 !== self && $0.level > Level.none && $0.readLSN ?? .max < file.head.changed
+      }
       ) {
         file.release(number)
         return SQLITE_BUSY | 2 << 8
       }
       writing = .staging
       snapshot = scope.enter()
-      moment = nil
+      readLSN = nil
       let head = file.head
-      view = head.view
+      layout = head.layout
       stamp = nil
       scope.owed = max(scope.owed, head.changed)
     } else {
@@ -58,14 +60,14 @@ extension DatabaseHandle {
       if scope.owed > .zero, scope.handles.contains(where: \.holdsWriteLock) { try vfs.waitUntilDurable(scope.owed) }
       let now = scope.enter()
       snapshot = now
-      moment = now.lsn
+      readLSN = now.lsn
       do {
         if let file {
           let version = try file.version(at: now)
-          view = version.view
+          layout = version.layout
           stamp = version.stamp
         } else {
-          view = try now.file(at: path) ?? .empty
+          layout = try now.file(at: path) ?? .empty
         }
       } catch {
         snapshot = nil
@@ -88,16 +90,16 @@ extension DatabaseHandle {
       guard file.tryAcquire(number) else { return SQLITE_BUSY }
     }
     let head = file.head
-    guard let moment, head.changed <= moment else {
+    guard let readLSN, head.changed <= readLSN else {
       file.release(number)
       // A retry can see the latest version only once it is durable. The wait fails if the writer was fenced.
       try vfs.waitUntilDurable(head.changed)
       // This is SQLITE_BUSY_SNAPSHOT. If nothing was read yet, SQLite treats it as SQLITE_BUSY and retries.
       return SQLITE_BUSY | 2 << 8
     }
-    self.moment = nil
+    self.readLSN = nil
     // Background maintenance may have moved pages since the snapshot, without changing their contents.
-    view = head.view
+    layout = head.layout
     stamp = nil
     writing = .staging
     return SQLITE_OK
@@ -128,8 +130,8 @@ extension DatabaseHandle {
     guard holdsWriteLock, let file else { return }
     writing = .no
     let head = file.head
-    view = head.view
-    moment = max(snapshot?.lsn ?? .zero, head.lsn)
+    layout = head.layout
+    readLSN = max(snapshot?.lsn ?? .zero, head.lsn)
     stamp = nil
     file.release(number)
   }

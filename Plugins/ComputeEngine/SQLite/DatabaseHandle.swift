@@ -16,7 +16,7 @@ import Synchronization
 /// | state | `level` | `writing` | what the connection sees |
 /// |---|---|---|---|
 /// | unlocked | NONE | `.no` | only the header, when SQLite opens the file |
-/// | reading | SHARED | `.no` | its `snapshot`, up to `moment` |
+/// | reading | SHARED | `.no` | its `snapshot`, up to `readLSN` |
 /// | staging | SHARED or above | `.staging` | the head of the file, with `staging` on top |
 /// | postponed | SHARED or above | `.postponed` | the same: the commit waits for the connection's other files |
 /// | final | SHARED or above | `.final` | the head, with its own commit if that has succeeded |
@@ -87,8 +87,8 @@ final class DatabaseHandle: @unchecked Sendable {
   var level = Level.none
   var snapshot: Snapshot?
   /// The LSN at which the file is read, or nil to read the head under the write lock.
-  var moment: LSN?
-  var view = FileLayout.empty
+  var readLSN: LSN?
+  var layout = FileLayout.empty
   var stamp: DatabaseFile.Stamp?
   let staging: Staging
   private var locator: PageLocator
@@ -141,23 +141,23 @@ final class DatabaseHandle: @unchecked Sendable {
   // MARK: Reading
 
   /// The size that the connection sees.
-  var size: UInt64 { staging.size ?? view.size }
+  var size: UInt64 { staging.size ?? layout.size }
 
-  /// Runs `body` with the file's layout in `view`, even without a lock, because SQLite first reads the header unlocked.
-  private func withView<T>(_ body: () throws -> T) throws -> T {
+  /// Runs `body` with a valid `layout`, even without a lock, because SQLite first reads the header unlocked.
+  private func withLayout<T>(_ body: () throws -> T) throws -> T {
     guard level == Level.none else { return try body() }
     let now = scope.enter()
-    (snapshot, moment) = (now, now.lsn)
+    (snapshot, readLSN) = (now, now.lsn)
     defer {
       snapshot = nil
       scope.leave()
     }
-    view = try file?.version(at: now).view ?? now.file(at: path) ?? .empty
+    layout = try file?.version(at: now).layout ?? now.file(at: path) ?? .empty
     return try body()
   }
   func fileSize() throws -> UInt64 {
-    if level == Level.none, let file { return file.head.view.size }
-    return try withView { size }
+    if level == Level.none, let file { return file.head.layout.size }
+    return try withLayout { size }
   }
   /// Fills `buffer` from `offset`, and returns the number of bytes that lie within the file.
   func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws -> Int {
@@ -174,9 +174,9 @@ final class DatabaseHandle: @unchecked Sendable {
       scope.progress.count(isWrite: false, bytes: pageSize, of: size)
       return pageSize
     }
-    return try withView { try readInView(at: offset, into: buffer) }
+    return try withLayout { try readInLayout(at: offset, into: buffer) }
   }
-  private func readInView(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> Int {
+  private func readInLayout(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> Int {
     let size = size
     let count = offset >= size ? 0 : Int(min(UInt64(buffer.count), size - offset))
     var done = 0
@@ -214,27 +214,27 @@ final class DatabaseHandle: @unchecked Sendable {
   /// Reads a page, ignoring this transaction's staged writes.
   private func readBase(_ page: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     let (start, end) = (page * UInt64(pageSize), (page + 1) * UInt64(pageSize))
-    let end0 = min(view.size, staging.kept)
-    guard start < end0,
-      let id = try locator.locate(page, in: view, { id, buffer throws(VolumeError) in try read(id, buffer) })
+    let validEnd = min(layout.size, staging.kept)
+    guard start < validEnd,
+      let id = try locator.locate(page, in: layout, { id, buffer throws(VolumeError) in try read(id, buffer) })
     else {
       buffer.initializeMemory(as: UInt8.self, repeating: 0)
       return
     }
     try read(id, buffer)
-    guard end0 < end else { return }
-    UnsafeMutableRawBufferPointer(rebasing: buffer[Int(end0 - start)...])
+    guard validEnd < end else { return }
+    UnsafeMutableRawBufferPointer(rebasing: buffer[Int(validEnd - start)...])
       .initializeMemory(as: UInt8.self, repeating: 0)
   }
   /// Returns the volume page for one of SQLite's page numbers, which begin at 1, or nil if it cannot be located.
   func location(of number: UInt64) -> PageID? {
-    guard number >= 1, number <= view.size / UInt64(pageSize) else { return nil }
-    return try? locator.locate(number - 1, in: view) { id, buffer throws(VolumeError) in try read(id, buffer) }
+    guard number >= 1, number <= layout.size / UInt64(pageSize) else { return nil }
+    return try? locator.locate(number - 1, in: layout) { id, buffer throws(VolumeError) in try read(id, buffer) }
   }
   private func read(_ id: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     guard let snapshot else { throw VolumeError(.invalidArgument, operation: "read", detail: "SQLite holds no lock") }
     try scope.activity.waiting(for: .pageRead) { () throws(VolumeError) in
-      try snapshot.read(id, at: moment, into: buffer)
+      try snapshot.read(id, at: readLSN, into: buffer)
     }
   }
 

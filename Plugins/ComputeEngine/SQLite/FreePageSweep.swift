@@ -35,7 +35,7 @@ struct FreePageSweep {
 
   /// Reads the freelist fields of the header, or returns nil if the file is not a database.
   func freelist(of head: DatabaseFile.Version) throws(VolumeError) -> Freelist? {
-    try Freelist(size: head.view.size, reader(head))
+    try Freelist(size: head.layout.size, reader(head))
   }
   /// Begins a sweep, and loads the trunks into the cache without the write lock, so that writers are not delayed.
   mutating func begin(_ head: DatabaseFile.Version) throws(VolumeError) {
@@ -115,7 +115,7 @@ struct FreePageSweep {
       var (done, last) = (0, LSN.zero)
       while done < buffer.count {
         let at = offset + UInt64(done)
-        guard let page = try locator.locate(at / UInt64(size), in: head.view, read) else { break }
+        guard let page = try locator.locate(at / UInt64(size), in: head.layout, read) else { break }
         last = max(last, try volume.read(page, at: nil, into: whole))
         let part = whole[Int(at % UInt64(size))...].prefix(buffer.count - done)
         UnsafeMutableRawBufferPointer(rebasing: buffer[done...]).copyMemory(

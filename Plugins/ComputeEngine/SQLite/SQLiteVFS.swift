@@ -57,7 +57,7 @@ public final class SQLiteVFS: Sendable {
   let fileSystem: VolumeFileSystem?
   private let files = Mutex<[InodeNumber: DatabaseFile]>([:])
   /// The maintenance state of large databases, retained so that their freelists are not scanned on every open.
-  private let upkeeps = Mutex<[InodeNumber: Upkeep]>([:])
+  private let maintenanceByFile = Mutex<[InodeNumber: FileMaintenance]>([:])
   private let scopes = Mutex<[UInt: ScopeEntry]>([:])
   private let registry = SnapshotRegistry()
   private let shared: SharedSnapshot?
@@ -178,14 +178,14 @@ public final class SQLiteVFS: Sendable {
       }
       guard try fileSystem.lastChange(of: open) <= origin.current else { return nil }
       let attributes = try fileSystem.attributes(of: open)
-      let known = files[open.inode] == nil ? upkeeps.withLock { $0[open.inode] } : nil
-      let file = DatabaseFile(open, view: attributes.layout, lsn: .zero, upkeep: known ?? Upkeep())
+      let known = files[open.inode] == nil ? maintenanceByFile.withLock { $0[open.inode] } : nil
+      let file = DatabaseFile(open, layout: attributes.layout, lsn: .zero, maintenance: known ?? FileMaintenance())
       files[open.inode] = file
       file.opened(by: .handle)
       // An earlier writer may have left shadow pages to merge or free pages to discard.
       if attributes.isUnsettled || known == nil && attributes.size >= UInt64(clamping: options.freeBytesKept) {
-        upkeeps.withLock { $0[open.inode] = file.upkeep }
-        file.upkeep.request(for: file, after: origin.current, self)
+        maintenanceByFile.withLock { $0[open.inode] = file.maintenance }
+        file.maintenance.request(for: file, after: origin.current, self)
       }
       return file
     }
@@ -253,7 +253,7 @@ public final class SQLiteVFS: Sendable {
       for pages in prepared { fileSystem.abandon(pages) }
       // A large transaction that has failed may have left pages beyond the end of its file, which maintenance frees.
       for part in parts where part.staging.isLarge {
-        if let file = part.file { file.upkeep.request(for: file, after: .zero, self) }
+        if let file = part.file { file.maintenance.request(for: file, after: .zero, self) }
       }
     }
     let writes = try parts.compactMap { part in
@@ -286,16 +286,16 @@ public final class SQLiteVFS: Sendable {
   /// The caller must hold the write lock.
   func settleStep(_ file: DatabaseFile) throws(FileSystemError) -> LSN? {
     guard let lsn = try fileSystem?.settleStep(file.lease) else { return nil }
-    try enterStep(of: file, at: lsn)
+    try publishLayout(of: file, at: lsn)
     return lsn
   }
   /// Publishes a file's layout after a merge step.
   ///
   /// Snapshots need not wait for this, because the previous layout stays valid until the next commit.
-  func enterStep(of file: DatabaseFile, at lsn: LSN) throws(FileSystemError) {
+  func publishLayout(of file: DatabaseFile, at lsn: LSN) throws(FileSystemError) {
     guard let fileSystem else { return }
     var version = file.head
-    (version.lsn, version.view) = (lsn, try fileSystem.attributes(of: file.file).layout)
+    (version.lsn, version.layout) = (lsn, try fileSystem.attributes(of: file.file).layout)
     // Read `floor` before the registry, so that any snapshot that is not registered yet is at or above it.
     let floor = origin.current
     file.committed(version, lowest: min(registry.lowest ?? .max, floor))

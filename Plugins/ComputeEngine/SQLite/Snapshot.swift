@@ -67,24 +67,24 @@ final class Snapshot: Sendable {
     }
   }
 
-  /// Reads a page at `moment`, which must be at least `lsn`.
+  /// Reads a page at `readLSN`, which must be at least `lsn`.
   ///
   /// With nil it reads the latest version, which requires the write lock.
-  func read(_ page: PageID, at moment: LSN?, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
+  func read(_ page: PageID, at readLSN: LSN?, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     let last =
-      if let moment, case .writer(let volume) = origin, moment == lsn {
-        // This call may return any version from `moment` on. Insisting on the latest one could block, because that may
+      if let readLSN, case .writer(let volume) = origin, readLSN == lsn {
+        // This returns the version at `readLSN` or the latest one. Requiring the latter could block, because that may
         // belong to a commit that is too large for the cache and still awaits a write quorum.
-        try volume.read(page, atOrAfter: moment, into: buffer)
+        try volume.read(page, atOrAfter: readLSN, into: buffer)
       } else {
         try origin.space.read(page, into: buffer)
       }
-    guard let moment, last > moment || last == .zero else { return }
+    guard let readLSN, last > readLSN || last == .zero else { return }
     switch origin {
     case .writer(let volume):
       // Storage serves only durable versions, so wait for this connection's own commit.
-      if moment > lsn, moment > volume.vdl { try volume.waitUntilDurable(moment) }
-      _ = try volume.read(page, at: moment, into: buffer)
+      if readLSN > lsn, readLSN > volume.vdl { try volume.waitUntilDurable(readLSN) }
+      _ = try volume.read(page, at: readLSN, into: buffer)
     case .reader(let reader): try read(page, from: reader, into: buffer)
     case .still: break
     }

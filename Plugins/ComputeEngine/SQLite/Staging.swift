@@ -12,7 +12,7 @@ final class Staging {
   private let pageSize: Int
   private let pagesPerSlab: Int
   private var slabs: [UnsafeMutableRawPointer] = []
-  private var places: [UInt64: Int] = [:]
+  private var slots: [UInt64: Int] = [:]
   /// The page number in each slot, or nil if the page was truncated.
   private var pages: [UInt64?] = []
   /// The spill file, which stores each page at its offset in the database file.
@@ -41,7 +41,7 @@ final class Staging {
     guard !pages.isEmpty || size != nil || isLarge else { return }
     (file, spilled, count) = (nil, PageSet(), 0)
     while slabs.count > 1 { slabs.removeLast().deallocate() }
-    places.removeAll(keepingCapacity: pages.count <= pagesPerSlab)
+    slots.removeAll(keepingCapacity: pages.count <= pagesPerSlab)
     pages.removeAll(keepingCapacity: pages.count <= pagesPerSlab)
     size = nil
     kept = .max
@@ -55,11 +55,11 @@ final class Staging {
   /// Bytes of pages in memory.
   var bytes: Int { pages.count * pageSize }
 
-  private func pointer(_ place: Int) -> UnsafeMutableRawBufferPointer {
+  private func pointer(_ slot: Int) -> UnsafeMutableRawBufferPointer {
     UnsafeMutableRawBufferPointer(
-      start: slabs[place / pagesPerSlab] + place % pagesPerSlab * pageSize, count: pageSize)
+      start: slabs[slot / pagesPerSlab] + slot % pagesPerSlab * pageSize, count: pageSize)
   }
-  func contains(_ page: UInt64) -> Bool { places[page] != nil || spilled.contains(page) }
+  func contains(_ page: UInt64) -> Bool { slots[page] != nil || spilled.contains(page) }
   /// Reads a page that is staged and not in memory; false where it is not staged.
   func readSpilled(_ page: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> Bool {
     guard let file, spilled.contains(page) else { return false }
@@ -71,18 +71,18 @@ final class Staging {
   /// On failure, the pages stay in memory.
   func spill() throws(VolumeError) {
     if file == nil { file = try TemporaryFile() }
-    var place = 0
-    while place < pages.count {
-      var end = place + 1
-      defer { place = end }
-      guard let page = pages[place] else { continue }
-      while end < pages.count, end % pagesPerSlab != 0, pages[end] == page + UInt64(end - place) { end += 1 }
-      let run = UnsafeRawBufferPointer(start: pointer(place).baseAddress, count: (end - place) * pageSize)
+    var slot = 0
+    while slot < pages.count {
+      var end = slot + 1
+      defer { slot = end }
+      guard let page = pages[slot] else { continue }
+      while end < pages.count, end % pagesPerSlab != 0, pages[end] == page + UInt64(end - slot) { end += 1 }
+      let run = UnsafeRawBufferPointer(start: pointer(slot).baseAddress, count: (end - slot) * pageSize)
       try file?.write(at: page * UInt64(pageSize), run)
     }
     for case let page? in pages { spilled.insert(page) }
     while slabs.count > 1 { slabs.removeLast().deallocate() }
-    places.removeAll(keepingCapacity: true)
+    slots.removeAll(keepingCapacity: true)
     pages.removeAll(keepingCapacity: true)
   }
   /// Returns the pages that are staged, or were zeroed by truncating and then extending the file.
@@ -99,23 +99,23 @@ final class Staging {
     return ((kept + size - 1) / size)..<((min(oldSize, newSize) + size - 1) / size)
   }
   /// A page that was staged and is in memory.
-  func find(_ page: UInt64) -> UnsafeMutableRawBufferPointer? { places[page].map { pointer($0) } }
+  func find(_ page: UInt64) -> UnsafeMutableRawBufferPointer? { slots[page].map { pointer($0) } }
   /// Stages a page that is not in memory, with the bytes that `fill` gives it.
   ///
   /// The previous contents remain visible while `fill` runs, and if it throws.
   func add(
     _ page: UInt64, fill: (UnsafeMutableRawBufferPointer) throws(VolumeError) -> Void
   ) throws(VolumeError) -> UnsafeMutableRawBufferPointer {
-    let place = pages.count
-    if place == slabs.count * pagesPerSlab {
+    let slot = pages.count
+    if slot == slabs.count * pagesPerSlab {
       // Use malloc's default alignment, because page alignment makes the heap grow with each spill.
       slabs.append(.allocate(byteCount: pagesPerSlab * pageSize, alignment: 16))
     }
-    let target = pointer(place)
+    let target = pointer(slot)
     try fill(target)
     if !spilled.contains(page) { count += 1 }
     pages.append(page)
-    places[page] = place
+    slots[page] = slot
     return target
   }
   /// Drops the staged pages beyond `size`.
@@ -125,25 +125,25 @@ final class Staging {
     self.size = size
     kept = min(kept, size)
     let end = (size + UInt64(pageSize) - 1) / UInt64(pageSize)
-    for place in pages.indices {
-      guard let page = pages[place], page >= end else { continue }
-      pages[place] = nil
-      places[page] = nil
+    for slot in pages.indices {
+      guard let page = pages[slot], page >= end else { continue }
+      pages[slot] = nil
+      slots[page] = nil
     }
     spilled.removeAll(from: end)
-    count = spilled.count + places.keys.count { !spilled.contains($0) }
+    count = spilled.count + slots.keys.count { !spilled.contains($0) }
   }
   /// Adds the staged pages to a mini-transaction, and zeros where the file was cut off and has grown again.
   func write(to object: ObjectID, oldSize: UInt64, newSize: UInt64, into transaction: inout MiniTransaction) {
-    transaction.reserve(pages: places.count)
-    for place in pages.indices {
-      guard let page = pages[place] else { continue }
-      transaction.write(PageID(object: object, index: page), at: 0, UnsafeRawBufferPointer(pointer(place)))
+    transaction.reserve(pages: slots.count)
+    for slot in pages.indices {
+      guard let page = pages[slot] else { continue }
+      transaction.write(PageID(object: object, index: page), at: 0, UnsafeRawBufferPointer(pointer(slot)))
     }
     let emptied = emptied(oldSize: oldSize, newSize: newSize)
     guard !emptied.isEmpty else { return }
     let zeros = [UInt8](repeating: 0, count: pageSize)
-    for page in emptied where places[page] == nil {
+    for page in emptied where slots[page] == nil {
       transaction.write(PageID(object: object, index: page), at: 0, zeros)
     }
   }

@@ -17,7 +17,7 @@
     /// The instance's name, for errors.
     var instance: String?
     /// The time after which the server counts as lost if it does not answer a statement, or nil for no limit.
-    var answerSeconds: UInt32?
+    var timeoutSeconds: UInt32?
   }
 
   /// A connection of the client library, for one thread at a time; every call blocks.
@@ -59,7 +59,7 @@
       }
       set(MYSQL_OPT_CONNECT_TIMEOUT, connectSeconds)
       set(MYSQL_OPT_LOCAL_INFILE, UInt32(0))
-      if let seconds = target.answerSeconds {
+      if let seconds = target.timeoutSeconds {
         for option in [MYSQL_OPT_READ_TIMEOUT, MYSQL_OPT_WRITE_TIMEOUT] { set(option, seconds) }
       }
       mysql_options(connection, MYSQL_SET_CHARSET_NAME, "utf8mb4")
@@ -146,13 +146,13 @@
       let wasInTransaction = isInTransaction
       if !wasInTransaction { hasCommittedPart = false }
       let mayCommit = !isReadOnly && statement.mayCommit(isInTransaction: wasInTransaction)
-      var isFine = statement.bytes.withUnsafeBytes {
+      var isSuccessful = statement.bytes.withUnsafeBytes {
         mysql_send_query(connection, $0.baseAddress?.assumingMemoryBound(to: CChar.self), UInt($0.count)) == 0
       }
-      if isFine, mayCommit { onCommitSent?() }
-      isFine = isFine && mysql_read_query_result(connection) == 0
+      if isSuccessful, mayCommit { onCommitSent?() }
+      isSuccessful = isSuccessful && mysql_read_query_result(connection) == 0
       var (changed, wantsRows, wasCancelled) = (0, onRow != nil, false)
-      while isFine {
+      while isSuccessful {
         changed = mysql_field_count(connection) == 0 ? Int(clamping: mysql_affected_rows(connection)) : 0
         if let result = mysql_use_result(connection) {
           let columns = ResultColumns(of: result)
@@ -163,13 +163,13 @@
           }
           mysql_free_result(result)
         }
-        isFine = mysql_errno(connection) == 0
-        guard isFine, mysql_more_results(connection) != 0 else { break }
-        isFine = mysql_next_result(connection) == 0
+        isSuccessful = mysql_errno(connection) == 0
+        guard isSuccessful, mysql_more_results(connection) != 0 else { break }
+        isSuccessful = mysql_next_result(connection) == 0
       }
-      let error = isFine ? nil : failure(of: sql, mayCommit: mayCommit)
+      let error = isSuccessful ? nil : failure(of: sql, mayCommit: mayCommit)
       if statement.changesSession {
-        onSessionChange?(isFine && statement.isSingle && sql.hasPrefix("SET SESSION sql_mode") ? sql : nil)
+        onSessionChange?(isSuccessful && statement.isSingle && sql.hasPrefix("SET SESSION sql_mode") ? sql : nil)
       }
       if hasBegun, !isLost, !hasStatus(SERVER_STATUS_IN_TRANS) {
         hasBegun = false
@@ -216,7 +216,7 @@
 
     init(_ target: MySQLTarget) {
       var target = target
-      target.answerSeconds = target.answerSeconds ?? 10
+      target.timeoutSeconds = target.timeoutSeconds ?? 10
       self.target = target
     }
     /// Runs statements that can safely be repeated, and returns their rows; blocks.

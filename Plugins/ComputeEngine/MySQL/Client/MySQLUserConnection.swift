@@ -39,7 +39,7 @@
     package func close() { session.close() }
     package func cancel() {
       var target = target
-      target.answerSeconds = 3
+      target.timeoutSeconds = 3
       _ = try? MySQLSession(target, connectSeconds: 3).execute("KILL QUERY \(identifier)", parameters: [])
     }
 

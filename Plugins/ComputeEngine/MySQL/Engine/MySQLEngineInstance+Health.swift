@@ -39,7 +39,7 @@
       let isExpired = database.replica?.view.isExpired == true
       if isExpired || !database.server.isRunning || !database.mount.isMounted, terminate(ifStill: attachment) {
         let reason =
-          isExpired ? "the reader's read point has expired" : "the server has exited\(database.server.lastWords)"
+          isExpired ? "the reader's read point has expired" : "the server has exited\(database.server.logExcerpt)"
         throw EngineError(.terminated, name, reason)
       }
       let isAnswered = await withTimeLimit(milliseconds: timeoutMilliseconds) { [self] in

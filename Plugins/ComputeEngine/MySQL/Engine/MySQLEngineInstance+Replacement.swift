@@ -35,10 +35,10 @@
 
     private func replace(_ attachment: Attachment, _ verdict: ReaderCondition.Verdict) async -> Bool {
       let (old, name) = (attachment.database, context.instance)
-      let order = order(on: old.storage)
+      let starter = starter(on: old.storage)
       let new: ServedDatabase
       do throws(EngineError) {
-        new = try await onThread(throwing: { () throws(EngineError) in try Self.start(order, after: old) })
+        new = try await onThread(throwing: { () throws(EngineError) in try Self.start(starter, after: old) })
       } catch {
         context.onWait("")
         guard state.attachment?.generation == attachment.generation, !old.storage.hasEnded else { return false }
@@ -59,10 +59,10 @@
     }
 
     /// Starts the new server, and blocks until it has caught up, so that clients do not see the data go back in time.
-    private static func start(_ order: ServerOrder, after old: ServedDatabase)
+    private static func start(_ starter: ServerStarter, after old: ServedDatabase)
       throws(EngineError) -> ServedDatabase
     {
-      let new = try ServedDatabase(order)
+      let new = try ServedDatabase(starter)
       let deadline = SystemClock.now.advanced(byMilliseconds: catchUpMilliseconds)
       // The wait is skipped if the old server's replication has failed, because the writer may no longer have its
       // GTIDs, or if the old server cannot report its position.
@@ -70,10 +70,10 @@
         let position = (try? old.server.admin.query(old.server.flavor.appliedPosition))?.first?[0],
         new.replica?.wait(for: position, milliseconds: 100) == false
       {
-        guard SystemClock.now < deadline, order.isWanted(), new.server.isRunning,
+        guard SystemClock.now < deadline, starter.isWanted(), new.server.isRunning,
           new.replica?.condition.verdict?.isUrgent != true
         else {
-          throw EngineError(.unresponsive, order.start.instance, "the new server did not catch up with the old one")
+          throw EngineError(.unresponsive, starter.start.instance, "the new server did not catch up with the old one")
         }
         usleep(20_000)
       }

@@ -121,7 +121,7 @@
       }
       do throws(EngineError) {
         guard !isTerminated else { throw state.ended }
-        let order = order(on: storage)
+        let starter = starter(on: storage)
         let database = try await onThread(throwing: { () throws(EngineError) in
           for database in [old?.database, retiring].compactMap(\.self) {
             database.server.onExit.current = nil
@@ -130,7 +130,7 @@
             database.server.waitForEnd(milliseconds: 10_000)
           }
           old?.database.storage.close()
-          return try ServedDatabase(order)
+          return try ServedDatabase(starter)
         })
         guard await adopt(database, in: old?.generation, isReplacement: false) else { throw state.ended }
       } catch {
@@ -140,9 +140,9 @@
         throw error
       }
     }
-    func order(on storage: EngineStorage) -> ServerOrder {
+    func starter(on storage: EngineStorage) -> ServerStarter {
       let (bounds, capacity) = state.withLock { ($0.bounds, $0.own.capacity) }
-      return ServerOrder(engine: engine, start: context, storage: storage, bounds: bounds, capacity: capacity) {
+      return ServerStarter(engine: engine, start: context, storage: storage, bounds: bounds, capacity: capacity) {
         [state] in !state.isTerminated
       }
     }

@@ -18,7 +18,7 @@
       /// The writer's positions that the reader has not applied, oldest first.
       var outstanding: [(position: SQLValue, askedAt: Instant)] = []
       /// When the writer last answered, if it does not answer now.
-      var silentSince: Instant?
+      var unresponsiveSince: Instant?
       /// The time that the reader took for the last position that it has applied, in nanoseconds.
       var lastDelay: UInt64 = 0
       /// The error with which replication has stopped, and when that was noticed.
@@ -41,8 +41,9 @@
     private let signal = ThreadSignal()
 
     /// Makes a server that has just started follow the writer; blocks.
-    init(_ server: MySQLServer, _ view: ReaderView, _ order: ServerOrder, startSeconds: Double) throws(ServerError) {
-      guard case .reader(_, let address?) = order.storage, let authority = server.certificates?.authority else {
+    init(_ server: MySQLServer, _ view: ReaderView, _ starter: ServerStarter, startSeconds: Double) throws(ServerError)
+    {
+      guard case .reader(_, let address?) = starter.storage, let authority = server.certificates?.authority else {
         throw ServerError(.notStarted, "reader \(server.instance)", "the writer has not reported an address")
       }
       let password = server.configuration.accounts.clusterPassword
@@ -54,13 +55,13 @@
         if let current = try server.admin.query("SHOW BINARY LOGS").last?[0] {
           try server.admin.query("PURGE BINARY LOGS TO \(BoundStatement.quoted("\(current)"))")
         }
-      } catch { order.start.log("[Note] The reader could not purge its copy of the binary logs: \(error.message)") }
-      (self.server, self.view, context, self.startSeconds) = (server, view, order.start, startSeconds)
+      } catch { starter.start.log("[Note] The reader could not purge its copy of the binary logs: \(error.message)") }
+      (self.server, self.view, context, self.startSeconds) = (server, view, starter.start, startSeconds)
       own = KeptConnection(server.target())
       writer = KeptConnection(
         MySQLTarget(
           place: .network(address, authority: authority), user: Accounts.clusterUser, password: password,
-          answerSeconds: 3))
+          timeoutSeconds: 3))
       _ = WorkerThread("replica") { [self] in run() }
     }
     func end() {
@@ -74,7 +75,8 @@
     var lagMilliseconds: Double {
       let now = SystemClock.now
       return state.withLock { state in
-        let since = [state.outstanding.first?.askedAt, state.silentSince, state.failure?.since].compactMap(\.self).min()
+        let since = [state.outstanding.first?.askedAt, state.unresponsiveSince, state.failure?.since].compactMap(\.self)
+          .min()
         return Double(max(state.lastDelay, since.map { now.nanoseconds(since: min($0, now)) } ?? 0)) / 1e6
       }
     }
@@ -82,7 +84,7 @@
       var condition = ReaderCondition(
         viewFailure: view.failure, privateBytes: view.privateBytes, limit: view.limit, startSeconds: startSeconds)
       state.withLock { state in
-        guard state.silentSince == nil else { return }
+        guard state.unresponsiveSince == nil else { return }
         condition.replicationError = view.alterations.refusal ?? state.failure?.error
         guard !state.isWaitingForEvents else { return }
         condition.backlogSeconds =
@@ -118,7 +120,7 @@
         let isNew = position != nil && position != last
         if let position { (last, answeredAt) = (position, now) }
         state.withLock { state in
-          state.silentSince = position == nil ? answeredAt : nil
+          state.unresponsiveSince = position == nil ? answeredAt : nil
           if isNew, state.outstanding.count < 1000 { state.outstanding.append((last, now)) }
           if state.outstanding.isEmpty { state.lastDelay = 0 }
         }

@@ -9,7 +9,7 @@
   import Synchronization
 
   /// The inputs for starting the server of an instance.
-  struct ServerOrder: Sendable {
+  struct ServerStarter: Sendable {
     let engine: MySQLEngine
     let start: InstanceContext
     let storage: EngineStorage
@@ -29,15 +29,15 @@
     /// A reader's view and its replication; nil for the writer.
     let replica: Replica?
     let meter = Guarded(ServerMeter())
-    private let upkeep: WriterUpkeep?
+    private let maintenance: WriterMaintenance?
     private let isEnded = Atomic(false)
     private let release: @Sendable () -> Void
 
     /// Mounts the files and starts a server on them; blocks until that accepts connections.
     ///
     /// If this throws, nothing runs and nothing is mounted, and the storage is still open.
-    init(_ order: ServerOrder) throws(EngineError) {
-      let (engine, start, begin) = (order.engine, order.start, SystemClock.now)
+    init(_ starter: ServerStarter) throws(EngineError) {
+      let (engine, start, begin) = (starter.engine, starter.start, SystemClock.now)
       let path = engine.directories.claim(start.cluster, start.instance, engine.mounter)
       var mounted: (any MountedFileSystem)?
       var view: ReaderView?
@@ -45,44 +45,44 @@
         try SystemFiles.makeDirectory(path, mode: 0o711)
         let account = try engine.directories.account(of: start.cluster, engine.options, engine.mounter)
         let files: VolumeFileSystem
-        switch order.storage {
+        switch starter.storage {
         case .writer(let volume):
           files = try VolumeFileSystem.exists(on: volume) ? .mount(volume) : .format(on: volume)
         case .reader(let reader, let writer):
           let new = try ReaderView(reader, in: path, limit: engine.options.viewLimit) {
-            order.settledReadPoint(of: reader, writer: writer)
+            starter.settledReadPoint(of: reader, writer: writer)
           }
           (view, files) = (new, new.files)
         }
         let data = DataDirectory(files: files, flavor: engine.options.flavor)
-        let record = try order.prepare(data, in: path, account)
+        let record = try starter.prepare(data, in: path, account)
         let promised = PromisedRoom(pageSize: files.pageSize, reserved: files.reservedBytes)
         limit = view == nil ? GrowthLimit(engine.options, promised: promised) { start.onWait($0 ?? "") } : nil
-        let scratch = try order.temporaryFiles(in: files, on: path, account)
+        let scratch = try starter.temporaryFiles(in: files, on: path, account)
         let mount = try engine.mount(files, of: start.cluster, in: path, account.map { $0.mapping(to: $0.user) }, limit)
         {
           ($0.alwaysGrows, $0.scratch) = (data.isEssential, scratch)
           view?.alterations.install(in: &$0, of: data)
         }
         (mounted, self.mount) = (mount, mount)
-        server = try order.startServer(record, in: path, account)
+        server = try starter.startServer(record, in: path, account)
         try server.finishLoggedXATransactions()
         if let view {
           try server.applyTimeZone()
           let seconds = Double(SystemClock.now.nanoseconds(since: begin)) / 1e9
-          (replica, upkeep) = (try Replica(server, view, order, startSeconds: seconds), nil)
+          (replica, maintenance) = (try Replica(server, view, starter, startSeconds: seconds), nil)
         } else {
-          try order.setUp(server, data, record)
+          try starter.setUp(server, data, record)
           try server.applyTimeZone()
-          (replica, upkeep) = (nil, WriterUpkeep(server, start))
+          (replica, maintenance) = (nil, WriterMaintenance(server, start))
         }
       } catch {
         view?.end()
         mounted?.abort()
         engine.directories.release(path)
-        throw EngineError(error, starting: start.instance, on: order.storage)
+        throw EngineError(error, starting: start.instance, on: starter.storage)
       }
-      storage = order.storage
+      storage = starter.storage
       release = {
         SystemFiles.removeAll(path + "/local")
         engine.directories.release(path)
@@ -97,7 +97,7 @@
       guard !isEnded.exchange(true, ordering: .acquiringAndReleasing) else { return }
       server.terminate()
       replica?.end()
-      upkeep?.end()
+      maintenance?.end()
       _ = WorkerThread { [server, mount, release] in
         // Aborting the mount lets threads exit that are blocked on it.
         mount.abort()
@@ -111,7 +111,7 @@
         terminate()
         return server.waitForEnd(milliseconds: 10_000)
       }
-      upkeep?.end()
+      maintenance?.end()
       server.admin.close()
       server.beginStop()
       var (progress, isClean) = ((lsn: volume.vdl, at: SystemClock.now), true)
@@ -128,7 +128,7 @@
     }
   }
 
-  extension ServerOrder {
+  extension ServerStarter {
     /// The space for one copy of a new database, including its logs and the storage nodes' reserve, in MiB.
     private static let newDatabaseMebibytes: UInt64 = 192
 

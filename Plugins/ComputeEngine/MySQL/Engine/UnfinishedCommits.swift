@@ -9,7 +9,7 @@
   // MariaDB writes XA and account statements to the binary log before it stores their effect, and its recovery does
   // not complete them. A server that starts between the two steps would have the statement's GTID without its effect.
 
-  extension ServerOrder {
+  extension ServerStarter {
     /// The longest time for which the writer's commits are blocked while this reader waits for the volume's stream.
     private static let holdMilliseconds: UInt64 = 1000
     /// The number of attempts, because a busy machine can exceed `holdMilliseconds`.
@@ -28,7 +28,7 @@
       do {
         let target = MySQLTarget(
           place: .network(writer, authority: engine.authorityFile(of: start.cluster)), user: Accounts.clusterUser,
-          password: try engine.accounts(of: start.cluster).clusterPassword, answerSeconds: 10)
+          password: try engine.accounts(of: start.cluster).clusterPassword, timeoutSeconds: 10)
         // Commits resume when these sessions end, and `wait_timeout` ends them if this process hangs.
         let session = try MySQLSession(target, connectSeconds: 3)
         defer { session.close() }

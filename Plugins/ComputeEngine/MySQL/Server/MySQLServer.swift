@@ -71,7 +71,7 @@
     /// Whether the server has loaded the `AccessLibrary`, which enforces the allow-list and checks IAM tokens.
     var hasAccessControl: Bool { log.withLock { $0.hasAccessControl } }
     /// The end of the log, for an error.
-    var lastWords: String {
+    var logExcerpt: String {
       let lines = log.withLock { $0.lastLines }
       return lines.isEmpty ? "; its log is empty" : ":" + lines.map { "\n  " + $0 }.joined()
     }
@@ -122,7 +122,7 @@
       var (progress, isDelayed) = ((ticks: UInt64(0), at: begin), false)
       while !log.withLock({ $0.isReady }) {
         if let ending = process.waitForEnd(milliseconds: 5) {
-          throw ServerError(.notStarted, subject, "\(ending)\(lastWords)\(confinementAdvice)")
+          throw ServerError(.notStarted, subject, "\(ending)\(logExcerpt)\(confinementAdvice)")
         }
         let (now, ticks) = (SystemClock.now, ProcessTree.processorTicks(of: pid))
         // CPU time counts as progress only above a threshold, because an idle server uses a few ticks for its timers.
@@ -138,12 +138,12 @@
         throw ServerError(
           .timedOut, subject,
           isWanted
-            ? "did not accept connections and made no progress for \(timeout) ms, so it was terminated\(lastWords)"
+            ? "did not accept connections and made no progress for \(timeout) ms, so it was terminated\(logExcerpt)"
             : "was terminated before it accepted connections, because its writer failed or the cluster was stopped")
       }
     }
     private var confinementAdvice: String {
-      guard lastWords.contains("Permission denied"),
+      guard logExcerpt.contains("Permission denied"),
         let profile = ["usr.sbin.mysqld", "mariadbd"].first(where: { SystemFiles.exists("/etc/apparmor.d/" + $0) })
       else { return "" }
       return "\nAppArmor may confine this server; allow the cluster's directory in /etc/apparmor.d/local/" + profile
@@ -170,7 +170,7 @@
       } catch {
         // The statement is left out, because it may contain a password.
         throw ServerError(
-          .notStarted, "server of \(configuration.instance)", "could not be set up: \(error.message)\(lastWords)")
+          .notStarted, "server of \(configuration.instance)", "could not be set up: \(error.message)\(logExcerpt)")
       }
     }
 

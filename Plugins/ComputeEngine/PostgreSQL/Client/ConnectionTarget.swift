@@ -81,7 +81,7 @@ package struct ConnectionTarget: Hashable, Sendable {
     return target
   }
   /// Switches to the next role or database after a refusal, and returns false if no fallback can help.
-  mutating func goOn(after error: SQLError) -> Bool {
+  mutating func useNextFallback(after error: SQLError) -> Bool {
     guard error.code == .engine, let state = error.state else { return false }
     // The role may not log in, or may not set parameters that require a superuser.
     if state.hasPrefix("28") || state == "42501", !otherUsers.isEmpty {

@@ -28,7 +28,7 @@ enum SQLState {
   /// The code `admin_shutdown`, with which the server rolls back the transaction and closes the connection.
   static let shutdown = "57P01"
   /// The code `cannot_connect_now`, which means that the server is starting or shutting down.
-  static let notThere = "57P03"
+  static let cannotConnectNow = "57P03"
   /// There is no database of that name.
   static let noDatabase = "3D000"
   /// The code `lock_not_available`, which reports a lock timeout.
@@ -41,7 +41,7 @@ extension SQLError {
   /// The SQLSTATE, or nil if the server sent none.
   var state: String? { engineCode.hasPrefix("SQLSTATE ") ? String(engineCode.dropFirst(9)) : nil }
   /// Whether this is an error response from a working server, which is neither starting nor shutting down.
-  var isAnswer: Bool { state.map { $0 != SQLState.notThere } ?? false }
+  var isAnswer: Bool { state.map { $0 != SQLState.cannotConnectNow } ?? false }
 }
 
 extension PQSession {

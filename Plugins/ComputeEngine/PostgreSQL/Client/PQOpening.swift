@@ -20,7 +20,7 @@ struct PQOpening {
     var target = target
     while true {
       do throws(SQLError) { return try connect(target) } catch {
-        guard target.goOn(after: error) else { throw error }
+        guard target.useNextFallback(after: error) else { throw error }
       }
     }
   }

@@ -200,10 +200,10 @@ final class PQSession: ServerSession {
     }
   }
   private func cancel() {
-    guard let order = PQgetCancel(connection) else { return }
+    guard let request = PQgetCancel(connection) else { return }
     var text = [CChar](repeating: 0, count: 256)
-    PQcancel(order, &text, Int32(text.count))
-    PQfreeCancel(order)
+    PQcancel(request, &text, Int32(text.count))
+    PQfreeCancel(request)
   }
 
   private static func rowsChanged(_ result: OpaquePointer) -> Int {

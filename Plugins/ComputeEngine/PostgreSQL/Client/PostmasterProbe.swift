@@ -14,24 +14,24 @@ final class PostmasterProbe: Sendable {
     /// The time of the next probe, until which the last success remains valid.
     var nextAt = Instant.zero
     /// The start of the first unanswered probe, or nil if the server has responded since.
-    var silentSince: Instant?
+    var unresponsiveSince: Instant?
     /// Whether `postmaster.pid` reports that the server is shutting down.
     var isClosing = false
     var isReadingStatus = false
   }
   private static let pauseMilliseconds: UInt64 = 1000
   /// The time without a response before a failure is reported, which allows for a slow fork on a busy machine.
-  private static let patienceMilliseconds: UInt64 = 1000
+  private static let graceMilliseconds: UInt64 = 1000
   /// The timeout of one attempt; each health check starts another attempt until one is answered.
   private static let attemptMilliseconds = 10_000
-  private let places: [Place]
+  private let addresses: [ResolvedAddress]
   /// Returns whether the server reports that it accepts connections, or nil if its status is unknown.
   private let isReady: @Sendable () -> Bool?
   private let state = Mutex(State())
 
   /// Creates a probe, and blocks if the host name needs a DNS lookup.
   init(_ address: EngineAddress, isReady: @escaping @Sendable () -> Bool?) {
-    places = Place.all(address)
+    addresses = ResolvedAddress.all(address)
     self.isReady = isReady
   }
 
@@ -40,19 +40,19 @@ final class PostmasterProbe: Sendable {
   /// The call takes at most `milliseconds`. A later response counts for the next call.
   func acceptProblem(within milliseconds: UInt64) async -> String? {
     let begin = SystemClock.now
-    guard !places.isEmpty else { return nil }
+    guard !addresses.isEmpty else { return nil }
     if state.withLock({ begin >= $0.nextAt }) {
       _ = WorkerThread { self.runProbe() }
       let since = state.withLock { state in
-        let since = state.silentSince ?? begin
-        state.silentSince = since
+        let since = state.unresponsiveSince ?? begin
+        state.unresponsiveSince = since
         return since
       }
       let deadline = begin.advanced(byMilliseconds: milliseconds)
       while state.withLock({ begin >= $0.nextAt }) {
         let now = SystemClock.now
         guard now < deadline else {
-          return now < since.advanced(byMilliseconds: Self.patienceMilliseconds)
+          return now < since.advanced(byMilliseconds: Self.graceMilliseconds)
             ? nil : "the server is not accepting new connections"
         }
         try? await Task.sleep(for: .milliseconds(2))
@@ -61,12 +61,12 @@ final class PostmasterProbe: Sendable {
     return state.withLock { $0.isClosing } ? "the server is shutting down and is not accepting new connections" : nil
   }
   /// Blocks until the postmaster has forked a backend for every earlier connection, and returns false on a timeout.
-  func isQueueServed() -> Bool { places.isEmpty || places.contains { $0.answers(within: 2000) } }
+  func isQueueServed() -> Bool { addresses.isEmpty || addresses.contains { $0.answers(within: 2000) } }
   private func runProbe() {
-    guard places.contains(where: { $0.answers(within: Self.attemptMilliseconds) }) else { return }
+    guard addresses.contains(where: { $0.answers(within: Self.attemptMilliseconds) }) else { return }
     let reads = state.withLock { state in
       state.nextAt = SystemClock.now.advanced(byMilliseconds: Self.pauseMilliseconds)
-      state.silentSince = nil
+      state.unresponsiveSince = nil
       defer { state.isReadingStatus = true }
       return !state.isReadingStatus
     }
@@ -81,12 +81,12 @@ final class PostmasterProbe: Sendable {
 }
 
 /// A resolved socket address.
-private struct Place: Sendable {
+private struct ResolvedAddress: Sendable {
   private let family: Int32
   private let bytes: [UInt8]
 
   /// Resolves a listening address.
-  static func all(_ address: EngineAddress) -> [Place] {
+  static func all(_ address: EngineAddress) -> [ResolvedAddress] {
     var hints = addrinfo()
     #if canImport(Darwin)
       hints.ai_socktype = SOCK_STREAM
@@ -99,7 +99,7 @@ private struct Place: Sendable {
     defer { freeaddrinfo(found) }
     return sequence(first: found) { $0?.pointee.ai_next }.prefix { $0 != nil }.compactMap { entry in
       guard let entry = entry?.pointee, let start = entry.ai_addr else { return nil }
-      return Place(
+      return ResolvedAddress(
         family: entry.ai_family, bytes: Array(UnsafeRawBufferPointer(start: start, count: Int(entry.ai_addrlen))))
     }
   }

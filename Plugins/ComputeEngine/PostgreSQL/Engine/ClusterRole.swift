@@ -21,15 +21,15 @@ enum ClusterRole {
     _ = try session.execute(
       "SET synchronous_commit = local; SET default_transaction_read_only = off", parameters: [])
     let found = try session.query("select rolsuper, oid from pg_roles where rolname = '\(name)'", parameters: []).first
-    var isThere = found != nil
+    var exists = found != nil
     if let found, try !found.get(0, as: Bool.self) {
       // This is a user's role with the same name. It is renamed so that its members do not become superusers.
       let number = try found.get(1, as: Int.self)
       _ = try session.execute("ALTER ROLE \(name) RENAME TO \(name)_\(number)", parameters: [])
-      isThere = false
+      exists = false
     }
     let needs = "SUPERUSER REPLICATION LOGIN CONNECTION LIMIT -1 VALID UNTIL 'infinity'"
     _ = try session.execute(
-      "\(isThere ? "ALTER" : "CREATE") ROLE \(name) \(needs) PASSWORD '\(verifier)'", parameters: [])
+      "\(exists ? "ALTER" : "CREATE") ROLE \(name) \(needs) PASSWORD '\(verifier)'", parameters: [])
   }
 }

@@ -44,7 +44,7 @@ extension PostgreSQLEngine {
 
   /// Creates an empty database below `path`, and returns the configuration of a server for it.
   private func trialConfiguration(in path: String, of cluster: String) throws(PostgreSQLError) -> ServerConfiguration {
-    let version = notes.version(of: cluster)
+    let version = hints.version(of: cluster)
     let places = [
       try PostgreSQLInstallation.find(version: version == 0 ? options.majorVersion : version, in: options.places)
         .directory

@@ -14,7 +14,7 @@ public struct PostgreSQLEngine: ComputeEngine {
   public let options: PostgreSQLOptions
   package let mounter: any FileSystemMounter
   package let directories: ServerDirectories
-  let notes: ClusterNotes
+  let hints: ConnectionHints
   /// The parameters of the servers, which start as `options.parameters` and can change while they run.
   package let parameters: LiveParameters
   package let liveNames = LiveNames()
@@ -47,7 +47,7 @@ public struct PostgreSQLEngine: ComputeEngine {
     self.mounter = mounter
     self.options = options
     directories = EngineDirectories(directory)
-    notes = ClusterNotes(directories)
+    hints = ConnectionHints(directories)
   }
   /// The name of the engine, `postgresql`.
   public var name: String { "postgresql" }
@@ -73,7 +73,7 @@ public struct PostgreSQLEngine: ComputeEngine {
     }
     let verifier = try session.verifier(of: password, for: ClusterRole.name)
     try ClusterRole.make(verifier, on: session)
-    notes.note(verifier: verifier, of: cluster)
+    hints.note(verifier: verifier, of: cluster)
   }
   /// Returns the path of the file with a cluster's superuser password, which only its owner can read.
   public func passwordFile(of cluster: String) -> String { directories.secrets(of: cluster) + "/superuser-password" }
@@ -120,7 +120,7 @@ extension PostgreSQLEngine: DatabaseServerEngine {
       host: address.host, port: address.port, user: options.superuser, password: password,
       security: certificateAuthority(of: cluster).map { .verified(authority: $0) } ?? .plain,
       application: OwnConnection.role.rawValue
-    ).orElse(notes.databases(of: cluster), version: notes.version(of: cluster))
+    ).orElse(hints.databases(of: cluster), version: hints.version(of: cluster))
     // A server checks the password before the database, so one attempt is enough.
     target.otherDatabases = []
     do throws(SQLError) { try PQSession(target).close() } catch {

@@ -28,7 +28,7 @@ extension PostgreSQLEngineInstance {
       throw state.ended
     }
     for session in own { session.close() }
-    let order = ServerOrder(
+    let starter = ServerStarter(
       engine: engine, cluster: cluster, instance: identifier, bounds: bounds,
       onLog: { [weak self, engine, cluster, identifier, onLog] line in
         Self.emitLog(line, engine, cluster, identifier, onLog)
@@ -38,7 +38,7 @@ extension PostgreSQLEngineInstance {
       // The old server is killed first, because its state is not needed and the new server uses its port.
       old?.database.terminateAndWait()
       old?.database.storage.close()
-      do throws(EngineError) { return .success(try ServedDatabase(order, storage)) } catch { return .failure(error) }
+      do throws(EngineError) { return .success(try ServedDatabase(starter, storage)) } catch { return .failure(error) }
     }
     let database: ServedDatabase
     do throws(EngineError) { database = try started.get() } catch {
@@ -101,7 +101,7 @@ extension PostgreSQLEngineInstance {
   func reserveSession(_ server: PostgreSQLServer, anywhere: Bool = false) async {
     var target = server.ownTarget(for: .handover)
     if anywhere {
-      target = target.orElse(engine.notes.databases(of: cluster), version: server.installation.version)
+      target = target.orElse(engine.hints.databases(of: cluster), version: server.installation.version)
     }
     // After a failure, `writeCheckpoint` tries again when it needs the connection.
     let session = try? await SessionThread.connect(target, instance: identifier.name, timeoutMilliseconds: 10_000)

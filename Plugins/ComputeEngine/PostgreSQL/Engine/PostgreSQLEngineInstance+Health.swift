@@ -20,9 +20,9 @@ extension PostgreSQLEngineInstance {
     try state.checkNotFenced(attachment.database.storage)
     if let staleness = stallReason(attachment.database) { throw end(attachment, staleness) }
     guard attachment.database.server.isRunning else {
-      let words = attachment.database.server.lastWords
+      let excerpt = attachment.database.server.logExcerpt
       terminate(ifStill: attachment)
-      throw EngineError(.terminated, identifier, "the server has exited\(words)")
+      throw EngineError(.terminated, identifier, "the server has exited\(excerpt)")
     }
     let isReader = attachment.database.storage.role == .reader
     // The postmaster is probed in parallel, because existing connections keep working when it hangs.
@@ -37,9 +37,9 @@ extension PostgreSQLEngineInstance {
       // This process raises its CPU priority above that of the servers (`ProcessorShare`). That may have caused the
       // timeout, so the priority is lowered again.
       if answered == nil, !isIsolated { ProcessorShare.own.giveBack() }
-      let silence = answered == true ? acceptProblem : nil
+      let problem = answered == true ? acceptProblem : nil
       throw EngineError(
-        .unresponsive, identifier, silence ?? "the server did not respond within \(timeoutMilliseconds) ms")
+        .unresponsive, identifier, problem ?? "the server did not respond within \(timeoutMilliseconds) ms")
     }
     try checkSlots(attachment.database.server)
     if let nice = engine.options.sessionNice { ProcessorShare.own.set(nice) }
@@ -64,7 +64,7 @@ extension PostgreSQLEngineInstance {
     let (isReader, snapshot) = (attachment.database.storage.role == .reader, state.withLock { $0.own.commits.position })
     let query = isReader ? Self.healthQuery : Self.healthQuery(countingSince: snapshot)
     let rows: [SQLRow]
-    do throws(SQLError) { rows = try await ask(query, timeoutMilliseconds) } catch {
+    do throws(SQLError) { rows = try await runQuery(query, timeoutMilliseconds) } catch {
       // A server that returns an error, for example for exhausted slots, a dropped database or a locked catalog, is
       // considered alive.
       return error.isAnswer
@@ -91,16 +91,16 @@ extension PostgreSQLEngineInstance {
   func checkRole(_ server: PostgreSQLServer, _ timeoutMilliseconds: UInt64) async {
     let isDue = state.withLock { state in
       let now = SystemClock.now
-      guard !state.own.isMendingRole, now >= state.own.roleCheckableAt else { return false }
+      guard !state.own.isRepairingRole, now >= state.own.roleCheckableAt else { return false }
       state.own.roleCheckableAt = now.advanced(byMilliseconds: 1000)
       return true
     }
-    guard isDue, let rows = try? await ask(ClusterRole.verifierQuery, timeoutMilliseconds) else { return }
-    if let names = try? await ask(Self.databaseQuery, timeoutMilliseconds) {
-      engine.notes.note(databases: names.compactMap { try? $0.get(0, as: String.self) }, of: cluster)
+    guard isDue, let rows = try? await runQuery(ClusterRole.verifierQuery, timeoutMilliseconds) else { return }
+    if let names = try? await runQuery(Self.databaseQuery, timeoutMilliseconds) {
+      engine.hints.note(databases: names.compactMap { try? $0.get(0, as: String.self) }, of: cluster)
     }
-    if let known = engine.notes.verifier(of: cluster), rows.first?[0] == .text(known) { return }
-    state.withLock { $0.own.isMendingRole = true }
+    if let known = engine.hints.verifier(of: cluster), rows.first?[0] == .text(known) { return }
+    state.withLock { $0.own.isRepairingRole = true }
     Task { [weak self, engine, cluster, identifier] in
       var failure: SQLError?
       do {
@@ -117,7 +117,7 @@ extension PostgreSQLEngineInstance {
     // Only the message is logged, because the statement contains the password's verifier.
     let problem = failure.flatMap { $0.isRetryable || $0.code == .connectionLost ? nil : $0.message }
     let previous = state.withLock { state in
-      state.own.isMendingRole = false
+      state.own.isRepairingRole = false
       return exchange(&state.own.roleProblem, with: problem)
     }
     guard let problem, problem != previous else { return }
@@ -137,7 +137,7 @@ extension PostgreSQLEngineInstance {
     if database.hasLostReadPoint {
       return "the reader's read point expired because too much was written since it last advanced"
     }
-    let held = database.upkeep?.heldMilliseconds ?? 0
+    let held = database.maintenance?.heldMilliseconds ?? 0
     guard held > engine.options.readPointMillisecondsMax else { return nil }
     return "the reader's read point has not advanced toward the writer for \(held / 1000) s"
   }
@@ -189,8 +189,8 @@ extension PostgreSQLEngineInstance {
   /// Clients that stayed connected would start new transactions, so draining would never finish.
   func othersAreBusy() async -> Bool {
     // This fails if PL/pgSQL was dropped, which only makes draining slower.
-    _ = try? await ask(PostgreSQLEngineInstance.endBetweenTransactions, 1000)
-    guard let rows = try? await ask(PostgreSQLEngineInstance.drainQuery, 1000) else {
+    _ = try? await runQuery(PostgreSQLEngineInstance.endBetweenTransactions, 1000)
+    guard let rows = try? await runQuery(PostgreSQLEngineInstance.drainQuery, 1000) else {
       // Transactions may be open for as long as the server runs. The pause limits the errors in its log.
       guard !hasEnded else { return false }
       try? await Task.sleep(for: .milliseconds(100))
@@ -226,28 +226,28 @@ extension PostgreSQLEngineInstance {
       host: writer.host, port: writer.port, user: database.server.configuration.login.user,
       password: database.server.configuration.login.password,
       security: authority.map { .verified(authority: $0) } ?? .plain, application: OwnConnection.position.rawValue
-    ).orElse(engine.notes.databases(of: cluster), version: database.server.installation.version)
+    ).orElse(engine.hints.databases(of: cluster), version: database.server.installation.version)
     let (own, name) = (database.server.ownTarget(for: .position), identifier.name)
     let (isVisible, showsAll) = await onThread { () -> (Bool, Bool) in
       do throws(SQLError) {
-        let there = try PQSession(target, instance: name, timeoutMilliseconds: timeoutMilliseconds)
-        let rows = try there.query(
+        let primary = try PQSession(target, instance: name, timeoutMilliseconds: timeoutMilliseconds)
+        let rows = try primary.query(
           "select pg_current_wal_flush_lsn()::text, pg_current_wal_insert_lsn()::text", parameters: [])
         // This frees the writer's connection slot before the wait.
-        there.close()
+        primary.close()
         guard let positions = rows.first?.values, !positions.contains(.null) else { return (false, false) }
-        let here = try PQSession(own, instance: name, timeoutMilliseconds: timeoutMilliseconds)
-        defer { here.close() }
+        let standby = try PQSession(own, instance: name, timeoutMilliseconds: timeoutMilliseconds)
+        defer { standby.close() }
         let pause = ThreadSignal()
         var isEnding = false
-        let patience = SystemClock.now.advanced(byMilliseconds: Self.patienceMilliseconds)
+        let flushRequestAt = SystemClock.now.advanced(byMilliseconds: Self.flushDelayMilliseconds)
         while true {
-          let rows = try here.query(
+          let rows = try standby.query(
             "select pg_last_wal_replay_lsn() >= $1::pg_lsn, pg_last_wal_replay_lsn() >= $2::pg_lsn",
             parameters: positions)
           if rows.first?[0] == .integer(1) { return (true, rows.first?[1] == .integer(1)) }
           if SystemClock.now >= deadline { return (false, false) }
-          if !isEnding, SystemClock.now >= patience {
+          if !isEnding, SystemClock.now >= flushRequestAt {
             isEnding = self.endRecord(target)
           }
           pause.wait(milliseconds: 1)
@@ -265,7 +265,7 @@ extension PostgreSQLEngineInstance {
     return isVisible
   }
   /// How long to wait for replay before making the writer flush its WAL to a record boundary.
-  private static let patienceMilliseconds: UInt64 = 20
+  private static let flushDelayMilliseconds: UInt64 = 20
   /// Makes the writer flush its WAL to a record boundary, in the background.
   ///
   /// Unless a commit is waiting, PostgreSQL flushes only whole WAL pages, so the flush position can lie inside a record
@@ -300,5 +300,5 @@ extension PostgreSQLEngineInstance: EndReportingEngineInstance, ProcessEngineIns
 }
 
 extension PostgreSQLEngineInstance: RestartRequestingEngineInstance {
-  package var restartReason: String? { state.attachment?.database.upkeep?.restartReason }
+  package var restartReason: String? { state.attachment?.database.maintenance?.restartReason }
 }

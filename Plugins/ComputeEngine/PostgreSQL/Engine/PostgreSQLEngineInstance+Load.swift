@@ -28,7 +28,7 @@ extension PostgreSQLEngineInstance {
       guard await onThread({ database.acceptProbe.isQueueServed() && !Self.hasPendingLogins(database.server) }) else {
         return true
       }
-      guard let row = (try? await ask(Self.clientQuery, 2000))?.first, row[0] == .integer(0) else { return true }
+      guard let row = (try? await runQuery(Self.clientQuery, 2000))?.first, row[0] == .integer(0) else { return true }
       return countsVacuum(isRunning: row[1] != .integer(0))
     }
     return answer ?? true
@@ -61,15 +61,15 @@ extension PostgreSQLEngineInstance {
   /// so that internal connections, which log in quickly, do not count.
   private static func hasPendingLogins(_ server: PostgreSQLServer) -> Bool {
     for _ in 0..<10 {
-      let isAnyThere = server.meter.withLock { $0.children(of: server.pid) }.contains { pid in
+      let isAnyPending = server.meter.withLock { $0.children(of: server.pid) }.contains { pid in
         let title = SystemFiles.text(of: "/proc/\(pid)/cmdline")?.prefix { $0 != "\0" } ?? ""
         guard title.hasPrefix("postgres: ") else { return !title.isEmpty }
-        let words = title.split(separator: " ").filter { $0 != "waiting" }
+        let excerpt = title.split(separator: " ").filter { $0 != "waiting" }
         // An example is "postgres: shop-1: clerk orders 127.0.0.1(4711) authentication". The title of the startup
         // process has fewer words.
-        return words.count > 4 && (words.last == "authentication" || words.last == "startup")
+        return excerpt.count > 4 && (excerpt.last == "authentication" || excerpt.last == "startup")
       }
-      guard isAnyThere else { return false }
+      guard isAnyPending else { return false }
       usleep(10_000)
     }
     return true

@@ -13,7 +13,7 @@ extension PostgreSQLEngineInstance: PausableEngineInstance {
   /// A reader's writes are discarded in any case, and such a writer cannot finish its checkpoint.
   private static let briefStopTimeout = Duration.seconds(5)
   /// The time after which the instance reports through `onWait` that it is waiting for the shutdown.
-  private static let quietStop = Duration.seconds(3)
+  private static let stopReportDelay = Duration.seconds(3)
 
   /// Stops the server gracefully, after giving open transactions one second to finish.
   ///
@@ -44,7 +44,7 @@ extension PostgreSQLEngineInstance: PausableEngineInstance {
     while await !onThread({ database.server.waitForEnd(milliseconds: 500) }) {
       let (latest, now) = (await onThread { database.shutdownWork }, ContinuousClock.now)
       if latest != work { (work, progressAt) = (latest, now) }
-      if !hasReported, now - begin >= Self.quietStop {
+      if !hasReported, now - begin >= Self.stopReportDelay {
         onWait("PostgreSQL to shut down")
         hasReported = true
       }

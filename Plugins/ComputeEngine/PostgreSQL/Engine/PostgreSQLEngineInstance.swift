@@ -29,7 +29,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     var probe: SessionThread?
     /// The earliest time of the next health query while `probe` is nil.
     var nextQueryAt = Instant.zero
-    var question: OneShotQuery?
+    var oneShotQuery: OneShotQuery?
     /// The attempt to open `probe` that is in progress.
     var attempt: ProbeAttempt?
     /// Whether the cluster's own connections are the reason for which the server refuses clients.
@@ -41,7 +41,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     /// The writer's connection for the checkpoints of a planned failover, when clients may hold all other slots.
     var reserve: SessionThread?
     /// Whether a repair of `ClusterRole` is in progress.
-    var isMendingRole = false
+    var isRepairingRole = false
     /// The error of the last such repair, which is not logged again.
     var roleProblem: String?
     var roleCheckableAt = Instant.zero
@@ -103,7 +103,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   /// The counters of the overlay that holds a reader's private changes, or nil for a writer.
   public var overlayStatistics: OverlaySpace.Statistics? { attachment()?.database.overlay?.statistics }
   /// The counters for the maintenance of a reader's view, or nil for a writer.
-  public var viewStatistics: ViewStatistics? { attachment()?.database.upkeep?.statistics }
+  public var viewStatistics: ViewStatistics? { attachment()?.database.maintenance?.statistics }
   /// The read point of a reader's view, whose page versions storage retains, or nil for a writer.
   public var readPoint: LSN? { attachment()?.database.readPoint }
   /// The last lines of the server's log.

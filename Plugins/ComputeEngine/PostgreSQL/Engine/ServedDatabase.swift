@@ -23,7 +23,7 @@ final class ServedDatabase: Sendable {
   /// A reader's own changes; nil for the writer.
   let overlay: OverlaySpace?
   /// Advances the read point of a reader's view; nil for the writer.
-  let upkeep: ViewUpkeep?
+  let maintenance: ViewMaintenance?
   /// The read point of a reader's view, or nil for the writer.
   var readPoint: LSN? { (overlay?.base as? ReadPointSpace)?.readPoint }
   /// Whether a reader's read point has expired, because too much was written since it last advanced.
@@ -45,37 +45,38 @@ final class ServedDatabase: Sendable {
   /// Mounts the volume, starts a server on it, and blocks until the server accepts connections.
   ///
   /// After an error, no server is running and nothing is mounted. The caller must close the storage.
-  init(_ order: ServerOrder, _ storage: EngineStorage) throws(EngineError) {
-    order.prepareWriter(storage)
+  init(_ starter: ServerStarter, _ storage: EngineStorage) throws(EngineError) {
+    starter.prepareWriter(storage)
     let view: View
-    do throws(FileSystemError) { view = try View(storage, for: order) } catch {
-      throw EngineError(error, starting: order.instance, on: storage)
+    do throws(FileSystemError) { view = try View(storage, for: starter) } catch {
+      throw EngineError(error, starting: starter.instance, on: storage)
     }
-    let path = order.engine.directories.claim(order.cluster, order.instance, order.engine.mounter)
-    let directories = order.engine.directories
+    let path = starter.engine.directories.claim(starter.cluster, starter.instance, starter.engine.mounter)
+    let directories = starter.engine.directories
     var mounted: (any MountedFileSystem)?
     do {
-      let account = try directories.account(of: order.cluster, order.engine.options, order.engine.mounter)
+      let account = try directories.account(of: starter.cluster, starter.engine.options, starter.engine.mounter)
       let isNew = try view.prepare(account?.named)
       // If the configured engine was changed, an empty database must not be created beside the existing one.
-      if isNew { try order.engine.checkVolume(view.files, of: order.cluster, isFreeFor: Self.folder) }
-      if isNew { try order.engine.checkParametersOfNewDatabase() }
+      if isNew { try starter.engine.checkVolume(view.files, of: starter.cluster, isFreeFor: Self.folder) }
+      if isNew { try starter.engine.checkParametersOfNewDatabase() }
       // A reader needs no growth limit, because it writes to its overlay, which has its own limit.
-      let onWait = order.onWait
+      let onWait = starter.onWait
       let promised = PromisedRoom(pageSize: view.files.pageSize, reserved: view.files.reservedBytes)
-      let limit = view.overlay == nil ? GrowthLimit(order.engine.options, promised: promised) { onWait($0 ?? "") } : nil
-      if isNew { try order.initialize(view.files, in: path, account, limit) }
+      let limit =
+        view.overlay == nil ? GrowthLimit(starter.engine.options, promised: promised) { onWait($0 ?? "") } : nil
+      if isNew { try starter.initialize(view.files, in: path, account, limit) }
       // The writer's mount refuses symbolic links, because readers would overwrite the writer's files through the link
       // of an external tablespace. It does so only after startup, so that WAL replay cannot fail. The mount's
       // prefetching also begins only then, so that it does not slow down startup.
       let (hasStarted, isWriter) = (Flag(), view.overlay == nil)
-      let mount = try order.mount(
+      let mount = try starter.mount(
         view.files, in: path, account.map { $0.mapping(to: $0.user) }, limit,
         refusesLinks: { isWriter && hasStarted.isRaised }, prefetches: { hasStarted.isRaised })
       mounted = mount
       let mayHaveRemains = view.overlay == nil && BlueGreenServer.mayHaveRemains(on: view.files)
-      (server, certificates) = try order.startServer(storage, view.files, on: mount, in: path, isNew: isNew, account)
-      if mayHaveRemains { order.removeRemainsOfDeployment(from: server) }
+      (server, certificates) = try starter.startServer(storage, view.files, on: mount, in: path, isNew: isNew, account)
+      if mayHaveRemains { starter.removeRemainsOfDeployment(from: server) }
       acceptProbe = PostmasterProbe(server.configuration.address) { [server] in server.isReady }
       limit?.begin()
       hasStarted.raise()
@@ -84,14 +85,14 @@ final class ServedDatabase: Sendable {
     } catch {
       mounted?.abort()
       directories.release(path)
-      throw EngineError(error, starting: order.instance, on: storage)
+      throw EngineError(error, starting: starter.instance, on: storage)
     }
     self.storage = storage
     files = view.files
     overlay = view.overlay
     release = { directories.release(path) }
-    upkeep = order.upkeep(storage, view.files, view.overlay, server)
-    upkeep?.start()
+    maintenance = starter.maintenance(storage, view.files, view.overlay, server)
+    maintenance?.start()
     // If the storage is lost, the server is killed, so that clients reconnect instead of getting I/O errors.
     let end: @Sendable () -> Void = { [weak server = self.server] in server?.terminate() }
     switch storage {
@@ -104,7 +105,7 @@ final class ServedDatabase: Sendable {
   /// Kills the server without waiting for its exit, and leaves the storage open.
   func terminate() {
     guard !isEnded.exchange(true, ordering: .acquiringAndReleasing) else { return }
-    upkeep?.end()
+    maintenance?.end()
     server.terminate()
     let (server, mount, release) = (server, mount, release)
     _ = WorkerThread {
@@ -122,7 +123,7 @@ final class ServedDatabase: Sendable {
   /// Asks the server to shut down, and returns false if the database has already ended.
   func beginStop() -> Bool {
     guard !isEnded.exchange(true, ordering: .acquiringAndReleasing) else { return false }
-    upkeep?.end()
+    maintenance?.end()
     server.beginStop()
     return true
   }
@@ -146,14 +147,14 @@ private struct View {
   let files: VolumeFileSystem
   var overlay: OverlaySpace?
 
-  init(_ storage: EngineStorage, for order: ServerOrder) throws(FileSystemError) {
+  init(_ storage: EngineStorage, for starter: ServerStarter) throws(FileSystemError) {
     switch storage {
     case .writer(let volume):
       files =
         try VolumeFileSystem.exists(on: volume)
         ? try VolumeFileSystem.mount(volume) : try VolumeFileSystem.format(on: volume)
     case .reader(let reader, _):
-      let (options, folder) = (order.engine.options, order.engine.directories.secrets(of: order.cluster))
+      let (options, folder) = (starter.engine.options, starter.engine.directories.secrets(of: starter.cluster))
       let usual = options.overlayLimit.value
       // Without a spill file, the overlay is limited to memory, and the reader restarts sooner when it falls behind.
       let spill = try? SpillFile(in: Files.parent(of: folder), pageSize: reader.pageSize, grantedBytes: usual)

@@ -89,8 +89,8 @@
       return extensions
     }
     private func authenticate(_ client: PooledClient) {
-      if let objection = client.pooler.objection(to: client.peerAddress, isEncrypted: client.isEncrypted) {
-        return client.fail("28000", objection)
+      if let rejectionReason = client.pooler.rejectionReason(to: client.peerAddress, isEncrypted: client.isEncrypted) {
+        return client.fail("28000", rejectionReason)
       }
       let replication = key.parameters.first { $0[0].elementsEqual("replication".utf8) }
       guard replication.map({ ["false", "off", "no", "0"].contains(String(decoding: $0[1], as: UTF8.self)) }) ?? true

@@ -101,7 +101,7 @@
       case "P" where isReadable:
         guard hasReceived(length) else { return false }
         return parse(length, on: server)
-      case "Q", "P": server.pinForGood()
+      case "Q", "P": server.pinPermanently()
       case "B", "D", "C":
         guard hasReceived(min(length, 1024)), use(type, length, on: server) else { return false }
       default: break

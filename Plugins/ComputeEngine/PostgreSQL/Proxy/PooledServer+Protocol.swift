@@ -29,7 +29,7 @@
       case "Q", "F":
         // If an earlier message without a Sync fails, the server skips this query without a reply. The proxy could then
         // no longer match replies to requests, so the connection is never shared again.
-        if replies.isUnsynced { pinForGood() }
+        if replies.isUnsynced { pinPermanently() }
         replies.isUnsynced = replies.isSkipping
         replies.append(.query)
       case "c", "f": replies.isCopying = false
@@ -234,12 +234,12 @@
         if let owner { owner.statements = owner.statements.filter { $0.key.isEmpty } }
         if pin == .none, tag.count == "DEALLOCATE ALL".utf8.count { return }
       case "DEALLOCATE":
-        guard !replies.deallocations.isEmpty else { return pinForGood() }
+        guard !replies.deallocations.isEmpty else { return pinPermanently() }
         let name = replies.deallocations.removeFirst()
         statements[name] = nil
         owner?.statements[name] = nil
         if pin == .none { return }
-      case "LOAD": pinForGood()
+      case "LOAD": pinPermanently()
       case let text: if text.hasPrefix("CREATE") || text == "DO" { pool.expireSurvey() }
       }
       suspect()
@@ -250,7 +250,7 @@
       guard isInUse else { return mayHaveState }
       // The server ignores a Sync during COPY, but answers it if COPY fails before reading it. The proxy cannot know
       // which has happened, so the connection is never shared again.
-      if replies.isCopying { pinForGood() }
+      if replies.isCopying { pinPermanently() }
       // An error with a context comes from a function or a DO block, which may have left a session-level advisory lock.
       if body.errorField("W") != "" { suspect() }
       let isChangedResult = if case .changedResult = replies.first { true } else { false }

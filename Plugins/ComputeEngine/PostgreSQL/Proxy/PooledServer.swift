@@ -17,7 +17,7 @@
     private static let sequenceMilliseconds: UInt64 = 100
 
     /// Whether the connection may be given to another client.
-    enum Pin { case none, whileStateExists, bySessionPooling, forGood }
+    enum Pin { case none, whileStateExists, bySessionPooling, permanent }
 
     let pool: ServerPool
     let number: Int
@@ -89,11 +89,11 @@
     }
     func willRun(_ scan: StatementScan) {
       if scan.traits.contains(.changesState) { suspect() }
-      if scan.traits.contains(.hidesState) { pinForGood() }
+      if scan.traits.contains(.hidesState) { pinPermanently() }
       if scan.traits.contains(.advancesSequence) { hasAdvancedSequence = true }
       if scan.traits.contains(.readsSequence), !hasAdvancedSequence {
         pool.readsSequences = true
-        pinForGood()
+        pinPermanently()
       }
       watch(scan.settingNames)
       if !scan.deallocated.isEmpty { replies.deallocations = scan.deallocated }
@@ -101,10 +101,10 @@
     func watch(_ names: [[UInt8]]) {
       guard !names.isEmpty, pin == .none || pin == .whileStateExists else { return }
       watchedNames.formUnion(names)
-      if watchedNames.count > StatementScan.namesMax || names.count > StatementScan.namesMax { pinForGood() }
+      if watchedNames.count > StatementScan.namesMax || names.count > StatementScan.namesMax { pinPermanently() }
     }
     func suspect() { isSuspect = true }
-    func pinForGood() { pin = .forGood }
+    func pinPermanently() { pin = .permanent }
 
     /// Tells the pooler if the connection has become idle.
     func noteProgress() {
@@ -151,7 +151,7 @@
     func ownerLeft() {
       let needsDiscard = mayHaveState || needsProbe
       owner = nil
-      guard !isInUse, pin != .forGood, remaining == 0 else { return close() }
+      guard !isInUse, pin != .permanent, remaining == 0 else { return close() }
       guard needsDiscard else { return isUnchecked = false }
       run("DISCARD ALL", for: .discarding)
       flush()

@@ -84,7 +84,7 @@
     /// Returns why a client's address or its lack of TLS is not allowed, or nil if the client may connect.
     ///
     /// The servers cannot check this, because they see only the proxy's connection.
-    func objection(to address: String, isEncrypted: Bool) -> String? {
+    func rejectionReason(to address: String, isEncrypted: Bool) -> String? {
       let (rules, settings) = (engine.access.current, policy.settings)
       guard rules.admits(address) else { return "the address \(address) is not in the cluster's allow-list" }
       let isLocal = NetworkRange(address).map { client in NetworkRange.loopback.contains { $0.contains(client) } }

@@ -29,7 +29,7 @@ final class ProxyAccounts: @unchecked Sendable {
   init(_ engine: PostgreSQLEngine, _ start: ProxyStart) { (self.engine, self.start) = (engine, start) }
 
   func account(of role: String, in database: String, until deadline: Instant) throws(SQLError) -> Account {
-    let patience = SystemClock.now.advanced(byMilliseconds: 5000)
+    let retryDeadline = SystemClock.now.advanced(byMilliseconds: 5000)
     defer { usedAt = SystemClock.now }
     while true {
       do throws(SQLError) {
@@ -39,7 +39,7 @@ final class ProxyAccounts: @unchecked Sendable {
           verifier: try row.get(0), usesTokens: try row.get(1), isAdmitted: try row.get(2), defaults: try row.get(3))
       } catch {
         session = nil
-        let limit = error.code == .engine ? min(patience, deadline) : deadline
+        let limit = error.code == .engine ? min(retryDeadline, deadline) : deadline
         guard SystemClock.now < limit, !isStopped.withLock({ $0 }) else { throw error }
         usleep(50_000)
       }
@@ -65,7 +65,7 @@ final class ProxyAccounts: @unchecked Sendable {
       host: start.server.host, port: start.server.port, user: ClusterRole.name, password: password,
       security: engine.certificateAuthority(of: cluster).map { .verified(authority: $0) } ?? .plain,
       application: OwnConnection.role.rawValue
-    ).orElse(engine.notes.databases(of: cluster), version: engine.notes.version(of: cluster))
+    ).orElse(engine.hints.databases(of: cluster), version: engine.hints.version(of: cluster))
     let milliseconds = max(1, deadline.nanoseconds(since: SystemClock.now) / 1_000_000)
     let opened = try PQSession(target, cutter: cutter, timeoutMilliseconds: milliseconds)
     session = opened

@@ -64,11 +64,11 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
     else { return nil }
     let file = SystemFiles.version(of: directory + "/postgres")
     if let known = known.withLock({ $0[directory] }), known.file == file { return known.installation }
-    let installation = try ask(directory)
+    let installation = try queryVersion(directory)
     if let file { known.withLock { $0[directory] = (file, installation) } }
     return installation
   }
-  private static func ask(_ directory: String) throws(PostgreSQLError) -> PostgreSQLInstallation {
+  private static func queryVersion(_ directory: String) throws(PostgreSQLError) -> PostgreSQLInstallation {
     let lines = try ChildProcess.run(
       Program(path: directory + "/postgres", arguments: ["--version"]), milliseconds: 10_000)
     guard let full = lines.first?.split(separator: " ").first(where: { $0.first?.isNumber == true }),

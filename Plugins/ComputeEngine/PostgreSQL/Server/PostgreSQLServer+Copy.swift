@@ -33,11 +33,11 @@ extension PostgreSQLInstallation {
   ///   - arguments: The arguments, which must not contain passwords.
   ///   - password: The password, which is passed in the environment.
   ///   - milliseconds: The timeout.
-  ///   - mayGoOn: Is polled, and returns false to kill the program.
+  ///   - shouldContinue: Is polled, and returns false to kill the program.
   /// - Throws: `.notInstalled` if the program is missing, `.program` if it fails or is killed, or `.timedOut`.
   package func run(
     _ name: String, _ arguments: [String], password: String, milliseconds: UInt64,
-    while mayGoOn: @Sendable () -> Bool = { true }
+    while shouldContinue: @Sendable () -> Bool = { true }
   ) throws(PostgreSQLError) -> [String] {
     let path = program(name)
     guard SystemFiles.isExecutable(path) else {
@@ -58,7 +58,7 @@ extension PostgreSQLInstallation {
         return log.lines
       }
       let isLate = SystemClock.now >= deadline
-      guard isLate || !mayGoOn() else { continue }
+      guard isLate || !shouldContinue() else { continue }
       child.signal(SIGKILL)
       _ = child.waitForEnd(milliseconds: 1000)
       throw PostgreSQLError(

@@ -9,10 +9,10 @@ extension PostgreSQLServer {
     // The server writes one setting per line, such as "synchronous_commit = 'off'".
     configuration.dataFile(Self.settingsFile).split(separator: "\n").compactMap { line in
       let parts = line.split(separator: " = ", maxSplits: 1)
-      guard parts.count == 2, let ours = promised.first(where: { $0.name == parts[0] }),
-        parts[1].lowercased() != "'\(ours.value.lowercased())'"
+      guard parts.count == 2, let fixed = fixedParameters.first(where: { $0.name == parts[0] }),
+        parts[1].lowercased() != "'\(fixed.value.lowercased())'"
       else { return nil }
-      return "ALTER SYSTEM has no effect on \(ours.name), which the cluster sets to '\(ours.value)': \(ours.reason)"
+      return "ALTER SYSTEM has no effect on \(fixed.name), which the cluster sets to '\(fixed.value)': \(fixed.reason)"
     }
   }
 }

@@ -16,7 +16,7 @@ package final class PostgreSQLServer: Sendable {
   /// The program that runs.
   package let installation: PostgreSQLInstallation
   /// The parameters on the command line, which override `ALTER SYSTEM`.
-  let promised: [ServerParameter]
+  let fixedParameters: [ServerParameter]
   /// The inputs from which its parameters were derived.
   let settings: ServerSettings
   private let files: ServerFiles
@@ -63,7 +63,7 @@ package final class PostgreSQLServer: Sendable {
     files = try ServerFiles(configuration, owner: owner)
     var settings = ServerSettings(
       version: version, capacity: configuration.bounds.upperBound, isTransient: configuration.isTransient,
-      room: configuration.room)
+      diskCapacity: configuration.diskCapacity)
     settings.least = configuration.bounds.lowerBound
     settings.grantedBuffers = configuration.resources?.reserveBuffers(UInt64(settings.bounds.sharedMebibytes) << 20)
     // All releases of version 15 have `allow_in_place_tablespaces`. Older versions got it in a minor release, which
@@ -79,7 +79,7 @@ package final class PostgreSQLServer: Sendable {
     }
     self.settings = settings
     let parameters = try Self.parameters(configuration, installation, settings, files)
-    promised = parameters.filter { $0.place == .commandLine }
+    fixedParameters = parameters.filter { $0.place == .commandLine }
     ServerFiles.removeLeftovers(notedIn: files.directory)
     try files.write(parameters, hasLDAP: configuration.access.loginPort != nil && installation.hasLDAP)
     if hasModels { try ModelExtension.write(for: installation, in: files.directory) }
@@ -113,7 +113,7 @@ package final class PostgreSQLServer: Sendable {
         ProcessTree.killOrphans(below: data)
         leftovers.remove()
         unlink(files.leftovers)
-        files.removeElsewhere()
+        files.removeTemporarySocket()
         onExit.current?()
       })
     try waitForConnections(startMilliseconds, isWanted)
@@ -152,7 +152,7 @@ package final class PostgreSQLServer: Sendable {
   package func reloadCertificate() { process.signal(SIGHUP) }
 
   /// The time after which the reason for a slow start is reported.
-  private static let quietMilliseconds: UInt64 = 3000
+  private static let reportDelayMilliseconds: UInt64 = 3000
   /// The reason that is reported for a subtransaction overflow on the primary.
   ///
   /// The WAL does not list all subtransactions of such a transaction, so a standby refuses connections until it ends.
@@ -193,14 +193,14 @@ package final class PostgreSQLServer: Sendable {
       if let ending = process.ending {
         // The last lines of the log may not have been read yet.
         _ = process.waitForEnd(milliseconds: 200)
-        throw PostgreSQLError(.notStarted, "server of \(configuration.instance)", "\(ending)\(lastWords)")
+        throw PostgreSQLError(.notStarted, "server of \(configuration.instance)", "\(ending)\(logExcerpt)")
       }
       progress.sample(SystemClock.now)
       let lastProgressAt =
         configuration.role == .primary ? max(written.at, log.progressAt, progress.at) : min(progress.at, standbyEnd)
       let isWanted = isWanted()
       let consistentAt = configuration.role == .primary ? nil : log.consistentAt
-      let quietUntil = (consistentAt ?? begin).advanced(byMilliseconds: Self.quietMilliseconds)
+      let quietUntil = (consistentAt ?? begin).advanced(byMilliseconds: Self.reportDelayMilliseconds)
       if !hasReportedDelay, SystemClock.now >= max(quietUntil, nextCheck) {
         let reason = reasonForDelay()
         if let reason { configuration.onWait(reason) }
@@ -217,7 +217,7 @@ package final class PostgreSQLServer: Sendable {
           .timedOut, "server of \(configuration.instance)",
           isWanted
             ? "did not accept connections and made no progress for \(milliseconds) ms, so it was "
-              + "terminated\(lastWords)"
+              + "terminated\(logExcerpt)"
             : "was terminated before it accepted connections, because its writer failed or the cluster was stopped")
       }
       pause.wait(milliseconds: 2)
@@ -228,12 +228,12 @@ package final class PostgreSQLServer: Sendable {
     guard configuration.role != .primary else { return log.isRecovering ? "crash recovery to finish" : nil }
     guard log.consistentAt != nil, !log.isOpen else { return nil }
     do throws(SQLError) { try PQSession(ownTarget(for: .health), timeoutMilliseconds: 1000).close() } catch {
-      if error.state == SQLState.notThere, !log.isOpen { return Self.savepoints }
+      if error.state == SQLState.cannotConnectNow, !log.isOpen { return Self.savepoints }
     }
     return nil
   }
   /// The last lines of the log, formatted as the suffix of an error message.
-  package var lastWords: String {
+  package var logExcerpt: String {
     let lines = lastLines
     return lines.isEmpty ? "; its log is empty" : ":" + lines.map { "\n  " + $0 }.joined()
   }

@@ -50,7 +50,7 @@ package struct ServerConfiguration: Sendable {
   /// The lowest values with which a server starts on its data directory; they override `parameters`.
   var requirements = DataRequirements()
   /// The disk capacity for one copy of the volume, which determines WAL retention, or nil if it is unknown.
-  package var room: ByteCount?
+  package var diskCapacity: ByteCount?
   /// The value of `log_startup_progress_interval`, which version 15 and later have.
   var progressMilliseconds = 10_000
   /// The account that runs the server if this process runs as root.

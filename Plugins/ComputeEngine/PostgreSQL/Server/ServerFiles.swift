@@ -10,18 +10,18 @@ struct ServerFiles: Sendable {
   /// The maximum length of a Unix socket path that all systems accept.
   private static let socketPathMax = 100
   /// The prefix of the socket directory if the usual path is too long, to which 64 random bits are appended.
-  private static let elsewhere = "/tmp/borealis-"
+  private static let temporaryPrefix = "/tmp/borealis-"
   /// The file that lists the server's shared memory, so that the next start can free it if this process is killed.
-  private static let memoryNote = "/leftovers"
+  private static let sharedMemoryFile = "/leftovers"
   /// The link to a temporary socket directory, so that the next start can remove that directory.
-  private static let socketNote = "/socket"
+  private static let socketLink = "/socket"
 
   /// The name of the link to `AccessRules.topologyFile`, which lists the instances of a managed cluster.
   static let topologyLink = "topology"
 
   let directory: String
   let socketDirectory: String
-  private let isElsewhere: Bool
+  private let hasTemporarySocket: Bool
   private let configuration: ServerConfiguration
   private let owner: ServiceUser?
 
@@ -29,7 +29,7 @@ struct ServerFiles: Sendable {
   var clients: String { directory + "/pg_hba.conf" }
   var users: String { directory + "/pg_ident.conf" }
   let passwords: String
-  var leftovers: String { directory + Self.memoryNote }
+  var leftovers: String { directory + Self.sharedMemoryFile }
 
   init(_ configuration: ServerConfiguration, owner: ServiceUser?) throws(PostgreSQLError) {
     self.configuration = configuration
@@ -38,13 +38,13 @@ struct ServerFiles: Sendable {
     passwords = try configuration.secrets?.prepared(directory + "/passwords") ?? directory + "/passwords"
     let own = configuration.runDirectory + "/socket"
     let socket = "\(own)/.s.PGSQL.\(configuration.address.port).lock"
-    isElsewhere = socket.utf8.count > Self.socketPathMax
-    socketDirectory = isElsewhere ? Self.temporaryPath() : own
+    hasTemporarySocket = socket.utf8.count > Self.socketPathMax
+    socketDirectory = hasTemporarySocket ? Self.temporaryPath() : own
     try SystemFiles.checkWay(to: settings, for: owner)
   }
 
   /// Removes the temporary socket directory, if there is one, after the server has exited.
-  func removeElsewhere() { if isElsewhere { Self.removeSocket(socketDirectory) } }
+  func removeTemporarySocket() { if hasTemporarySocket { Self.removeSocket(socketDirectory) } }
   private static func removeSocket(_ directory: String) {
     SystemFiles.removeFiles(in: directory)
     rmdir(directory)
@@ -53,15 +53,15 @@ struct ServerFiles: Sendable {
   ///
   /// - Parameter directory: The directory of the server's configuration files.
   static func removeLeftovers(notedIn directory: String) {
-    if let text = SystemFiles.text(of: directory + memoryNote), let found = SharedLeftovers(text) {
+    if let text = SystemFiles.text(of: directory + sharedMemoryFile), let found = SharedLeftovers(text) {
       // If the cluster directory was copied, the file may describe a server that still runs in the original.
       if found.isInUse { return }
       found.remove()
     }
-    let link = directory + socketNote
+    let link = directory + socketLink
     // Only a temporary socket directory may be removed, regardless of where the link points.
-    if let place = SystemFiles.target(of: link), place.hasPrefix(elsewhere),
-      !place.dropFirst(elsewhere.count).contains("/")
+    if let place = SystemFiles.target(of: link), place.hasPrefix(temporaryPrefix),
+      !place.dropFirst(temporaryPrefix.count).contains("/")
     {
       removeSocket(place)
     }
@@ -69,13 +69,13 @@ struct ServerFiles: Sendable {
   }
 
   /// Returns a short path for a directory with a socket.
-  static func temporaryPath() -> String { elsewhere + String(UInt64.random(in: 0...UInt64.max), radix: 16) }
+  static func temporaryPath() -> String { temporaryPrefix + String(UInt64.random(in: 0...UInt64.max), radix: 16) }
   /// Creates the directory of `temporaryPath()`, so that `removeLeftovers` finds it.
   static func makeTemporaryDirectory(_ path: String, notedIn directory: String) throws(PostgreSQLError) {
     // The link is created first, so that a crash cannot leave a directory that no link refers to.
-    guard symlink(path, directory + socketNote) == 0 else {
+    guard symlink(path, directory + socketLink) == 0 else {
       throw PostgreSQLError(
-        .file, directory + socketNote, "could not create the symbolic link: \(SystemFiles.reason())")
+        .file, directory + socketLink, "could not create the symbolic link: \(SystemFiles.reason())")
     }
     // Another user could read the link and create the directory first, so an existing one is an error.
     guard mkdir(path, 0o700) == 0 else {
@@ -86,7 +86,7 @@ struct ServerFiles: Sendable {
   /// Writes all configuration files, and prepares the socket directory.
   func write(_ parameters: [ServerParameter], hasLDAP: Bool) throws(PostgreSQLError) {
     try SystemFiles.makeOwnDirectory(directory)
-    if isElsewhere { try Self.makeTemporaryDirectory(socketDirectory, notedIn: directory) }
+    if hasTemporarySocket { try Self.makeTemporaryDirectory(socketDirectory, notedIn: directory) }
     // The server can write to this directory, so this process never stores its own files there.
     try SystemFiles.makeDirectory(socketDirectory, mode: 0o700, owner: owner)
     SystemFiles.removeFiles(in: socketDirectory)

@@ -1,7 +1,7 @@
 // The validation of the user's parameters.
 extension ServerParameter {
   /// The parameters that users cannot set, with the reasons.
-  private static let ours: [String: String] = [
+  private static let managed: [String: String] = [
     "data_directory": "the cluster mounts the data directory", "config_file": "the cluster generates this file",
     "hba_file": "the cluster generates this file",
     "ident_file": "the cluster generates this file", "external_pid_file": "the cluster tracks the server process",
@@ -27,7 +27,7 @@ extension ServerParameter {
     "superuser_reserved_connections": "the cluster reserves connections for itself",
   ]
   /// The parameters that are limited to values that keep commits durable, corruption visible and readers working.
-  private static let needed: [(name: String, allowed: [String], reason: String)] = [
+  private static let constrained: [(name: String, allowed: [String], reason: String)] = [
     ("fsync", on, "acknowledged commits could be lost"),
     ("synchronous_commit", on + ["local", "remote_write", "remote_apply"], "acknowledged commits could be lost"),
     ("data_sync_retry", off, "a failed write could be treated as durable"),
@@ -57,7 +57,7 @@ extension ServerParameter {
   ]
   /// The names of all parameters that users cannot set freely.
   static var restricted: Set<String> {
-    Set(ours.keys).union(needed.map(\.name)).union(least.map(\.name))
+    Set(managed.keys).union(constrained.map(\.name)).union(least.map(\.name))
   }
   private static let on = ["on", "true", "yes", "1"]
   private static let off = ["off", "false", "no", "0"]
@@ -118,11 +118,11 @@ extension ServerParameter {
     guard !value.utf8.contains(where: { $0 < 32 || $0 == 127 }) else {
       throw PostgreSQLError(.refusedParameter, name, "the value contains a control character; remove it")
     }
-    if let reason = ours[name] {
+    if let reason = managed[name] {
       throw PostgreSQLError(
         .refusedParameter, name, "this parameter is managed by the cluster (\(reason)); remove it from the parameters")
     }
-    if let rule = needed.first(where: { $0.name == name }), !rule.allowed.contains(value.lowercased()) {
+    if let rule = constrained.first(where: { $0.name == name }), !rule.allowed.contains(value.lowercased()) {
       throw PostgreSQLError(
         .refusedParameter, name, "cannot be set to '\(value)' because \(rule.reason); use \(rule.allowed[0])")
     }

@@ -27,7 +27,7 @@ struct ServerSettings: Sendable {
   /// Whether the server's writes are discarded when it exits.
   var isTransient = false
   /// The disk capacity for one copy of the volume, or nil if it is unknown and assumed to be sufficient.
-  var room: ByteCount?
+  var diskCapacity: ByteCount?
   /// Whether the server may encounter in-place tablespaces.
   var mayHaveOwnTablespaces = false
   /// The minimum parameter values for a standby, from the writer's control file.
@@ -171,17 +171,17 @@ extension ServerParameter {
 
   /// Returns the WAL limits, which depend on the disk capacity because a full disk would block every commit.
   private static func log(_ settings: ServerSettings) -> [ServerParameter] {
-    let room = LogRoom(settings.room)
+    let limits = WALLimits(settings.diskCapacity)
     return [
       ServerParameter(
-        name: "max_wal_size", value: room.checkpoints,
+        name: "max_wal_size", value: limits.checkpoints,
         reason: "limits WAL replay at failover under any load, and fits in the disk space reserved for the WAL",
         place: .commandLine),
       ServerParameter(
-        name: "wal_keep_size", value: room.readers,
+        name: "wal_keep_size", value: limits.readers,
         reason: "how far a reader may lag before it must restart at a new read point", place: .commandLine),
       ServerParameter(
-        name: "max_slot_wal_keep_size", value: room.slots,
+        name: "max_slot_wal_keep_size", value: limits.slots,
         reason: "an inactive replication slot must not fill the disks; a slot that lags further is invalidated",
         place: .commandLine),
     ]

@@ -82,7 +82,7 @@ package final class BlueGreenComparison {
 
   // MARK: Rows
 
-  /// Describes the tables whose rows differ, or that could not be compared within `patience` each.
+  /// Describes the tables whose rows differ, or whose comparison exceeds the timeout for one table.
   package func differencesInRows(patience: Duration, onProgress: (String) -> Void) throws(SQLError) -> [String] {
     var found: [String] = []
     for database in production.databases {

@@ -28,7 +28,7 @@ extension BlueGreenServer {
   }
 }
 
-extension ServerOrder {
+extension ServerStarter {
   /// Cleans up a new writer before clients are sent to it, unless its cluster is part of a deployment; blocks.
   func removeRemainsOfDeployment(from server: PostgreSQLServer) {
     guard !engine.options.isInDeployment() else { return }

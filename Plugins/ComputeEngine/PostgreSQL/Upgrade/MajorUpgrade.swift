@@ -19,7 +19,7 @@ struct MajorUpgrade {
     "statement_timeout", "synchronous_standby_names",
   ]
 
-  let order: ServerOrder
+  let starter: ServerStarter
   let target: PostgreSQLInstallation
   let onProgress: @Sendable (String) -> Void
 
@@ -43,15 +43,15 @@ struct MajorUpgrade {
   }
 
   func run(on volume: Volume) throws {
-    let (engine, files) = (order.engine, try VolumeFileSystem.mount(volume))
+    let (engine, files) = (starter.engine, try VolumeFileSystem.mount(volume))
     // An error here loses nothing, because a successful upgrade ends with `syncAll` and a failed one is undone.
     defer { try? files.unmount() }
     try Self.cleanUp(files)
     // The writer's working directory is used, so that its next start cleans up if this process is killed.
-    let path = engine.directories.claim(order.cluster, order.instance, engine.mounter)
+    let path = engine.directories.claim(starter.cluster, starter.instance, engine.mounter)
     defer { engine.directories.release(path) }
-    let account = try engine.directories.account(of: order.cluster, engine.options, engine.mounter)
-    try order.withInitializerMount(files, in: path, account, nil) { mount in
+    let account = try engine.directories.account(of: starter.cluster, engine.options, engine.mounter)
+    try starter.withInitializerMount(files, in: path, account, nil) { mount in
       defer {
         ProcessTree.killOrphans(below: mount)
         ServerFiles.removeLeftovers(notedIn: path + "/server")
@@ -72,9 +72,9 @@ struct MajorUpgrade {
     guard version < target.version else {
       throw PostgreSQLError(.unusableData, "the database", "already has version \(version)")
     }
-    let source = try PostgreSQLInstallation.find(version: version, in: order.engine.options.places)
+    let source = try PostgreSQLInstallation.find(version: version, in: starter.engine.options.places)
     onProgress("creating the catalogs of PostgreSQL \(target.version)")
-    try order.initialize(
+    try starter.initialize(
       at: new, password: ServerDirectories.randomPassword(), in: directory, account, places: [target.directory])
     let work = try prepareWork(in: directory, for: [source, target], owner: account?.initializer)
     var program = Program(
@@ -82,7 +82,7 @@ struct MajorUpgrade {
       arguments: [
         "--link", "--jobs=\(min(8, SystemInfo.processors))", "--old-bindir=\(source.directory)",
         "--new-bindir=\(target.directory)", "--old-datadir=\(old)", "--new-datadir=\(new)", "--socketdir=\(work)",
-        "--username=\(order.engine.options.superuser)", "--old-options=-c config_file=\(work)/\(source.version).conf",
+        "--username=\(starter.engine.options.superuser)", "--old-options=-c config_file=\(work)/\(source.version).conf",
         "--new-options=-c config_file=\(work)/\(target.version).conf",
       ], user: account?.initializer, directory: work)
     program.environment = ["PGCTLTIMEOUT=3600"]
@@ -107,7 +107,7 @@ struct MajorUpgrade {
     try SystemFiles.write("local all all trust\n", to: work + "/pg_hba.conf", mode: 0o600, owner: owner)
     for installation in installations {
       let settings = ServerSettings(version: installation.version, capacity: InstanceClass.localLarge.capacity)
-      let user = installation.supported(among: order.engine.parameters.current, in: order.engine.options.places)
+      let user = installation.supported(among: starter.engine.parameters.current, in: starter.engine.options.places)
       let parameters = try ServerParameter.table(settings, user: user)
         .filter { parameter in !Self.omitted.contains { parameter.name.hasPrefix($0) } }
       let lines = (parameters.map { ($0.name, $0.value) } + [("hba_file", work + "/pg_hba.conf")])
@@ -138,7 +138,7 @@ struct MajorUpgrade {
     }
     guard let ending, ending != .exited(0) else { return }
     let lines = output.withLock { $0 }.filter { !$0.isEmpty }
-    let said = lines.suffix(from: lines.lastIndex { $0.hasSuffix(" ok") }.map { $0 + 1 } ?? 0)
+    let failureLines = lines.suffix(from: lines.lastIndex { $0.hasSuffix(" ok") }.map { $0 + 1 } ?? 0)
     let reports = try? PostgreSQLServer.shell(
       """
       find "$0/pg_upgrade_output.d" "$1" -type f \\( -name '*.txt' -o -name '*.log' \\) 2>/dev/null | while read -r f; do
@@ -146,7 +146,8 @@ struct MajorUpgrade {
       done
       """, folders[0], folders[1])
     let cause = idleRounds >= 60 ? "made no progress for ten minutes" : "\(ending)"
-    throw PostgreSQLError(.program, "pg_upgrade", cause + ":" + (said + (reports ?? [])).map { "\n  " + $0 }.joined())
+    throw PostgreSQLError(
+      .program, "pg_upgrade", cause + ":" + (failureLines + (reports ?? [])).map { "\n  " + $0 }.joined())
   }
 }
 
@@ -159,9 +160,9 @@ extension PostgreSQLEngine {
     onProgress: @escaping @Sendable (String) -> Void
   ) throws {
     let capacity = InstanceClass.localSmall.capacity
-    let order = ServerOrder(
+    let starter = ServerStarter(
       engine: self, cluster: cluster, instance: writer, bounds: capacity...capacity, onLog: { _ in }, onWait: { _ in })
     let target = try PostgreSQLInstallation.find(version: version, in: options.places)
-    try MajorUpgrade(order: order, target: target, onProgress: onProgress).run(on: volume)
+    try MajorUpgrade(starter: starter, target: target, onProgress: onProgress).run(on: volume)
   }
 }

@@ -13,7 +13,7 @@ final class ModelFunctions {
   static let names: [(name: String, task: ModelTask)] = [
     ("ml_embed", .embedding), ("ml_predict", .prediction), ("ml_sentiment", .sentiment),
   ]
-  private struct Question: Hashable {
+  private struct Call: Hashable {
     struct Group: Hashable {
       let model: String
       let task: ModelTask
@@ -43,10 +43,10 @@ final class ModelFunctions {
   private let models: [InferenceModel]
   private let isInterrupted: Guarded<Bool>
   private var mode = Mode.calling
-  private var answers: [Question: [UInt8]] = [:]
+  private var answers: [Call: [UInt8]] = [:]
   private var bytes = 0
   /// The calls of this pass that had no answer, and whether the pass was ended because of one.
-  private var missing: [Question] = []
+  private var missing: [Call] = []
   private var hasStopped = false
 
   init(_ connection: OpaquePointer, _ scope: ConnectionScope, _ models: [InferenceModel], isInterrupted: Guarded<Bool>)
@@ -138,9 +138,9 @@ final class ModelFunctions {
     return failure
   }
 
-  private func fetch(_ questions: [Question]) throws(ModelError) {
-    var seen: Set<Question> = []
-    for (group, all) in Dictionary(grouping: questions.filter { seen.insert($0).inserted }, by: \.group) {
+  private func fetch(_ calls: [Call]) throws(ModelError) {
+    var seen: Set<Call> = []
+    for (group, all) in Dictionary(grouping: calls.filter { seen.insert($0).inserted }, by: \.group) {
       let model = try models.named(group.model)
       let size = max(1, model.batchSize(for: group.task))
       for start in stride(from: 0, to: all.count, by: size) {
@@ -149,9 +149,9 @@ final class ModelFunctions {
         let outputs = try scope.activity.waiting(for: .model) { () throws(ModelError) in
           try model.call(group.task, language: group.language, rows: rows) { isInterrupted.withLock { $0 } }
         }
-        for (question, answer) in zip(batch, outputs.map(\.bytes)) {
-          answers[question] = answer
-          bytes += question.row.reduce(200 + answer.count) { $0 + $1.count }
+        for (call, answer) in zip(batch, outputs.map(\.bytes)) {
+          answers[call] = answer
+          bytes += call.row.reduce(200 + answer.count) { $0 + $1.count }
         }
         scope.progress.calledModel(answers: answers.count)
         guard bytes <= Self.bytesMax else {
@@ -174,14 +174,14 @@ final class ModelFunctions {
     }
     do throws(ModelError) {
       let functions = Unmanaged<ModelFunctions>.fromOpaque(own).takeUnretainedValue()
-      guard let answer = try functions.answer(functions.question(task, arguments)) else { return }
+      guard let answer = try functions.answer(functions.call(task, arguments)) else { return }
       borealis_sqlite_result_bytes(context, answer, Int32(clamping: answer.count), task == .embedding ? 0 : 1)
     } catch {
       sqlite3_result_error(context, "\(error)", -1)
       if error.code == .cancelled { sqlite3_result_error_code(context, SQLITE_INTERRUPT) }
     }
   }
-  private func question(_ task: ModelTask, _ arguments: [[UInt8]]) throws(ModelError) -> Question {
+  private func call(_ task: ModelTask, _ arguments: [[UInt8]]) throws(ModelError) -> Call {
     guard arguments.count >= 2, task == .prediction || arguments.count <= (task == .sentiment ? 3 : 2) else {
       throw ModelError(
         .refused, "use ml_embed(model, text), ml_predict(model, feature, …) or ml_sentiment(model, text[, language])")
@@ -192,19 +192,19 @@ final class ModelFunctions {
     }
     let row = Array(task == .prediction ? arguments[1...] : arguments[1...1])
     let language = task == .sentiment && arguments.count == 3 ? String(decoding: arguments[2], as: UTF8.self) : "en"
-    return Question(group: .init(model: model.name, task: task, language: language, width: row.count), row: row)
+    return Call(group: .init(model: model.name, task: task, language: language, width: row.count), row: row)
   }
   /// Returns the answer or a placeholder, or nil for NULL.
-  private func answer(_ question: Question) throws(ModelError) -> [UInt8]? {
-    if let known = answers[question] { return known }
+  private func answer(_ call: Call) throws(ModelError) -> [UInt8]? {
+    if let known = answers[call] { return known }
     switch mode {
     case .calling:
-      try fetch([question])
-      return answers[question]
+      try fetch([call])
+      return answers[call]
     case .gathering(let batches, let usesNull):
       // An empty argument may be a placeholder, which no model should be asked about.
-      if usesNull || !question.row.contains([]) { missing.append(question) }
-      let size = try models.named(question.group.model).batchSize(for: question.group.task)
+      if usesNull || !call.row.contains([]) { missing.append(call) }
+      let size = try models.named(call.group.model).batchSize(for: call.group.task)
       if missing.count / batches < size { return usesNull ? nil : [] }
     case .refusing: break
     }

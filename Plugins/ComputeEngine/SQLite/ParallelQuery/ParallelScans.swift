@@ -39,7 +39,7 @@ final class ParallelScans {
     guard !statement.isPragma else { return try run(statement, body) }
     last = ParallelQueryCounts()
     guard !statement.mayCommit, statement.mayScan,
-      mode == .force || mode == .on && handle.view.size >= TableScan.bytesMin,
+      mode == .force || mode == .on && handle.layout.size >= TableScan.bytesMin,
       sqlite3_txn_state(connection, nil) != SQLITE_TXN_WRITE
     else { return try run(statement, body) }
     // Every 256th run gets a listing even if it is short. If that shows no scan, later runs skip all of this work.

@@ -127,7 +127,7 @@ extension DatabaseHandle {
     return bytes.withUnsafeMutableBytes { try? readPart(number - 1, 0, $0) } == nil ? nil : bytes
   }
   fileprivate func filteredReads(_ filter: LeafFilter, evenIfCached: Bool) -> FilteredReads? {
-    guard let snapshot, moment == snapshot.lsn, staging.isEmpty else { return nil }
+    guard let snapshot, readLSN == snapshot.lsn, staging.isEmpty else { return nil }
     switch vfs.origin {
     case .writer(let volume): return volume.filteredReads(at: snapshot.lsn, filter, evenIfCached: evenIfCached)
     case .reader(let reader): return reader.filteredReads(at: snapshot.lsn, filter, evenIfCached: evenIfCached)

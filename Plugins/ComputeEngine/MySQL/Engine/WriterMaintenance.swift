@@ -4,7 +4,7 @@
   import BorealisSystem
 
   /// Purges a writer's binary logs and restores the cluster's accounts, on a thread of its own.
-  final class WriterUpkeep: Sendable {
+  final class WriterMaintenance: Sendable {
     /// The bytes of the newest binary logs that are kept if the user has set no retention time.
     ///
     /// A reader that is starting needs the events since its view was opened.

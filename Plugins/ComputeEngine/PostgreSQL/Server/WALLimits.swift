@@ -1,7 +1,7 @@
 import BorealisCore
 
 /// Divides the disk space that is reserved for the WAL among checkpoints, readers and replication slots.
-struct LogRoom: Sendable {
+struct WALLimits: Sendable {
   /// The WAL reserve is at most the capacity divided by this number, and replication slots may retain as much again.
   private static let part = GrowthLimit.logPart
   /// The upper bounds in MiB, which apply if there is enough space.
@@ -17,7 +17,7 @@ struct LogRoom: Sendable {
   private let mebibytes: UInt64?
 
   /// Creates the limits for the capacity that one copy of the volume may use, which is nil if unknown.
-  init(_ room: ByteCount?) { mebibytes = room.map { $0.value >> 20 } }
+  init(_ diskCapacity: ByteCount?) { mebibytes = diskCapacity.map { $0.value >> 20 } }
 
   /// The value of `max_wal_size`, which is half of the WAL reserve.
   var checkpoints: String { Self.text(share(2), Self.checkpointsMin...Self.checkpointsMax) }

@@ -32,10 +32,10 @@ extension PostgreSQLEngineInstance {
   /// opens a new connection, because a persistent one would keep users from dropping, renaming or copying its database.
   ///
   /// - Throws: An `SQLError` whose `isAnswer` distinguishes an error response from an unresponsive server.
-  func ask(_ sql: String, _ timeoutMilliseconds: UInt64) async throws(SQLError) -> [SQLRow] {
+  func runQuery(_ sql: String, _ timeoutMilliseconds: UInt64) async throws(SQLError) -> [SQLRow] {
     if let probe = state.withLock({ $0.own.probe }) {
       // A user may have terminated this backend, so the query is retried on a new connection.
-      do throws(SQLError) { return try await ask(probe, sql) } catch {
+      do throws(SQLError) { return try await runQuery(probe, sql) } catch {
         if error.code != .connectionLost { throw error }
       }
     }
@@ -56,9 +56,9 @@ extension PostgreSQLEngineInstance {
       else { throw error }
       return rows
     }
-    return try await ask(probe, sql)
+    return try await runQuery(probe, sql)
   }
-  private func ask(_ probe: SessionThread, _ sql: String) async throws(SQLError) -> [SQLRow] {
+  private func runQuery(_ probe: SessionThread, _ sql: String) async throws(SQLError) -> [SQLRow] {
     do throws(SQLError) {
       return try await typed { try await probe.perform { try $0.query(sql, parameters: []) } }
     } catch {
@@ -79,7 +79,7 @@ extension PostgreSQLEngineInstance {
   private func newProbe(_ attachment: Attachment, _ timeoutMilliseconds: UInt64) async throws(SQLError)
     -> SessionThread?
   {
-    guard !engine.notes.prefersFallback(cluster) else { return nil }
+    guard !engine.hints.prefersFallback(cluster) else { return nil }
     let server = attachment.database.server
     let attempt = state.withLock { state in
       if let known = state.own.attempt, known.server === server { return known.result }
@@ -89,7 +89,8 @@ extension PostgreSQLEngineInstance {
     }
     switch await withTimeLimit(milliseconds: timeoutMilliseconds, { await attempt.value }) {
     case .success(let probe)?: return probe
-    case .failure(let error)? where error.code == .tooManyConnections || error.state == SQLState.notThere: throw error
+    case .failure(let error)? where error.code == .tooManyConnections || error.state == SQLState.cannotConnectNow:
+      throw error
     // A connection to a database that is being dropped gets no answer until that has finished.
     default: return nil
     }
@@ -100,7 +101,7 @@ extension PostgreSQLEngineInstance {
     defer { state.withLock { if $0.own.attempt?.server === server { $0.own.attempt = nil } } }
     let new: SessionThread
     do throws(SQLError) { new = try await connectProbe(server, timeoutMilliseconds: Self.attemptMilliseconds) } catch {
-      if error.isAnswer, error.code != .tooManyConnections { engine.notes.preferFallback(cluster) }
+      if error.isAnswer, error.code != .tooManyConnections { engine.hints.preferFallback(cluster) }
       return .failure(error)
     }
     // A connection that is not kept closes when the checks that waited for it have released it.
@@ -122,9 +123,9 @@ extension PostgreSQLEngineInstance {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     let answered = await withTimeLimit(milliseconds: timeoutMilliseconds) { () -> Result<[SQLRow], SQLError>? in
       repeat {
-        let question = self.pendingQuery(server, orAsk: sql)
-        let answer = await question.answer.value
-        if question.sql == sql { return answer }
+        let oneShotQuery = self.pendingQuery(server, orStarting: sql)
+        let answer = await oneShotQuery.answer.value
+        if oneShotQuery.sql == sql { return answer }
       } while SystemClock.now < deadline
       return nil
     }.flatMap(\.self)
@@ -139,17 +140,17 @@ extension PostgreSQLEngineInstance {
       instance: identifier.name)
   }
   /// Returns the query that is in progress on the server, and starts `sql` if there is none.
-  private func pendingQuery(_ server: PostgreSQLServer, orAsk sql: String) -> OneShotQuery {
+  private func pendingQuery(_ server: PostgreSQLServer, orStarting sql: String) -> OneShotQuery {
     state.withLock { state in
-      if let known = state.own.question, known.server === server { return known }
-      let question = OneShotQuery(sql: sql, server: server, answer: Task { await self.answer(of: server, to: sql) })
-      state.own.question = question
-      return question
+      if let known = state.own.oneShotQuery, known.server === server { return known }
+      let oneShotQuery = OneShotQuery(sql: sql, server: server, answer: Task { await self.answer(of: server, to: sql) })
+      state.own.oneShotQuery = oneShotQuery
+      return oneShotQuery
     }
   }
   private func answer(of server: PostgreSQLServer, to sql: String) async -> Result<[SQLRow], SQLError> {
     let target = server.ownTarget(for: .health).orElse(
-      engine.notes.databases(of: cluster).filter { $0 != PostgreSQLServer.ownDatabase },
+      engine.hints.databases(of: cluster).filter { $0 != PostgreSQLServer.ownDatabase },
       version: server.installation.version)
     var result: Result<[SQLRow], SQLError>
     do throws(SQLError) {
@@ -164,7 +165,7 @@ extension PostgreSQLEngineInstance {
       case .failure(let error): error.isAnswer
       }
     state.withLock { state in
-      if state.own.question?.sql == sql, state.own.question?.server === server { state.own.question = nil }
+      if state.own.oneShotQuery?.sql == sql, state.own.oneShotQuery?.server === server { state.own.oneShotQuery = nil }
       if isAnswer, state.attachment?.database.server === server {
         state.own.nextQueryAt = SystemClock.now.advanced(byMilliseconds: Self.briefMilliseconds)
       }

@@ -10,7 +10,7 @@ import Synchronization
 ///
 /// Each step holds the write lock and changes nothing that SQLite sees. The thread runs until its work is done, even
 /// after the last connection closes. Work left by a crash or an error resumes when the database is next opened.
-final class Upkeep: Sendable {
+final class FileMaintenance: Sendable {
   private struct State {
     var isRunning = false
     /// Whether work was requested since the thread last checked.
@@ -52,13 +52,13 @@ final class Upkeep: Sendable {
       return state.isRunning
     }
     guard !isRunning else { return }
-    file.opened(by: .upkeep)
+    file.opened(by: .maintenance)
     _ = WorkerThread("sqlite upkeep") { [self, weak vfs] in
       do { try run(file, volume, files) { vfs } } catch {
         borealis_sqlite_log(SQLITE_WARNING, "the maintenance of a database has stopped: \(error)")
         state.withLock { $0.isRunning = false }
       }
-      vfs?.release(file, by: .upkeep)
+      vfs?.release(file, by: .maintenance)
     }
   }
 
@@ -105,16 +105,16 @@ final class Upkeep: Sendable {
         throw VolumeError(.closed, operation: "settle")
       }
       if !isGraceOver(files) {
-        pause.wait(milliseconds: Upkeep.pauseMilliseconds)
-      } else if file.acquire(Upkeep.owner, timeoutMilliseconds: 20 * Upkeep.pauseMilliseconds) {
+        pause.wait(milliseconds: FileMaintenance.pauseMilliseconds)
+      } else if file.acquire(FileMaintenance.owner, timeoutMilliseconds: 20 * FileMaintenance.pauseMilliseconds) {
         // The previous lock holder may have committed a large transaction, which starts a new grace period.
         if isGraceOver(files) { break }
-        file.release(Upkeep.owner)
+        file.release(FileMaintenance.owner)
       }
     }
     let (start, commits) = (SystemClock.now, vfs()?.commits)
     let lsn = try {
-      defer { file.release(Upkeep.owner) }
+      defer { file.release(FileMaintenance.owner) }
       return try vfs().flatMap(body)
     }()
     if let lsn { try volume.waitUntilDurable(lsn) }

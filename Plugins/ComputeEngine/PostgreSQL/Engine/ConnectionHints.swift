@@ -3,7 +3,7 @@ import BorealisSystem
 import Synchronization
 
 /// A thread-safe cache of the facts that the engine needs to open internal connections to each cluster.
-final class ClusterNotes: Sendable {
+final class ConnectionHints: Sendable {
   private let directories: ServerDirectories
   /// The SCRAM verifier of `ClusterRole`, the role with which readers log in to the writer, by cluster.
   private let verifiers = Mutex<[String: (text: String, passwordCount: Int)]>([:])
@@ -30,7 +30,7 @@ final class ClusterNotes: Sendable {
   func note(version: Int, of cluster: String) { versions.withLock { $0[cluster] = version } }
   /// Returns the databases that short-lived internal connections try, in order.
   func databases(of cluster: String) -> [String] {
-    let others = ["template1"] + (databases.withLock { $0[cluster] } ?? noted(cluster))
+    let others = ["template1"] + (databases.withLock { $0[cluster] } ?? storedDatabases(cluster))
     // The order avoids repeated refusals, each of which adds a line to the server log.
     return prefersFallback(cluster) ? others + [PostgreSQLServer.ownDatabase] : [PostgreSQLServer.ownDatabase] + others
   }
@@ -42,8 +42,8 @@ final class ClusterNotes: Sendable {
   func preferFallback(_ cluster: String) {
     fallbackUntil.withLock { $0[cluster] = SystemClock.now.advanced(byMilliseconds: 60_000) }
   }
-  private func noted(_ cluster: String) -> [String] {
-    SystemFiles.text(of: databaseNote(cluster))?.split(separator: "\n").map(String.init) ?? []
+  private func storedDatabases(_ cluster: String) -> [String] {
+    SystemFiles.text(of: databaseListPath(cluster))?.split(separator: "\n").map(String.init) ?? []
   }
   /// Records the databases to use if `postgres` and `template1` refuse connections.
   ///
@@ -55,9 +55,9 @@ final class ClusterNotes: Sendable {
       defer { databases[cluster] = names }
       return databases[cluster] != names
     }
-    guard isNew, noted(cluster) != names else { return }
+    guard isNew, storedDatabases(cluster) != names else { return }
     // This process uses the list in memory. A later one needs the file only if both default databases refuse it.
-    try? SystemFiles.write(names.map { $0 + "\n" }.joined(), to: databaseNote(cluster), mode: 0o600)
+    try? SystemFiles.write(names.map { $0 + "\n" }.joined(), to: databaseListPath(cluster), mode: 0o600)
   }
-  private func databaseNote(_ cluster: String) -> String { directories.secrets(of: cluster) + "/databases" }
+  private func databaseListPath(_ cluster: String) -> String { directories.secrets(of: cluster) + "/databases" }
 }

@@ -31,7 +31,7 @@ public struct ViewStatistics: Sendable, Hashable {
 /// copies the old versions of the changed pages into the overlay.
 ///
 /// Documentation/Internals/PostgreSQL.md explains why this is safe.
-final class ViewUpkeep: Sendable {
+final class ViewMaintenance: Sendable {
   /// A read point that the view may move to when the standby has replayed up to a position of the writer's log.
   private struct Candidate {
     let space: ReadPointSpace
@@ -133,8 +133,8 @@ final class ViewUpkeep: Sendable {
     guard let follower = ViewFollower(files) else { return }
     var (work, last) = (Work(follower: follower, log: LogEmptier(files)), SystemClock.now)
     while true {
-      let isHurried = work.isTrimming || bytesBehind > stepBytes && reader.isAttached
-      signal.wait(milliseconds: work.isTrimming ? 1 : isHurried ? 20 : Self.tickMilliseconds)
+      let isBehind = work.isTrimming || bytesBehind > stepBytes && reader.isAttached
+      signal.wait(milliseconds: work.isTrimming ? 1 : isBehind ? 20 : Self.tickMilliseconds)
       if hasEnded { return }
       let isUrgent =
         overlay.statistics.bytes > options.overlayLimit.value / 2 || work.candidate != nil || work.aheadAt != nil
@@ -171,8 +171,8 @@ final class ViewUpkeep: Sendable {
     if !progress.isStreaming {
       // Without a writer, the view does not count as stalled: it cannot fall behind, and the reader could not restart
       // at a new read point.
-      let silence = (failure as? SQLError)?.code
-      if work.candidate?.position == nil, silence == .unavailable || silence == .connectionLost { noteProgress() }
+      let errorCode = (failure as? SQLError)?.code
+      if work.candidate?.position == nil, errorCode == .unavailable || errorCode == .connectionLost { noteProgress() }
     }
     if !progress.isLogRead {
       let emptied = try work.log.empty(before: progress.segment, segmentSize: progress.segmentSize)
@@ -214,11 +214,11 @@ final class ViewUpkeep: Sendable {
     guard let old = overlay.base as? ReadPointSpace, let changed = reader.pagesChanged(after: old.readPoint) else {
       throw FileSystemError(.volume, operation: "follow", detail: "the stream of the volume's changes was interrupted")
     }
-    var (lookAt, hasPassed) = (SystemClock.now.advanced(byMilliseconds: 250), false)
+    var (nextCheck, hasPassed) = (SystemClock.now.advanced(byMilliseconds: 250), false)
     let hasMoved = try follower.preserve(movingTo: next.space, changed: changed) {
-      guard SystemClock.now >= lookAt else { return true }
+      guard SystemClock.now >= nextCheck else { return true }
       hasPassed = (try? progress(next.position, waits: false))?.hasPassed == true
-      lookAt = SystemClock.now.advanced(byMilliseconds: 250)
+      nextCheck = SystemClock.now.advanced(byMilliseconds: 250)
       return !hasPassed && !hasEnded
     }
     guard hasMoved || hasPassed else { throw CancellationError() }
@@ -238,10 +238,10 @@ final class ViewUpkeep: Sendable {
       try follower.follow(try DataLayout(of: files).pairs(with: DataLayout(of: .readOnly(on: overlay.base))))
       work.followedAt = counters.withLock { $0.moves }
     }
-    let (looked, dropped) = try follower.trim(most: Self.pagesMax) { Block.areReplaced($0, by: $1) }
-    work.isTrimming = looked == Self.pagesMax && dropped > looked / 4
+    let (compared, dropped) = try follower.trim(most: Self.pagesMax) { Block.areReplaced($0, by: $1) }
+    work.isTrimming = compared == Self.pagesMax && dropped > compared / 4
     counters.withLock { counters in
-      counters.pagesCompared += UInt64(looked)
+      counters.pagesCompared += UInt64(compared)
       counters.pagesGivenBack += UInt64(dropped)
     }
   }
@@ -330,8 +330,8 @@ private enum Block {
   /// Returns whether each block of the shared page is valid and has an LSN at least as high as the overlay's block.
   static func areReplaced(_ own: UnsafeRawBufferPointer, by shared: UnsafeRawBufferPointer) -> Bool {
     stride(from: 0, to: own.count, by: size).allSatisfy { at in
-      let (mine, there) = (lsn(own, at), lsn(shared, at))
-      return mine > 0 && mine <= there && word(own, at + 18) == layout && word(shared, at + 18) == layout
+      let (ownLSN, sharedLSN) = (lsn(own, at), lsn(shared, at))
+      return ownLSN > 0 && ownLSN <= sharedLSN && word(own, at + 18) == layout && word(shared, at + 18) == layout
     }
   }
   private static func word(_ page: UnsafeRawBufferPointer, _ at: Int) -> UInt16 {

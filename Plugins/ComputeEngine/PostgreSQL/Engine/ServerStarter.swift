@@ -7,7 +7,7 @@ import BorealisVolume
 import BorealisVolumeHost
 
 /// The inputs and the steps for starting the server of an instance.
-struct ServerOrder: Sendable {
+struct ServerStarter: Sendable {
   let engine: PostgreSQLEngine
   let cluster: String
   let instance: InstanceIdentifier
@@ -42,14 +42,14 @@ struct ServerOrder: Sendable {
     ConnectionTarget(
       host: writer.host, port: writer.port, user: login.user, password: login.password, security: security,
       application: use.rawValue
-    ).orElse(engine.notes.databases(of: cluster), version: engine.notes.version(of: cluster))
+    ).orElse(engine.hints.databases(of: cluster), version: engine.hints.version(of: cluster))
   }
   /// Creates the worker that advances a reader's view, or returns nil for a writer.
-  func upkeep(
+  func maintenance(
     _ storage: EngineStorage, _ files: VolumeFileSystem, _ overlay: OverlaySpace?, _ server: PostgreSQLServer
-  ) -> ViewUpkeep? {
+  ) -> ViewMaintenance? {
     guard case .reader(let reader, .some(let writer)) = storage, let overlay else { return nil }
-    return ViewUpkeep(
+    return ViewMaintenance(
       reader, files, overlay, server,
       writer: target(writer, server.configuration.login, .view), instance, engine.options)
   }
@@ -110,9 +110,9 @@ struct ServerOrder: Sendable {
       (options.refusesLinks, options.prefetches) = (refusesLinks, prefetches)
       // Readers also keep temporary files on the local disk, so that they take no space in the overlay.
       var scratch = ScratchFiles(on: directory, limit: engine.options.temporaryLimit, DataLayout.scratch)
-      if let room = GrowthLimit(engine.options, promised: limit?.promised) {
-        room.begin()
-        scratch.refusesGrowth = { room.refusesGrowth }
+      if let growthLimit = GrowthLimit(engine.options, promised: limit?.promised) {
+        growthLimit.begin()
+        scratch.refusesGrowth = { growthLimit.refusesGrowth }
       }
       options.scratch = scratch
     }
@@ -139,7 +139,7 @@ struct ServerOrder: Sendable {
       try complete(&configuration, storage, files, on: mount, isNew: isNew)
       configuration.access.isClosed = password.isNew && storage.role == .writer
       let server = try launch(configuration, on: storage)
-      engine.notes.note(version: server.installation.version, of: cluster)
+      engine.hints.note(version: server.installation.version, of: cluster)
       if isNew || password.isNew, case .writer = storage {
         try setPasswords(server, superuser: isNew || password.text.isEmpty ? nil : password.text)
         engine.directories.passwordIsSet(of: cluster)
@@ -182,13 +182,13 @@ struct ServerOrder: Sendable {
     (configuration.access, configuration.secrets) = (engine.access.current, engine.directories.folder(of: cluster))
     configuration.parameters = engine.parameters.current
     if !isNew, case .writer = storage { configuration.requirements = try DataRequirements(files) }
-    configuration.room = options.freeSpace?().total
+    configuration.diskCapacity = options.freeSpace?().total
     configuration.serviceUser = options.serviceUser
     configuration.places = options.places
     configuration.onLog = onLog
     configuration.onWait = onWait
     configuration.hasOwnTablespaces = try !isNew && files.hasOwnTablespaces()
-    configuration.databases = { [engine, cluster] in engine.notes.databases(of: cluster) }
+    configuration.databases = { [engine, cluster] in engine.hints.databases(of: cluster) }
     configuration.mountThreads = { [weak mount] in mount?.threads ?? [] }
     configuration.readData = { name in
       let file = try? files.file(at: "/\(ServedDatabase.folder)/\(name)")
