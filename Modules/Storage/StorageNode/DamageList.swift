@@ -1,4 +1,6 @@
 import BorealisCore
+import BorealisStorageBackend
+import BorealisWire
 
 /// A corrupt record or page version on this node, and the progress of its repair from a peer.
 struct Damage: Sendable, Equatable {
@@ -25,10 +27,18 @@ struct Damage: Sendable, Equatable {
 }
 
 /// Tracks the corrupt records and pages of a node from their detection until an intact copy is durable.
+///
+/// Reads and the scrubber detect them. They are never served, and replacements are requested from each peer in turn.
 struct DamageList: Sendable {
-  var all: [Damage] = []
+  private var all: [Damage] = []
   /// The numbers of corrupt items found and repaired since the node started.
-  var counts: (found: UInt64, repaired: UInt64) = (0, 0)
+  private(set) var counts: (found: UInt64, repaired: UInt64) = (0, 0)
+  private var nextRequest: UInt64
+
+  init(now: Instant) {
+    // Request IDs differ between runs of the node, so that a late reply to an earlier run matches no request.
+    nextRequest = (now.nanoseconds << 12) | 1
+  }
 
   var isEmpty: Bool { all.isEmpty }
   /// Whether a page from a peer has not been installed yet.
@@ -42,7 +52,7 @@ struct DamageList: Sendable {
   /// Adds an item unless it is already listed.
   ///
   /// If the list is full, the item is dropped, and the scrubber finds it again later.
-  mutating func add(_ damage: Damage) {
+  private mutating func add(_ damage: Damage) {
     guard all.count < StorageNodeLimits.damagesMax, !all.contains(damage) else { return }
     counts.found += 1
     all.append(damage)
@@ -87,5 +97,132 @@ struct DamageList: Sendable {
   mutating func jobEnded(succeeded: Bool) {
     if succeeded { return repaired(where: \.isStaged) }
     for k in all.indices { all[k].isStaged = false }
+  }
+
+  // MARK: Detection
+
+  mutating func foundDamage(record entry: RecordEntry, _ store: borrowing NodeStore) {
+    found(Damage(kind: .record, group: entry.group, page: entry.page, lsn: entry.lsn), store)
+  }
+
+  mutating func foundDamage(page: PageID, lsn: LSN, group: ProtectionGroupID, _ store: borrowing NodeStore) {
+    found(Damage(kind: .page, group: group, page: page, lsn: lsn), store)
+  }
+
+  private mutating func found(_ damage: Damage, _ store: borrowing NodeStore) {
+    // If the whole disk has failed, a failed read is no evidence that this particular data is corrupt.
+    if !store.health.hasFailedDisk { add(damage) }
+  }
+
+  /// Counts a segment's loss of an unknown set of records, which cannot be listed and is repaired by gossip.
+  mutating func countLostRecords() { counts.found += 1 }
+  /// Forgets the items of a segment that has been removed.
+  mutating func removeAll(of group: ProtectionGroupID) { all.removeAll { $0.group == group } }
+
+  // MARK: Requests to peers
+
+  /// Requests intact copies of corrupt records and pages from peers.
+  mutating func requestRepairs(
+    now: Instant, _ state: ProtocolState, _ store: inout NodeStore, _ reads: inout ReadQueue, into out: inout [Outgoing]
+  ) {
+    guard !isEmpty, store.health.logFailure == nil else { return }
+    for k in all.indices.reversed() where isSuperseded(all[k], state, store) {
+      all.remove(at: k)
+      counts.repaired += 1
+    }
+    var asked = 0
+    for k in all.indices where asked < StorageNodeLimits.repairsPerTick {
+      guard all[k].deadline <= now, all[k].fetched == nil, let i = state.index(of: all[k].group),
+        !state.segments[i].isHydrating
+      else { continue }
+      let point = all[k].kind == .page ? pointToFetch(k, i, state, &store, &reads) : .zero
+      guard let point, let peer = nextPeer(for: k, i, state) else { continue }
+      asked += 1
+      all[k].deadline = now.advanced(byNanoseconds: state.configuration.requestTimeout)
+      switch all[k].kind {
+      case .record:
+        let lsn = all[k].lsn
+        // The record has been coalesced meanwhile and is no longer needed, so the next request asks for its page.
+        if lsn <= state.segments[i].gcPoint { all[k].kind = .page }
+        state.send(
+          .pull(after: LSN(lsn.value - 1), through: lsn, limit: UInt32(StorageNodeLimits.pullBytes)), to: .node(peer),
+          group: all[k].group, into: &out)
+      case .page:
+        all[k].request = nextRequest
+        nextRequest += 1
+        all[k].readPoint = point
+        state.send(
+          .fetchPage(request: all[k].request, page: all[k].page, readPoint: point), to: .node(peer),
+          group: all[k].group, into: &out)
+      }
+    }
+  }
+
+  private mutating func nextPeer(for k: Int, _ i: Int, _ state: ProtocolState) -> NodeID? {
+    let members = state.segments[i].configuration.members
+    for _ in members.indices {
+      all[k].member = (all[k].member + 1) % members.count
+      let member = members[all[k].member]
+      if member.node != state.id, all[k].kind == .record || member.kind == .full { return member.node }
+    }
+    return nil
+  }
+
+  /// Returns whether a corrupt version is not pinned and has been replaced by a newer one, for example by a page copy.
+  private func isSuperseded(_ damage: Damage, _ state: ProtocolState, _ store: borrowing NodeStore) -> Bool {
+    guard damage.kind == .page, let newest = store.pages.version(damage.group, damage.page), newest > damage.lsn else {
+      return false
+    }
+    return pin(seeing: damage.lsn, below: newest, state) == nil
+  }
+  private func pin(seeing lsn: LSN, below newest: LSN, _ state: ProtocolState) -> LSN? {
+    state.retention.pins.first { $0 >= lsn && $0 < newest }
+  }
+
+  /// Returns the read point at which to request a replacement for a corrupt version, or nil while an index is read.
+  ///
+  /// For the newest version, this is the highest LSN to which this segment may coalesce, because the peer may already
+  /// have coalesced that far. For an older version, it is the pinned read point that needs it.
+  private func pointToFetch(
+    _ k: Int, _ i: Int, _ state: ProtocolState, _ store: inout NodeStore, _ reads: inout ReadQueue
+  ) -> LSN? {
+    let damage = all[k]
+    if let newest = store.pages.version(damage.group, damage.page), newest > damage.lsn {
+      return pin(seeing: damage.lsn, below: newest, state)
+    }
+    let point = min(state.knownVDL, state.segments[i].scl, state.segments[i].minReadPoint)
+    var last: RecordEntry?
+    if var read = reads.begin(.repair) {
+      repeat {
+        last = try? store.log.last(of: damage.group, atOrBelow: point, from: &reads.fetched)
+      } while reads.endRun(&read, &store)
+    }
+    guard !reads.isReading(for: .repair) else { return nil }
+    return max(last?.lsn ?? .zero, state.segments[i].gcPoint, damage.lsn)
+  }
+
+  /// Switches from requesting records to requesting their pages, after a peer has reported that it coalesced them.
+  ///
+  /// This applies only to records that this segment may coalesce too. For any other record, the page would be a version
+  /// above PGMRPL and would replace one that a read point still needs (I10), so the next peer is asked for the record.
+  mutating func refusedRepair(_ group: ProtectionGroupID, _ state: ProtocolState) {
+    guard let i = state.index(of: group) else { return }
+    let coalescible = min(state.knownVDL, state.segments[i].minReadPoint)
+    for k in all.indices
+    where all[k].group == group && all[k].kind == .record && all[k].lsn <= coalescible {
+      all[k].kind = .page
+      all[k].deadline = .zero
+    }
+  }
+
+  mutating func receiveFetchedPage(
+    _ header: MessageHeader, request: UInt64, lsn: LSN, image: [UInt8], _ state: ProtocolState
+  ) {
+    guard request != 0,
+      let k = all.firstIndex(where: { $0.kind == .page && $0.request == request && $0.group == header.group }),
+      all[k].fetched == nil, image.count <= state.configuration.pageSize, let i = state.index(of: header.group),
+      !state.segments[i].isHydrating
+    else { return }
+    all[k].fetched = (lsn, image)
   }
 }

@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisWire
 
-/// One reply of a page copy from a peer (see `StorageNode+Baseline`), and the progress of installing its pages.
+/// One reply of a page copy from a peer (see `PageCopier`), and the progress of installing its pages.
 struct IncomingBaseline: Sendable {
   var group: ProtectionGroupID
   var pages: [PageVersion]

@@ -4,7 +4,7 @@ import BorealisStorageBackend
 // Counting the changes of pages again.
 //
 // The log counts a page's changes as they arrive, so that a frequently changed page gets versions ahead of read points
-// (`StorageNode+Ahead`). The counts and the list of busy pages exist only in memory, and are discarded for a group that
+// (`AheadVersionWriter`). The counts and the list of busy pages exist only in memory, and are discarded for a group that
 // has no full segment here. After a restart, and when a segment becomes full or is created again, the records that are
 // already in the log must therefore be counted again. Otherwise a page that stops changing would never get a version.
 

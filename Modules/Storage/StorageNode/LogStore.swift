@@ -129,7 +129,7 @@ package struct LogStore: ~Copyable, Sendable {
   /// Upper bounds of the LSNs in full and sealed chunks, by group; never lowered.
   var highest: [(group: ProtectionGroupID, lsn: LSN)] = []
   var useCounter: UInt64 = 0
-  /// The frequently changed pages that may need another stored version; see `StorageNode+Ahead`.
+  /// The frequently changed pages that may need another stored version; see `AheadVersionWriter`.
   var busyPages: [PageStore.Key] = []
   /// The changes to each page since it was last queued in `busyPages`, counted in steps of `busyMask + 1`.
   ///

@@ -43,7 +43,7 @@ extension StorageNode {
   /// The members of all groups of which this node holds a segment.
   public var knownMembers: [NodeID] {
     var nodes: [NodeID] = []
-    for segment in segments {
+    for segment in state.segments {
       for member in segment.configuration.members where !nodes.contains(member.node) { nodes.append(member.node) }
     }
     return nodes
@@ -51,6 +51,6 @@ extension StorageNode {
 
   /// Records the disk identities of the volume's nodes; later promises and replies wait until they are durable.
   public mutating func remember(_ disks: [NodeDisk]) {
-    if disks != store.state.disks { journal(.disks(disks)) }
+    if disks != store.state.disks { state.journal(.disks(disks), &store) }
   }
 }

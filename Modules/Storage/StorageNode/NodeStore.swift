@@ -124,6 +124,7 @@ package struct NodeStore: ~Copyable, Sendable {
   /// Every fact with a ticket up to here is durable.
   package internal(set) var durableTicket: UInt64 = 0
   var pack = PagePack()
+  var health: DiskHealth = DiskHealth()
   /// The chunks that the next page job retires.
   var retires: [UInt64] = []
   /// The background job in progress.
@@ -258,6 +259,8 @@ package struct NodeStore: ~Copyable, Sendable {
   ///
   /// The caller should record `.segment` facts first, so that startup need not follow back-links through the chunk.
   package var wantsSealing: Bool { log.chunkToSeal != nil }
+  /// Whether the log and the disk have enough free space for coalescing to be deferred.
+  var mayDeferCoalescing: Bool { log.fullness < StorageNodeLimits.urgentLogFullness && log.freeSpace == .enough }
   /// Resumes the kinds of jobs that were suspended after a failure.
   package mutating func retryBackground() { waiting = 0 }
 

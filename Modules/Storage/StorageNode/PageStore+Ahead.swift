@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 
 // The storage of versions ahead of read points, which are cached page images as of an LSN that may be above PGMRPL and
-// therefore cannot be coalesced yet (see `StorageNode+Ahead`).
+// therefore cannot be coalesced yet (see `AheadVersionWriter`).
 //
 // They are stored beside the coalesced versions, under the group's ID with the highest bit set. Code that handles
 // coalesced versions can therefore ignore them, and a release that does not know them drops them as pages of an unknown

@@ -7,7 +7,7 @@ import BorealisWire
 struct ScrubState: Sendable, Equatable {
   /// The next slot of the page store.
   var slot = 0
-  /// The index in `StorageNode.segments` of the segment whose records are being verified.
+  /// The index in `ProtocolState.segments` of the segment whose records are being verified.
   var segment = 0
   /// The last record of that segment that was verified.
   var record = LSN.zero

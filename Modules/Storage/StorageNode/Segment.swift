@@ -79,7 +79,7 @@ struct Segment: Sendable {
   var advancedTo = LSN.max
   /// All records at or below this LSN have been coalesced (full segment) or discarded (tail segment).
   var gcPoint: LSN
-  /// The highest known PGMRPL, which a new volume epoch does not reset; see `StorageNode.raise(to:of:)`.
+  /// The highest known PGMRPL, which a new volume epoch does not reset; see `ProtocolState.promise`.
   var minReadPoint: LSN = .zero
   /// The volume epoch of `minReadPoint`; coalescing up to it requires knowing all void records as of this epoch.
   var readPointEpoch: VolumeEpoch = .zero

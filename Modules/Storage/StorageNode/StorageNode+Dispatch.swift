@@ -58,7 +58,7 @@ extension StorageNode {
     case .inventoryRequest: answer(header, .inventory, into: &out)
     case .gossip(let status, let list, let configuration, let retention):
       raise(to: header.volumeEpoch, of: header.opening)
-      follow(winner: header.opening, of: header.volumeEpoch, by: list)
+      state.follow(winner: header.opening, of: header.volumeEpoch, by: list, &store)
       receiveGossip(
         header, status, list, configuration: configuration, retention: retention, now: now, into: &out)
     case .records(let vdl, let batch):
@@ -66,9 +66,11 @@ extension StorageNode {
     case .baseline(let baseline, let after, let pages, let next):
       let batch = IncomingBaseline(
         group: header.group, pages: pages, unchanged: pageList?.entries ?? [], cursor: after, next: next)
-      receiveBaseline(header, baseline: baseline, batch, bytes: bytes.count, now: now, into: &out)
+      let finished = copier.receiveBaseline(
+        header, baseline: baseline, batch, bytes: bytes.count, now: now, &state, &store, &reader, into: &out)
+      if let finished { finishHydration(finished, now: now, into: &out) }
     case .pageImage(let request, let lsn, let image):
-      receiveFetchedPage(header, request: request, lsn: lsn, image: image)
+      reader.damages.receiveFetchedPage(header, request: request, lsn: lsn, image: image, state)
     case .reject(_, let reason, let configuration):
       receiveReject(header, reason, configuration: configuration, now: now, into: &out)
     case .appendAck, .prepared, .truncated, .status, .inventory, .configured, .retained, .attach, .attached, .stream,
@@ -82,7 +84,7 @@ extension StorageNode {
   ///
   /// A higher epoch is adopted. A lower one is rejected, as is the promised epoch from a different recovery attempt.
   mutating func admit(_ header: MessageHeader, request: UInt64 = 0, into out: inout [Outgoing]) -> Bool {
-    if isFenced(header) {
+    if state.isFenced(header) {
       if configuration.plantedBug == .acceptStaleEpoch { return true }
       counters.staleEpochs += 1
       reject(header, request: request, .staleVolumeEpoch, into: &out)
@@ -91,20 +93,11 @@ extension StorageNode {
     raise(to: header.volumeEpoch, of: header.opening)
     return true
   }
-  /// Returns whether the sender has been fenced by the node's promise.
-  private func isFenced(_ header: MessageHeader) -> Bool {
-    header.volumeEpoch < volumeEpoch || header.volumeEpoch == volumeEpoch && header.opening != opening
-  }
-
-  /// Returns the index of the group's segment in `segments`, or nil if this node has none.
-  func index(of group: ProtectionGroupID) -> Int? {
-    var low = 0
-    var high = segments.count
-    while low < high {
-      let middle = (low + high) / 2
-      if segments[middle].group < group { low = middle + 1 } else { high = middle }
-    }
-    return low < segments.count && segments[low].group == group ? low : nil
+  /// Promises a volume epoch if it is higher than the current one.
+  private mutating func raise(to epoch: VolumeEpoch, of opening: OpeningID) {
+    guard epoch > state.volumeEpoch else { return }
+    state.promise(epoch, of: opening, &store)
+    coalescer.pace.volumeWasOpened()
   }
 
   /// Returns the index of a request's segment, or rejects the request if there is none or its membership epoch is old.
@@ -112,26 +105,16 @@ extension StorageNode {
   /// A higher membership epoch is accepted, because the writer has it from a write quorum, and gossip will deliver the
   /// configuration.
   mutating func segment(for header: MessageHeader, request: UInt64 = 0, into out: inout [Outgoing]) -> Int? {
-    guard let i = index(of: header.group) else {
+    guard let i = state.index(of: header.group) else {
       reject(header, request: request, .noSuchSegment, into: &out)
       return nil
     }
-    guard header.membershipEpoch >= segments[i].configuration.epoch else {
-      reject(header, request: request, .staleMembershipEpoch, configuration: segments[i].configuration, into: &out)
+    guard header.membershipEpoch >= state.segments[i].configuration.epoch else {
+      reject(
+        header, request: request, .staleMembershipEpoch, configuration: state.segments[i].configuration, into: &out)
       return nil
     }
     return i
-  }
-
-  /// Returns the header for this node's messages about a group.
-  func envelope(_ group: ProtectionGroupID) -> MessageHeader {
-    MessageHeader(
-      volume: volume, sender: .node(id), volumeEpoch: volumeEpoch, group: group,
-      membershipEpoch: index(of: group).map { segments[$0].configuration.epoch } ?? .zero, opening: opening)
-  }
-
-  func send(_ message: Message, to peer: PeerID, group: ProtectionGroupID, into out: inout [Outgoing]) {
-    out.append(Outgoing(to: peer, bytes: message.encoded(envelope(group))))
   }
 
   /// Rejects a request, unless the current operation is waiting for a read job and will be run again.
@@ -139,9 +122,9 @@ extension StorageNode {
     _ header: MessageHeader, request: UInt64 = 0, _ reason: RejectReason,
     configuration: GroupConfiguration? = nil, into out: inout [Outgoing]
   ) {
-    guard !fetched.isLacking else { return }
+    guard !reader.isLacking else { return }
     counters.rejects += 1
-    send(
+    state.send(
       .reject(request: request, reason: reason, configuration: configuration), to: header.sender, group: header.group,
       into: &out)
   }
@@ -159,7 +142,7 @@ extension StorageNode {
   }
 
   /// Whether every protocol fact that this node acts on is durable.
-  var isJournalDurable: Bool { barrier <= store.durableTicket }
+  var isJournalDurable: Bool { state.barrier <= store.durableTicket }
 
   /// Sends all queued replies if the journal is durable.
   ///
@@ -174,44 +157,37 @@ extension StorageNode {
 
   private mutating func sendReply(_ reply: Reply, into out: inout [Outgoing]) {
     let header = reply.request
-    if isFenced(header), reply.kind != .inventory, reply.kind != .status {
+    if state.isFenced(header), reply.kind != .inventory, reply.kind != .status {
       // The sender was fenced while the reply was queued.
       counters.staleEpochs += 1
       return reject(header, .staleVolumeEpoch, into: &out)
     }
     if reply.kind == .inventory {
-      return send(.inventory(segments.map(\.configuration)), to: header.sender, group: header.group, into: &out)
+      return state.send(
+        .inventory(state.segments.map(\.configuration)), to: header.sender, group: header.group, into: &out)
     }
-    guard let i = index(of: header.group) else {
+    guard let i = state.index(of: header.group) else {
       return reject(header, .noSuchSegment, into: &out)
     }
     // The SCL is unknown until the chain is rebuilt. The reply waits for the index read, or the sender retries.
-    guard !segments[i].needsRebuild else {
-      if reads.isReading(for: .chain(header.group)) { replies.append(reply) }
+    guard !state.segments[i].needsRebuild else {
+      if reader.reads.isReading(for: .chain(header.group)) { replies.append(reply) }
       return
     }
     // During a page copy, the SCL does not show that the pages are complete, and the requester is waiting for both.
-    if reply.kind == .status, segments[i].isHydrating { return }
+    if reply.kind == .status, state.segments[i].isHydrating { return }
     let message: Message? =
       switch reply.kind {
       case .prepared: preparedMessage(i)
-      case .truncated: .truncated(status(of: segments[i]))
-      case .configured: .configured(segments[i].configuration)
-      case .retained: .retained(retention)
-      case .status, .inventory: .status(status(of: segments[i]))
+      case .truncated: .truncated(state.status(of: state.segments[i], store, reader.damages))
+      case .configured: .configured(state.segments[i].configuration)
+      case .retained: .retained(state.retention)
+      case .status, .inventory: .status(state.status(of: state.segments[i], store, reader.damages))
       }
     if let message {
-      send(message, to: header.sender, group: header.group, into: &out)
-    } else if reads.isReading(for: .links(header.group)) {
+      state.send(message, to: header.sender, group: header.group, into: &out)
+    } else if reader.reads.isReading(for: .links(header.group)) {
       replies.append(reply)
     }
-  }
-
-  func status(of segment: Segment) -> SegmentStatus {
-    SegmentStatus(
-      scl: segment.scl, gcPoint: segment.gcPoint, knownVDL: knownVDL, minReadPoint: segment.minReadPoint,
-      truncationEpoch: truncation.epoch,
-      usedBytes: store.log.bytes(of: segment.group) + store.pages.bytes(of: segment.group),
-      isDamaged: damages.contains(segment.group))
   }
 }

@@ -4,21 +4,51 @@ import BorealisWire
 // The node's interface to its driver (`StorageNodeHost`), apart from messages, jobs and ticks.
 extension StorageNode {
   /// The numbers of corrupt records and pages found and repaired since the node started.
-  package var damageCounts: (found: UInt64, repaired: UInt64) { damages.counts }
+  package var damageCounts: (found: UInt64, repaired: UInt64) { reader.damages.counts }
   /// The group configurations of the node's segments.
-  package var configurations: [GroupConfiguration] { segments.map(\.configuration) }
+  package var configurations: [GroupConfiguration] { state.segments.map(\.configuration) }
+
+  /// The promised volume epoch; requests with a lower one are rejected.
+  package var volumeEpoch: VolumeEpoch { state.volumeEpoch }
+  /// The number of times that a read has found a version ahead of read points to be corrupt.
+  package var damagedVersionsRead: Int { reader.damagedVersionsRead }
+  /// Whether the node still has pages to check for missing versions ahead of read points, now or on a later tick.
+  package var hasPendingVersions: Bool { aheadWriter.hasPendingPages(store) }
+  /// A number that grows with each flush of the log, also across restarts; 0 while the log is empty.
+  package var logPosition: UInt64 { store.log.end.chunk << 24 | UInt64(min(store.log.end.blocks, 0xFF_FFFF)) }
+
+  /// Whether every peer understands `PageList`, so that a page copy transfers only the pages that differ.
+  package var comparesPages: Bool {
+    get { copier.comparesPages }
+    set { copier.comparesPages = newValue }
+  }
+  /// The wall-clock time in seconds since 1970, which the driver keeps up to date.
+  package var wallClockSeconds: UInt32 {
+    get { scrubber.wallClockSeconds }
+    set { scrubber.wallClockSeconds = newValue }
+  }
+
+  /// Whether the driver saves acknowledged commits that a recovery has voided; see `LostCommitsExporter`.
+  package var keepsLostCommits: Bool {
+    get { lostCommitsExporter.keepsLostCommits }
+    set { lostCommitsExporter.keepsLostCommits = newValue }
+  }
+  /// The commits that the driver has to save; the node ignores all messages until `lostCommitsWereSaved` is called.
+  package var unsavedLostCommits: LostCommits? { lostCommitsExporter.unsavedLostCommits }
+  /// Reads the next encoded records of those commits, or returns nil at the end; no background job may be in progress.
+  package mutating func nextLostRecords() throws(StoreReadError) -> [UInt8]? {
+    try lostCommitsExporter.nextLostRecords(state, &store)
+  }
+  /// Lets the node continue, or returns false if its pages contain lost commits, so that it must be replaced.
+  package mutating func lostCommitsWereSaved() -> Bool { lostCommitsExporter.lostCommitsWereSaved(state, store) }
 
   /// Whether coalescing will soon read the records that are being appended.
-  package var readsLogBack: Bool { storesPages && !store.log.loads.isLoading }
+  package var readsLogBack: Bool { coalescer.pace.storesPages && !store.log.loads.isLoading }
   /// Whether the log and the disk have enough free space for coalescing to be deferred.
-  package var mayFoldLater: Bool {
-    store.log.fullness < StorageNodeLimits.urgentLogFullness && store.log.freeSpace == .enough
-  }
+  package var mayFoldLater: Bool { store.mayDeferCoalescing }
 
   /// Sets whether the node rejects new records as if its disk had failed; it still serves reads and its peers.
-  package mutating func refuseRecords(_ refuses: Bool) {
-    logFailure = refuses ? .refusal : nil
-  }
+  package mutating func refuseRecords(_ refuses: Bool) { store.health.refuseRecords(refuses) }
 
   /// Reports a failed background write once to each sender whose reply is waiting for the journal.
   ///

@@ -26,28 +26,29 @@ extension StorageNode {
   /// Every step of the node can change the value.
   package var restsUntil: Instant? {
     guard activity.isIdle, var deadline = activity.nextSegmentWork, !hasTimedWork else { return nil }
-    deadline = min(max(deadline, nextGossip), space.next)
-    if configuration.scrubInterval > 0 { deadline = min(deadline, nextScrub) }
-    if let end = openingPauseEnd { deadline = min(deadline, end) }
-    if let retry = logFailure?.retryAt { deadline = min(deadline, retry) }
+    deadline = min(max(deadline, gossiper.nextGossip), space.next)
+    if configuration.scrubInterval > 0 { deadline = min(deadline, scrubber.nextScrub) }
+    if let end = coalescer.pace.openingPauseEnd { deadline = min(deadline, end) }
+    if let retry = store.health.logFailure?.retryAt { deadline = min(deadline, retry) }
     return deadline
   }
   private var hasTimedWork: Bool {
-    appendPressure > 0 || appendedBytes > configuration.busyBytes || canCoalesce || coalescingPass != nil
-      || cleaning != nil || !store.pack.bytes.isEmpty
-      || !incoming.isEmpty || backgroundFailure != nil || hasPendingVersions || !damages.isEmpty || !replies.isEmpty
-      || !store.log.losses.isEmpty
+    coalescer.pace.appendPressure > 0 || coalescer.pace.appendedBytes > configuration.busyBytes || coalescer.isActive
+      || !store.pack.bytes.isEmpty || copier.hasIncoming || store.health.backgroundFailure != nil
+      || aheadWriter.hasPendingPages(store) || !reader.damages.isEmpty || !replies.isEmpty || !store.log.losses.isEmpty
   }
 
   /// The values that are compared before and after a message to detect whether it has changed the node's state.
-  var progressMark: (barrier: UInt64, vdl: LSN, readPoint: LSN) { (barrier, knownVDL, volumeReadPoint.lsn) }
+  var progressMark: (barrier: UInt64, vdl: LSN, readPoint: LSN) {
+    (state.barrier, state.knownVDL, state.volumeReadPoint.lsn)
+  }
 
   /// Notes whether a message that was just handled can have left work for a tick.
   mutating func noteActivity(_ message: Message, since before: (barrier: UInt64, vdl: LSN, readPoint: LSN)) {
     switch message {
     case .append:
       activity.appends += 1
-      if barrier != before.barrier { activity.needsTick = true }
+      if state.barrier != before.barrier { activity.needsTick = true }
     case .advance where activity.appends > 0: activity.needsTick = true
     case .advance, .gossip, .statusRequest, .inventoryRequest, .readPage, .readPages:
       if progressMark != before { activity.needsTick = true }

@@ -17,18 +17,18 @@ extension StorageNode {
   /// - N6: The structures of the store are consistent.
   public func checkInvariants() -> [String] {
     var wrong = store.checkInvariants()
-    let state = store.state
-    if volumeEpoch < state.volumeEpoch, configuration.plantedBug != .forgetEpochOnRestart {
-      wrong.append("I2: volume epoch \(volumeEpoch) is behind the journal's \(state.volumeEpoch)")
+    let durable = store.state
+    if state.volumeEpoch < durable.volumeEpoch, configuration.plantedBug != .forgetEpochOnRestart {
+      wrong.append("I2: volume epoch \(state.volumeEpoch) is behind the journal's \(durable.volumeEpoch)")
     }
-    if truncation.epoch < state.truncation.epoch, configuration.plantedBug != .forgetTruncationOnRestart {
-      wrong.append("I2: truncation list \(truncation.epoch) is behind the journal's \(state.truncation.epoch)")
+    if state.truncation.epoch < durable.truncation.epoch, configuration.plantedBug != .forgetTruncationOnRestart {
+      wrong.append("I2: truncation list \(state.truncation.epoch) is behind the journal's \(durable.truncation.epoch)")
     }
-    if truncation.isVoid(knownVDL) { wrong.append("I4: known VDL \(knownVDL) is void") }
-    if stagedBytes != staged.reduce(0, { $0 + $1.bytes }) { wrong.append("N4: \(stagedBytes) bytes staged") }
-    for i in segments.indices {
-      let s = segments[i]
-      if truncation.isVoid(s.scl) { wrong.append("I4: SCL \(s.scl) of \(s.group) is void") }
+    if state.truncation.isVoid(state.knownVDL) { wrong.append("I4: known VDL \(state.knownVDL) is void") }
+    wrong += appends.checkInvariants()
+    for i in state.segments.indices {
+      let s = state.segments[i]
+      if state.truncation.isVoid(s.scl) { wrong.append("I4: SCL \(s.scl) of \(s.group) is void") }
       if s.scl < s.acked { wrong.append("I2: SCL \(s.scl) of \(s.group) is below \(s.acked), which was acked") }
       if s.gcPoint > s.scl, !s.isHydrating { wrong.append("N1: gcPoint \(s.gcPoint) of \(s.group) above \(s.scl)") }
       var last = s.scl
@@ -38,10 +38,10 @@ extension StorageNode {
         }
         last = island.first
       }
-      if let writer = s.writer, s.writerEpoch < volumeEpoch, configuration.plantedBug != .acceptStaleEpoch {
-        wrong.append("N3: \(s.group) acks to \(writer) of epoch \(s.writerEpoch), promised \(volumeEpoch)")
+      if let writer = s.writer, s.writerEpoch < state.volumeEpoch, configuration.plantedBug != .acceptStaleEpoch {
+        wrong.append("N3: \(s.group) acks to \(writer) of epoch \(s.writerEpoch), promised \(state.volumeEpoch)")
       }
-      if i > 0, segments[i - 1].group >= s.group { wrong.append("N5: segments out of order") }
+      if i > 0, state.segments[i - 1].group >= s.group { wrong.append("N5: segments out of order") }
       if s.configuration.index(of: id) == nil, s.configuration.pending == nil {
         wrong.append("N5: \(id) is no member of \(s.group)")
       }
@@ -53,19 +53,21 @@ extension StorageNode {
   package mutating func checkChains() throws(StorageBackendError) -> [String] {
     var wrong: [String] = []
     var atOnce = FetchedBytes(room: 0)
-    for i in segments.indices where !segments[i].isHydrating {
-      entries.removeAll(keepingCapacity: true)
+    for i in state.segments.indices where !state.segments[i].isHydrating {
+      reader.entries.removeAll(keepingCapacity: true)
       try store.log.records(
-        of: segments[i].group, after: segments[i].gcPoint, through: segments[i].scl, limit: .max, into: &entries,
-        from: &atOnce)
-      var at = segments[i].gcPoint
-      for entry in entries where !truncation.isVoid(entry.lsn) {
+        of: state.segments[i].group, after: state.segments[i].gcPoint, through: state.segments[i].scl, limit: .max,
+        into: &reader.entries, from: &atOnce)
+      var at = state.segments[i].gcPoint
+      for entry in reader.entries where !state.truncation.isVoid(entry.lsn) {
         if entry.previousInGroup != at {
-          wrong.append("N7: \(segments[i].group): \(entry.lsn) links to \(entry.previousInGroup), not to \(at)")
+          wrong.append("N7: \(state.segments[i].group): \(entry.lsn) links to \(entry.previousInGroup), not to \(at)")
         }
         at = entry.lsn
       }
-      if at != segments[i].scl { wrong.append("N7: \(segments[i].group): chain ends at \(at), SCL \(segments[i].scl)") }
+      if at != state.segments[i].scl {
+        wrong.append("N7: \(state.segments[i].group): chain ends at \(at), SCL \(state.segments[i].scl)")
+      }
     }
     return wrong
   }

@@ -48,8 +48,10 @@ extension StorageNode {
     store.pages.isDiskNearlyFull = store.log.freeSpace != .enough
     store.log.checkBulkLoad()
     if store.log.isQuiet || store.log.freeSpace != .enough { store.closeSparsePack() }
-    mayClean = true
+    coalescer.cleaner.resume()
     // Under load, the chunk fills up soon anyway.
-    if appendPressure + appendedBytes <= configuration.busyBytes { store.log.endChunkForDiscards() }
+    if coalescer.pace.appendPressure + coalescer.pace.appendedBytes <= configuration.busyBytes {
+      store.log.endChunkForDiscards()
+    }
   }
 }

@@ -87,6 +87,9 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
     self.changesPerVersion = changesPerVersion
   }
 
+  /// `baselinePages`, raised to at least 1 because an empty reply ends the copy.
+  var pagesPerReply: Int { max(1, baselinePages) }
+
   var store: NodeStoreConfiguration {
     var store = NodeStoreConfiguration(
       pageSize: pageSize, chunkSize: chunkSize, logLimit: logLimit, indexMemory: indexMemory,

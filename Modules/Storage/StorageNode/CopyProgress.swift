@@ -45,39 +45,3 @@ struct CopyMeter: Sendable {
       secondsLeft: mean.covered < 1024 ? nil : UInt64((Double(remaining) / mean.covered).rounded(.up)))
   }
 }
-
-extension StorageNode {
-  /// Updates the progress report once a second while segments are catching up.
-  mutating func tickCopies(now: Instant) {
-    lastTick = now
-    guard copyMeter.isDue(now: now) else { return }
-    var remaining: UInt64 = 0
-    for i in segments.indices { remaining += remainingBytes(i) }
-    copyMeter.sample(remaining: remaining, now: now)
-  }
-
-  /// Estimates what a segment has yet to compare or copy; zero if it is only as far behind as is normal under load.
-  private mutating func remainingBytes(_ i: Int) -> UInt64 {
-    let segment = segments[i]
-    if segment.hydration != nil || segment.isHydrating || wantsBaseline(i) {
-      let total = segment.peers.map(\.usedBytes).max() ?? 0
-      return max(1, total - min(total, segment.hydration?.coveredBytes ?? 0))
-    }
-    guard let pulled = segment.pulled else { return 0 }
-    let done = liveLSNs(after: pulled.from, through: segment.scl)
-    let left = liveLSNs(after: segment.scl, through: segment.peers.map(\.scl).max() ?? .zero)
-    let estimate = min(Double(left) / Double(max(1, done)) * Double(pulled.bytes), Double(configuration.logLimit))
-    guard estimate < Double(StorageNodeLimits.pullBytes) else { return UInt64(estimate) }
-    segments[i].pulled = nil
-    return 0
-  }
-
-  /// Counts the LSNs in a range that are not void.
-  private func liveLSNs(after: LSN, through: LSN) -> UInt64 {
-    guard through > after else { return 0 }
-    return truncation.ranges.reduce(through.value - after.value) { count, range in
-      let (low, high) = (max(after, range.after), min(through, range.through))
-      return high > low ? count - (high.value - low.value) : count
-    }
-  }
-}

@@ -2,13 +2,8 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// A recovery never voids an acknowledged commit, unless a disk that it relied on was rolled back to an older copy. A
-// node that was absent from such a recovery finds that the new truncation list voids a VDL that it has received from a
-// writer. It then stops taking part, and adopts the list only after its driver has saved those commits. The
-// unacknowledged tail after a crash lies above every VDL, so it is discarded as usual.
-
 /// Lost commits that the node has found, and how far they have been saved.
-struct LostCommitsExport: Sendable {
+private struct LostCommitsExport: Sendable {
   var header: LostCommits
   var isSaved = false
   /// The index of the segment that is being exported.
@@ -18,26 +13,47 @@ struct LostCommitsExport: Sendable {
   var record: LSN?
 }
 
-extension StorageNode {
+/// Detects acknowledged commits that a recovery has voided, and encodes them so that the driver can save them.
+///
+/// A recovery never voids an acknowledged commit, unless a disk that it relied on was rolled back to an older copy. A
+/// node that was absent from such a recovery finds that the new truncation list voids a VDL that it has received from a
+/// writer. It then stops taking part, and adopts the list only after its driver has saved those commits. The
+/// unacknowledged tail after a crash lies above every VDL, so it is discarded as usual.
+struct LostCommitsExporter: Sendable {
   /// The shortest time between two journal writes that only record VDL.
   private static let vdlRecordInterval: UInt64 = 1_000_000_000
 
+  /// Whether the driver saves acknowledged commits that a recovery has voided.
+  var keepsLostCommits: Bool = false
+  private var lostCommits: LostCommitsExport?
+  /// The highest VDL that is known to be on the disk, and the earliest time at which a higher one is recorded.
+  private var recordedVDL: LSN
+  private var nextVDLRecord: Instant = .zero
+
+  init(recordedVDL: LSN) { self.recordedVDL = recordedVDL }
+
+  /// Whether lost commits were found and the truncation list that voids them has not been adopted yet.
+  var hasLostCommits: Bool { lostCommits != nil }
+
   /// The commits that the driver has to save; the node ignores all messages until `lostCommitsWereSaved` is called.
-  package var unsavedLostCommits: LostCommits? { lostCommits?.isSaved == false ? lostCommits?.header : nil }
+  var unsavedLostCommits: LostCommits? { lostCommits?.isSaved == false ? lostCommits?.header : nil }
 
   /// Whether a new truncation list has to wait, because it voids acknowledged commits that are not saved yet.
-  mutating func waitsForLostCommits(under list: TruncationList) -> Bool {
+  mutating func waitsForLostCommits(under list: TruncationList, _ state: ProtocolState) -> Bool {
     if let lostCommits { return !lostCommits.isSaved }
-    let durable = configuration.plantedBug == .reportUnacknowledgedTail ? segments.map(\.scl).max() ?? .zero : knownVDL
+    let durable =
+      state.configuration.plantedBug == .reportUnacknowledgedTail
+      ? state.segments.map(\.scl).max() ?? .zero : state.knownVDL
     // The VDL of a recovery is no evidence, because a concurrent recovery may supersede it with a lower one.
-    guard keepsLostCommits, durable > truncation.ranges.last?.after ?? .zero,
-      let range = list.ranges.first(where: { $0.contains(durable) }), segments.contains(where: { $0.scl > range.after })
+    guard keepsLostCommits, durable > state.truncation.ranges.last?.after ?? .zero,
+      let range = list.ranges.first(where: { $0.contains(durable) }),
+      state.segments.contains(where: { $0.scl > range.after })
     else { return false }
     let header = LostCommits(
-      volume: volume, node: id, after: range.after, acknowledged: knownVDL,
-      coalescedThrough: segments.map(\.gcPoint).max() ?? .zero,
-      groupCount: segments.map(\.configuration.geometry).max() ?? 0,
-      groups: segments.filter { $0.kind == .full && !$0.isHydrating }.map(\.group))
+      volume: state.volume, node: state.id, after: range.after, acknowledged: state.knownVDL,
+      coalescedThrough: state.segments.map(\.gcPoint).max() ?? .zero,
+      groupCount: state.segments.map(\.configuration.geometry).max() ?? 0,
+      groups: state.segments.filter { $0.kind == .full && !$0.isHydrating }.map(\.group))
     lostCommits = LostCommitsExport(header: header)
     return true
   }
@@ -46,16 +62,16 @@ extension StorageNode {
   ///
   /// A page into which lost commits were already coalesced is returned as an image record with the epoch 0. The call
   /// reads the disk, and no background job may be in progress.
-  package mutating func nextLostRecords() throws(StoreReadError) -> [UInt8]? {
-    guard var export = lostCommits, export.segment < segments.count else { return nil }
+  mutating func nextLostRecords(_ state: ProtocolState, _ store: inout NodeStore) throws(StoreReadError) -> [UInt8]? {
+    guard var export = lostCommits, export.segment < state.segments.count else { return nil }
     defer { lostCommits = export }
-    let (segment, after) = (segments[export.segment], export.header.after)
+    let (segment, after) = (state.segments[export.segment], export.header.after)
     var (bytes, disk): ([UInt8], FetchedBytes) = ([], FetchedBytes(room: 0))
     guard let last = export.record else {
       var listed: [PageID] = []
       store.pages.pages(of: segment.group, after: export.page, limit: StorageNodeLimits.notedPages, into: &listed)
       for id in listed where store.pages.version(segment.group, id) ?? .zero > after {
-        try appendImage(of: id, in: segment.group, to: &bytes)
+        try appendImage(of: id, in: segment.group, to: &bytes, state, store)
       }
       export.page = listed.last
       guard listed.isEmpty else { return bytes }
@@ -73,8 +89,11 @@ extension StorageNode {
     return bytes
   }
 
-  private func appendImage(of id: PageID, in group: ProtectionGroupID, to bytes: inout [UInt8]) throws(StoreReadError) {
-    var (image, disk) = ([UInt8](repeating: 0, count: configuration.pageSize), FetchedBytes(room: 0))
+  private func appendImage(
+    of id: PageID, in group: ProtectionGroupID, to bytes: inout [UInt8], _ state: ProtocolState,
+    _ store: borrowing NodeStore
+  ) throws(StoreReadError) {
+    var (image, disk) = ([UInt8](repeating: 0, count: state.configuration.pageSize), FetchedBytes(room: 0))
     let stored = try image.withUnsafeMutableBytesTyped { raw throws(StoreReadError) in
       try store.pages.read(group, id, atOrBelow: .max, into: raw, from: &disk)
     }
@@ -89,10 +108,10 @@ extension StorageNode {
   /// Lets the node continue, unless its pages contain lost commits; the node must then be stopped and replaced.
   ///
   /// - Returns: Whether the node continues.
-  package mutating func lostCommitsWereSaved() -> Bool {
+  mutating func lostCommitsWereSaved(_ state: ProtocolState, _ store: borrowing NodeStore) -> Bool {
     guard let header = lostCommits?.header else { return true }
     let table = store.pages.table
-    guard !store.pages.hasStaged, segments.allSatisfy({ $0.gcPoint <= header.after }),
+    guard !store.pages.hasStaged, state.segments.allSatisfy({ $0.gcPoint <= header.after }),
       (0..<UInt32(table.slotCount)).allSatisfy({ table.contents($0)?.lsn ?? .zero <= header.after })
     else { return false }
     lostCommits?.isSaved = true
@@ -100,21 +119,18 @@ extension StorageNode {
   }
 
   /// Lowers the read points that were among the saved commits, when the list that voids them is adopted.
-  mutating func forgetLostCommits() {
+  mutating func forgetLostCommits(_ state: inout ProtocolState) {
     guard let after = lostCommits.take()?.header.after else { return }
-    for i in segments.indices { segments[i].minReadPoint = min(segments[i].minReadPoint, after) }
+    for i in state.segments.indices { state.segments[i].minReadPoint = min(state.segments[i].minReadPoint, after) }
     recordedVDL = min(recordedVDL, after)
   }
 
   /// Records VDL when commits pause, because only the flush after a commit shows that it was acknowledged.
-  mutating func recordVDLIfDue(now: Instant) {
-    guard keepsLostCommits, knownVDL > recordedVDL, appendPressure == 0, now >= nextVDLRecord, !segments.isEmpty,
-      !segments[0].needsRebuild, backgroundFailure == nil
+  mutating func recordVDLIfDue(now: Instant, _ state: ProtocolState, _ store: inout NodeStore) {
+    guard keepsLostCommits, state.knownVDL > recordedVDL, now >= nextVDLRecord, !state.segments.isEmpty,
+      !state.segments[0].needsRebuild, store.health.backgroundFailure == nil
     else { return }
-    (recordedVDL, nextVDLRecord) = (knownVDL, now.advanced(byNanoseconds: Self.vdlRecordInterval))
-    recordFacts(0)
+    (recordedVDL, nextVDLRecord) = (state.knownVDL, now.advanced(byNanoseconds: Self.vdlRecordInterval))
+    state.recordFacts(0, &store)
   }
-
-  /// A number that grows with each flush of the log, also across restarts; 0 while the log is empty.
-  package var logPosition: UInt64 { store.log.end.chunk << 24 | UInt64(min(store.log.end.blocks, 0xFF_FFFF)) }
 }

@@ -1,0 +1,112 @@
+import BorealisCore
+import BorealisStorageBackend
+import BorealisWire
+
+/// A kept chunk that is being cleaned.
+private struct Cleaning: Sendable {
+  var slot: UInt32
+  /// The page table slots whose versions may be in the chunk.
+  let candidates: [UInt32]
+  /// The number of candidates that have been processed.
+  var position = 0
+}
+
+/// Cleaning reclaims slots of the log file that hold mostly superseded (dead) page versions. It copies the live versions
+/// of a kept chunk (`LogStore+Loads`) or a pack (`NodeStore+Packs`) to the open pack, which frees the slot.
+///
+/// While the node is busy, it cleans only to keep the dead bytes below the live ones. When it is idle, it cleans every
+/// chunk of which a third is dead. On a nearly full disk the copies go to the page file, so a compressed image then
+/// counts as a whole page.
+struct ChunkCleaner: Sendable {
+  private var cleaning: Cleaning?
+  /// Whether a kept chunk may be worth cleaning; after a search finds none, it is false until the next space check.
+  private var mayClean: Bool = true
+
+  var isCleaning: Bool { cleaning != nil }
+
+  /// Abandons the current chunk after a failed job, and selects no other until `resume` is called.
+  mutating func suspend() { (cleaning, mayClean) = (nil, false) }
+  mutating func resume() { mayClean = true }
+
+  private func cleansToPacks(_ state: ProtocolState, _ store: borrowing NodeStore) -> Bool {
+    store.usesPacks && state.retention.pins.isEmpty
+  }
+
+  /// Whether kept chunks have so many dead bytes that cleaning takes priority over coalescing.
+  private func isCleaningUrgent(_ state: ProtocolState, _ store: borrowing NodeStore) -> Bool {
+    let live = cleansToPacks(state, store) ? store.pages.kept.bytes : store.pages.kept.pages * store.pages.pageSize
+    let dead = store.log.loads.keptCount * store.log.chunkSize - live
+    return store.log.freeSpace == .enough && dead > max(live, Int(clamping: state.configuration.logLimit / 2))
+  }
+
+  /// Selects the kept chunk with the fewest live bytes, if cleaning is due.
+  ///
+  /// - Parameter isCoalescingDue: Whether a log chunk is waiting to be coalesced.
+  mutating func beginCleaning(isCoalescingDue: Bool, _ state: ProtocolState, _ store: borrowing NodeStore) {
+    guard cleaning == nil, mayClean, store.log.loads.keptCount > 0, state.configuration.isCoalescing else { return }
+    // On a nearly full disk, coalescing goes first, because discards may free whole chunks while copying needs space.
+    let isWelcome = store.log.freeSpace != .enough || store.log.isQuiet
+    guard isCleaningUrgent(state, store) || !isCoalescingDue && isWelcome else { return }
+    var sparsest: (slot: UInt32?, bytes: Int) = (nil, store.log.chunkSize * 2 / 3)
+    for slot in 0..<UInt32(store.pages.kept.slotCount) where store.log.isKept(slot) && slot != store.pack.slot {
+      let bytes =
+        cleansToPacks(state, store)
+        ? store.pages.kept.bytes(in: slot) : store.pages.kept.pages(in: slot) * store.pages.pageSize
+      if bytes < sparsest.bytes { sparsest = (slot, bytes) }
+    }
+    guard let slot = sparsest.slot else { return mayClean = false }
+    cleaning = Cleaning(slot: slot, candidates: store.pages.kept.candidates(in: slot))
+  }
+
+  /// Stages the next versions of the chunk that is being cleaned.
+  mutating func step(_ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
+    guard let current = cleaning, store.pages.flight == nil else { return }
+    guard current.position < current.candidates.count else {
+      guard !store.pages.hasStaged else { return }
+      // Corrupt versions stay in the chunk until they are repaired, so cleaning is retried later.
+      if store.pages.kept.bytes(in: current.slot) > 0 { mayClean = false }
+      return cleaning = nil
+    }
+    reader.attempt(.folding, &store) { store, reader in stageCleaning(current, state, &store, &reader) }
+  }
+  private mutating func stageCleaning(
+    _ current: Cleaning, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
+  ) {
+    var (position, budget) = (current.position, StorageNodeLimits.coalescePages)
+    while budget > 0, position < current.candidates.count {
+      let number = current.candidates[position]
+      // A copy of a version whose removal is staged would bring it back.
+      if let version = store.pages.table.contents(number), let place = version.record,
+        store.pages.kept.slot(of: place) == current.slot, !store.pages.freeing.contains(number)
+      {
+        guard copyOut(version, state, &store, &reader) else { break }
+        budget -= 1
+      }
+      position += 1
+    }
+    if !reader.isLacking { cleaning?.position = position }
+  }
+  /// Stages a copy of a version, unless it is unreadable or has yet to be fetched; returns false if the job is full.
+  private func copyOut(
+    _ version: InstalledPage, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
+  ) -> Bool {
+    let isPacked = cleansToPacks(state, store) && store.preparePack()
+    do throws(StoreReadError) {
+      if isPacked {
+        try reader.readImageRecord(of: version, store)
+      } else {
+        _ = try reader.readVersion(version.group, version.page, atOrBelow: version.lsn, store)
+      }
+    } catch {
+      if case .damaged = error, state.index(of: version.group) != nil {
+        reader.damages.foundDamage(page: version.page, lsn: version.lsn, group: version.group, store)
+      }
+      return true
+    }
+    guard !reader.isLacking else { return true }
+    if isPacked { return store.stagePacked(reader.record, version.group, version.page, lsn: version.lsn) }
+    return reader.page.withUnsafeBytes {
+      store.stagePage(version.group, version.page, lsn: version.lsn, image: $0, pins: state.retention.pins)
+    }
+  }
+}

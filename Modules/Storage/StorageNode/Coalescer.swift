@@ -1,0 +1,460 @@
+import BorealisCore
+import BorealisStorageBackend
+import BorealisWire
+
+/// The progress of one coalescing pass, which processes one log chunk over several jobs.
+struct CoalescingPass: Sendable {
+  /// The `sequence` of a pass that only raises a GC point for a peer, regardless of which chunks hold the records.
+  static let noChunk: UInt64 = 0
+
+  var sequence: UInt64
+  var cursor = 0
+  /// The target LSNs of each group.
+  ///
+  /// `through` becomes the group's GC point, and all records of the chunk are at or below it. Newer chunks can also
+  /// have records at or below it that arrived out of order, called *strays*, which must be coalesced too.
+  ///
+  /// A page that has to be written anyway is advanced as far as `reach` if possible, which saves work for later chunks.
+  var points: [(group: ProtectionGroupID, through: LSN, reach: LSN)]
+  /// The progress of the search for strays: an index into `points`, and the last record processed.
+  var stray = (point: 0, after: LSN.zero)
+  /// Whether the chunk is retired when its pages are installed.
+  ///
+  /// It stays if a local tail segment still needs its records. The pass then only raises the GC points of the full
+  /// segments, so that tail segments on other nodes can discard their records.
+  var retires = true
+  /// Whether all pages are staged or installed, and the next job retires the chunk.
+  var isRetiring = false
+  /// Whether all pages are staged, in a pass that retires no chunk.
+  var isStaged = false
+  /// Whether the chunk belongs to a bulk load, so that any of its pages may have a later full-page image.
+  var isBulkLoad = false
+}
+
+/// Applies the records of sealed log chunks to the stored pages, and then retires the chunks (protocol §11).
+///
+/// A *pass* processes one chunk. It consists of short *steps*, each of which stages some pages for the next job.
+/// Cleaning uses the same steps, so it never runs during a pass.
+struct Coalescer: Sendable {
+  var pace: CoalescingPace = CoalescingPace()
+  var cleaner: ChunkCleaner = ChunkCleaner()
+  var pageCoalescer: PageCoalescer = PageCoalescer()
+  private var pass: CoalescingPass?
+  /// Whether a pass could begin when that was last checked.
+  private var canCoalesce: Bool = false
+  /// The buffer for the records that the pass iterates over, while `PageReader.entries` has those of one page.
+  private var passEntries: [RecordEntry] = []
+  private(set) var chunksRetired: UInt64 = 0
+
+  /// Whether a pass can begin, or a pass or cleaning is in progress.
+  var isActive: Bool { canCoalesce || pass != nil || cleaner.isCleaning }
+  /// Whether `step` has work, which is not the case while a pass only waits for its chunk to be retired.
+  var hasNextStep: Bool { canCoalesce || pass?.isRetiring == false || cleaner.isCleaning }
+  var hasMoreToStage: Bool { cleaner.isCleaning || pass.map { !$0.isRetiring && !$0.isStaged } ?? false }
+  /// Whether the retirement of a chunk is staged or being written, so that the pass can no longer be abandoned.
+  var isRetiringChunk: Bool { pass?.isRetiring == true }
+
+  func passIncludes(_ group: ProtectionGroupID) -> Bool { pass?.points.contains { $0.group == group } ?? false }
+  mutating func abandonPass() { pass = nil }
+
+  /// Checks whether a pass or cleaning can begin.
+  mutating func tick(now: Instant, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
+    canCoalesce =
+      pass == nil && !pace.defersCoalescing(store)
+      && (chunkToCoalesce(now: now, state, &store, &reader) != nil
+        || segmentToCoalesceForPeer(now: now, state, store) != nil)
+    if pass == nil, !pace.defersCoalescing(store) { cleaner.beginCleaning(isCoalescingDue: canCoalesce, state, store) }
+    store.log.isBeingCoalesced = canCoalesce || pass != nil
+  }
+
+  /// Returns the next chunk to coalesce, and whether it can also be retired.
+  ///
+  /// This is normally the oldest sealed chunk. If local tail segments still need its records, it is the first chunk
+  /// with uncoalesced records of a full segment. Otherwise, nodes that hold a full segment of one group and a tail
+  /// segment of another could deadlock.
+  private func chunkToCoalesce(
+    now: Instant, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
+  ) -> (chunk: ChunkSummary, retires: Bool)? {
+    guard state.configuration.isCoalescing, store.health.logFailure == nil, let oldest = store.log.oldestSealed else {
+      return nil
+    }
+    guard mayCoalesce(oldest, now: now, state, store) else { return nil }
+    if mayDropTails(oldest, now: now, state, store) { return (oldest, true) }
+    for chunk in store.log.sealedChunks where hasPagesToCoalesce(chunk, state, &store, &reader) {
+      return mayCoalesce(chunk, now: now, state, store) ? (chunk, false) : nil
+    }
+    return nil
+  }
+
+  /// A segment that can raise its gcPoint to the baseline that a peer's copy needs.
+  ///
+  /// The records may be in the active chunk, which an idle volume never fills. The copy does not wait for
+  /// `keepsLogForBackup`, which lasts for as long as a reader holds a read point from before the last recovery.
+  private func segmentToCoalesceForPeer(now: Instant, _ state: ProtocolState, _ store: borrowing NodeStore) -> Int? {
+    guard state.configuration.isCoalescing, store.health.logFailure == nil else { return nil }
+    return state.segments.indices.first { i in
+      guard state.segments[i].wantedGCPoint > state.segments[i].gcPoint else { return false }
+      let segment = state.segments[i]
+      return segment.kind == .full && !segment.isHydrating && !segment.needsRebuild
+        && state.isCurrent(segment.readPointEpoch, segment)
+        && segment.wantedGCPoint <= state.coalescePoint(i, now: now, store)
+    }
+  }
+
+  /// Returns whether all records of full segments in the chunk may be coalesced.
+  private func mayCoalesce(
+    _ chunk: ChunkSummary, now: Instant, _ state: ProtocolState, _ store: borrowing NodeStore
+  ) -> Bool {
+    for span in chunk.groups {
+      guard let i = state.index(of: span.group) else { continue }
+      if state.segments[i].isHydrating || state.segments[i].needsRebuild { return false }
+      // The relevant epoch is that of the PGMRPL, not the promised one: records up to the PGMRPL are final as of it.
+      guard state.isCurrent(state.segments[i].readPointEpoch, state.segments[i]) else { return false }
+      if keepsLogForBackup(i, state, store) { return false }
+      guard state.segments[i].kind == .full else { continue }
+      if end(of: span, i, state) > max(state.coalescePoint(i, now: now, store), state.segments[i].gcPoint) {
+        return false
+      }
+    }
+    return true
+  }
+  /// Whether a segment postpones coalescing so that a new writer can archive the log that the previous one held.
+  ///
+  /// A recovery raises PGMRPL above that log. While there is free space, the log stays until the new writer has moved
+  /// PGMRPL beyond its recovery, which it does once its backup has caught up.
+  private func keepsLogForBackup(_ i: Int, _ state: ProtocolState, _ store: borrowing NodeStore) -> Bool {
+    // A segment that is catching up may need the space, and its source has the log too.
+    guard store.mayDeferCoalescing, state.segments[i].catchUps.isEmpty, state.segments[i].pull == nil else {
+      return false
+    }
+    guard state.isCurrent(state.volumeEpoch, state.segments[i]) else {
+      // The recovery may be waiting for a peer that has no space for this log, and can only copy coalesced pages.
+      let scl = state.segments[i].scl
+      return !state.segments[i].peers.contains { $0.scl > .zero && $0.scl < scl }
+    }
+    return state.truncation.ranges.last.map { state.segments[i].minReadPoint <= $0.after } ?? false
+  }
+  /// Whether the tail segments need none of the chunk's records.
+  private func mayDropTails(
+    _ chunk: ChunkSummary, now: Instant, _ state: ProtocolState, _ store: borrowing NodeStore
+  ) -> Bool {
+    for span in chunk.groups {
+      guard let i = state.index(of: span.group), state.segments[i].kind == .tail else { continue }
+      if end(of: span, i, state) > max(state.coalescePoint(i, now: now, store), state.segments[i].gcPoint) {
+        return false
+      }
+    }
+    return true
+  }
+  /// Returns an upper bound on the LSNs of a segment's valid records in a chunk.
+  ///
+  /// If the chunk's last records are void, the span ends at the start of the truncation range. In a group without later
+  /// writes, that LSN stays above the SCL forever, so it is capped at the segment's highest record.
+  private func end(of span: ChunkGroup, _ i: Int, _ state: ProtocolState) -> LSN {
+    min(span.maxLSN, state.segments[i].chain.highest)
+  }
+  /// Returns whether the chunk has uncoalesced records of a full segment, or true if the index is unavailable.
+  private func hasPagesToCoalesce(
+    _ chunk: ChunkSummary, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
+  ) -> Bool {
+    for span in chunk.groups {
+      guard let i = state.index(of: span.group), state.segments[i].kind == .full,
+        end(of: span, i, state) > state.segments[i].gcPoint
+      else {
+        continue
+      }
+      // Compare the actual last record. The GC point stops there, so using `maxLSN` could select the chunk forever.
+      do throws(StorageBackendError) {
+        let last = try store.log.last(of: span.group, atOrBelow: span.maxLSN, from: &reader.reads.fetched)
+        if reader.isLacking || last?.lsn ?? .zero > state.segments[i].gcPoint { return true }
+      } catch { return true }
+    }
+    return false
+  }
+
+  /// Stages as many pages of the current coalescing pass as one job may write.
+  mutating func step(now: Instant, _ state: inout ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
+    canCoalesce = false
+    guard !pace.defersCoalescing(store) else { return }
+    if pass == nil, !reader.reads.isReading(for: .folding) {
+      cleaner.beginCleaning(isCoalescingDue: true, state, store)
+    }
+    guard !cleaner.isCleaning else { return cleaner.step(state, &store, &reader) }
+    if pass == nil {
+      reader.attempt(.folding, &store) { store, reader in beginPass(now: now, state, &store, &reader) }
+      canCoalesce = pass == nil && reader.reads.isReading(for: .folding)
+    }
+    guard let current = pass, !current.isRetiring else { return }
+    // A page copy has begun meanwhile. The pages coalesced so far remain valid, but no more may be written.
+    if current.points.contains(where: { point in
+      state.index(of: point.group).map { state.segments[$0].isHydrating } ?? false
+    }) {
+      pass = nil
+      return
+    }
+    if current.isStaged {
+      // All pages are installed once none is staged or being written, because a failed job would have ended the pass.
+      // On a full disk, they can stay staged for some time.
+      guard !store.pages.hasStaged, store.pages.flight == nil else { return }
+      pass = nil
+      raiseGCPoints(current, &state, &store)
+      canCoalesce = chunkToCoalesce(now: now, state, &store, &reader) != nil
+      return
+    }
+    var highest = LSN.zero
+    for point in current.points {
+      if let i = state.index(of: point.group) { highest = max(highest, state.coalescePoint(i, now: now, store)) }
+    }
+    reader.attempt(.folding, horizon: highest, &store) { store, reader in stagePass(now: now, state, &store, &reader) }
+  }
+
+  /// Stages the next pages of the pass, and finishes it if none is left.
+  private mutating func stagePass(
+    now: Instant, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
+  ) {
+    guard var current = pass else { return }
+    var budget =
+      StorageNodeLimits.coalescePages * (store.mayDeferCoalescing ? 1 : StorageNodeLimits.urgentCoalesceFactor)
+    let start = current.cursor
+    var progress =
+      current.sequence == CoalescingPass.noChunk
+      ? .finished : coalesceChunk(&current, &budget, now: now, state, &store, &reader)
+    pace.spendCredit(records: current.cursor - start)
+    if progress == .finished { progress = coalesceStrays(&current, &budget, state, &store, &reader) }
+    switch progress {
+    case .finished: endPass(current, now: now, state, &store, &reader)
+    case .paused: pass = current
+    case .failed: pass = nil  // The pass is retried after the corruption has been repaired.
+    }
+  }
+
+  /// The result of one phase of a coalescing step.
+  private enum CoalescingProgress {
+    /// All pages of the phase are staged.
+    case finished
+    /// The job is full or data has yet to be fetched, and the next step continues at the cursors of the pass.
+    case paused
+    /// A record, a page or an index could not be read.
+    case failed
+  }
+
+  /// Coalesces the pages that have records in the chunk of the pass.
+  private mutating func coalesceChunk(
+    _ current: inout CoalescingPass, _ budget: inout Int, now: Instant, _ state: ProtocolState,
+    _ store: inout NodeStore, _ reader: inout PageReader
+  ) -> CoalescingProgress {
+    var passes = StorageNodeLimits.skippedPagesMax
+    // After the first page with unfetched data, only this local cursor advances, to collect the reads of later pages.
+    var cursor = current.cursor
+    while true {
+      if !reader.isLacking { current.cursor = cursor }
+      do throws(StorageBackendError) {
+        guard
+          try store.log.nextPage(
+            ofChunk: current.sequence, cursor: &cursor, into: &passEntries, from: &reader.reads.fetched)
+        else { break }
+      } catch { return .failed }
+      guard budget > 0, passes > 0 else { return .paused }
+      guard let first = passEntries.first, let i = state.index(of: first.group), state.segments[i].kind == .full,
+        let point = current.points.first(where: { $0.group == first.group })
+      else { continue }
+      if isCoalesced(passEntries, store) {
+        passes -= 1
+        continue
+      }
+      // An image that can stay in place costs no write now. If its page is removed in a later chunk, it never does.
+      let stays = store.log.freeSpace == .enough && passEntries.last.flatMap { store.log.placeToKeep($0) } != nil
+      let newest =
+        stays
+        ? point.through
+        : max(point.through, min(point.reach, state.coalescePoint(i, now: now, store), reader.reads.horizon))
+      let isWhole = passEntries.last?.kind != .delta || current.isBulkLoad
+      switch pageCoalescer.coalescePage(
+        i, first.page, through: newest, chunk: current.sequence, mayBeWhole: isWhole, state, &store, &reader)
+      {
+      case .noted: passes -= StorageNodeLimits.skippedPagesMax / StorageNodeLimits.notedPages
+      case .done: budget -= 1 + reader.entries.count / StorageNodeLimits.recordsPerPage
+      case .noRoom: return .paused
+      case .failed: return .failed
+      }
+    }
+    guard !reader.isLacking else { return .paused }
+    current.cursor = cursor
+    return .finished
+  }
+
+  /// Stages the retirement of the chunk, if that is allowed, after all pages of the pass have been staged.
+  private mutating func endPass(
+    _ finished: CoalescingPass, now: Instant, _ state: ProtocolState, _ store: inout NodeStore,
+    _ reader: inout PageReader
+  ) {
+    var current = finished
+    guard current.sequence != CoalescingPass.noChunk else {
+      current.isStaged = true
+      return pass = current
+    }
+    // A peer may have begun a page copy meanwhile. The coalesced pages then remain valid, but the chunk must stay.
+    let next = chunkToCoalesce(now: now, state, &store, &reader)
+    guard !reader.isLacking else { return pass = current }
+    guard let (chunk, retires) = next, chunk.sequence == current.sequence else {
+      pass = nil
+      return
+    }
+    guard current.retires, retires else {
+      current.retires = false
+      current.isStaged = true
+      pass = current
+      return
+    }
+    store.stageRetire(current.sequence)
+    current.isRetiring = true
+    pass = current
+  }
+
+  /// Returns the segment state that must become durable atomically with the coalesced pages.
+  ///
+  /// A removed page leaves no version that would show a read point to be too old. Only the PGMRPL shows that, so it
+  /// must survive a restart, or an expired reader would be served a page of zeros.
+  ///
+  /// The new GC point is recorded with the retirement of the chunk, so that after a crash neither the SCL nor the GC
+  /// point implies the presence of records that are gone.
+  func factsOfCoalescing(_ state: ProtocolState, _ store: borrowing NodeStore) -> [JournalFact] {
+    var result: [JournalFact] = []
+    for group in pageCoalescer.discarding {
+      if let i = state.index(of: group) { result.append(.segment(state.facts(of: state.segments[i], store))) }
+    }
+    guard let pass, pass.isRetiring else { return result }
+    for point in pass.points {
+      guard let i = state.index(of: point.group) else { continue }
+      var facts = state.facts(of: state.segments[i], store)
+      facts.gcPoint = max(facts.gcPoint, point.through)
+      result.append(.segment(facts))
+    }
+    return result
+  }
+
+  /// Starts a pass over the next chunk, or one that a peer's page copy needs.
+  private mutating func beginPass(
+    now: Instant, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
+  ) {
+    guard let (chunk, retires) = chunkToCoalesce(now: now, state, &store, &reader) else {
+      guard !reader.isLacking, let i = segmentToCoalesceForPeer(now: now, state, store) else { return }
+      let wanted = state.segments[i].wantedGCPoint
+      return pass = CoalescingPass(
+        sequence: CoalescingPass.noChunk, points: [(state.segments[i].group, wanted, wanted)], retires: false)
+    }
+    var points: [(group: ProtectionGroupID, through: LSN, reach: LSN)] = []
+    for span in chunk.groups {
+      guard let i = state.index(of: span.group) else { continue }
+      // The new GC point must be the LSN of an actual record, because the next record links back to it.
+      let last: RecordEntry?
+      do throws(StorageBackendError) {
+        last = try store.log.last(of: span.group, atOrBelow: span.maxLSN, from: &reader.reads.fetched)
+      } catch { return }
+      let through = max(last?.lsn ?? .zero, state.segments[i].gcPoint)
+      points.append((span.group, through, store.log.reach(of: span.group, from: chunk.sequence)))
+    }
+    guard !reader.isLacking else { return }
+    let isBulkLoad = store.log.chunks.contains { $0.sequence == chunk.sequence && $0.isCold }
+    pass = CoalescingPass(sequence: chunk.sequence, points: points, retires: retires, isBulkLoad: isBulkLoad)
+  }
+
+  /// Coalesces the pages that have records at or below the target LSNs in other chunks.
+  private mutating func coalesceStrays(
+    _ current: inout CoalescingPass, _ budget: inout Int, _ state: ProtocolState, _ store: inout NodeStore,
+    _ reader: inout PageReader
+  ) -> CoalescingProgress {
+    while current.stray.point < current.points.count {
+      let (group, through, _) = current.points[current.stray.point]
+      passEntries.removeAll(keepingCapacity: true)
+      if let i = state.index(of: group), state.segments[i].kind == .full,
+        store.log.hasRecords(of: group, atOrBelow: through, outside: current.sequence)
+      {
+        do throws(StorageBackendError) {
+          try store.log.records(
+            of: group, after: max(state.segments[i].gcPoint, current.stray.after), through: through,
+            limit: StorageNodeLimits.strayRecords, into: &passEntries, from: &reader.reads.fetched)
+        } catch { return .failed }
+        for k in passEntries.indices {
+          let entry = passEntries[k]
+          if !store.log.isIn(entry, chunk: current.sequence), !isCoalesced(entry, store) {
+            guard budget > 0 else { return .paused }
+            switch pageCoalescer.coalescePage(
+              i, entry.page, through: through, chunk: current.sequence, mayBeWhole: false, state, &store, &reader)
+            {
+            case .done, .noted: budget -= 1
+            case .noRoom: return .paused
+            case .failed: return .failed
+            }
+            if !reader.isLacking { pace.spendCredit(records: 1) }
+          }
+          if !reader.isLacking { current.stray.after = entry.lsn }
+        }
+      }
+      guard !reader.isLacking else { return .paused }
+      if passEntries.count < StorageNodeLimits.strayRecords {
+        current.stray = (current.stray.point + 1, .zero)
+      }
+    }
+    return .finished
+  }
+
+  /// Returns whether the stored page already includes the record, as a result of coalescing another chunk.
+  ///
+  /// The result is always false for a discard record, because the page's tombstone may now be removable.
+  private func isCoalesced(_ entry: RecordEntry, _ store: borrowing NodeStore) -> Bool {
+    guard entry.kind != .discard, let version = store.pages.version(entry.group, entry.page) else { return false }
+    return version >= entry.lsn
+  }
+
+  /// Returns whether the stored page already includes all of its records in a chunk.
+  private func isCoalesced(_ records: [RecordEntry], _ store: borrowing NodeStore) -> Bool {
+    guard let last = records.last, isCoalesced(last, store) else { return false }
+    return !records.contains { $0.kind == .discard }
+  }
+
+  /// Raises the GC points to the targets of the pass, except those of tail segments if the chunk is not retired.
+  private func raiseGCPoints(_ pass: CoalescingPass, _ state: inout ProtocolState, _ store: inout NodeStore) {
+    for point in pass.points {
+      guard let i = state.index(of: point.group), point.through > state.segments[i].gcPoint else { continue }
+      guard pass.retires || state.segments[i].kind == .full else { continue }
+      state.segments[i].gcPoint = point.through
+      state.recordFacts(i, &store)
+    }
+  }
+
+  /// Ends the pass if a page job has retired its chunk or has failed.
+  mutating func jobEnded(
+    _ outcome: BackgroundOutcome, now: Instant, _ state: inout ProtocolState, _ store: inout NodeStore,
+    _ reader: inout PageReader
+  ) {
+    pageCoalescer.jobEnded()
+    if !outcome.succeeded {
+      pass = nil
+      cleaner.suspend()
+    } else if let current = pass, current.isRetiring, outcome.retired.contains(current.sequence) {
+      pass = nil
+      chunksRetired += 1
+      for point in current.points {
+        guard let i = state.index(of: point.group), point.through > state.segments[i].gcPoint else { continue }
+        state.segments[i].gcPoint = point.through
+      }
+      canCoalesce = chunkToCoalesce(now: now, state, &store, &reader) != nil
+    }
+  }
+}
+
+extension LogStore {
+  /// Returns whether another chunk may have records of the group at or below `bound`, without reading any index.
+  func hasRecords(of group: ProtectionGroupID, atOrBelow bound: LSN, outside sequence: UInt64) -> Bool {
+    for chunk in chunks where chunk.sequence != sequence {
+      if let part = chunk.group(group), part.minLSN <= bound { return true }
+    }
+    guard let run = index.run(of: group) else { return false }
+    return index.runs[run].minLSN <= bound
+  }
+  func isIn(_ entry: RecordEntry, chunk sequence: UInt64) -> Bool {
+    let slot = Int(entry.position / UInt64(chunkSize))
+    return slot < slotSequence.count && slotSequence[slot] == sequence
+  }
+}

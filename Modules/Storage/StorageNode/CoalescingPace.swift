@@ -1,0 +1,54 @@
+import BorealisCore
+import BorealisStorageBackend
+import BorealisWire
+
+/// Measures a node's write load, and decides when coalescing must leave the disk to commits.
+struct CoalescingPace: Sendable {
+  /// The bytes staged since the last tick; with the decaying average `appendPressure`, it measures the write load.
+  private(set) var appendedBytes: Int = 0
+  private(set) var appendPressure: Int = 0
+  /// Whether a new writer has opened the volume since the last tick.
+  private var wasOpened: Bool = false
+  /// The time until which coalescing is paused, so that it does not slow down the new writer's startup.
+  private(set) var openingPauseEnd: Instant?
+  /// Whether the node had a full segment at the last tick.
+  private(set) var storesPages: Bool = true
+  /// `LogStore.excess` at the last tick.
+  private var logExcess: Int = 0
+  /// The number of records that may be coalesced under load; each incoming record adds `logExcess`.
+  ///
+  /// Coalescing a whole chunk at once would occupy the disk for seconds, and the resulting drop in commits could be
+  /// mistaken for an idle node.
+  private var credit: Int = 0
+
+  /// Whether coalescing is currently deferred in favor of commits.
+  ///
+  /// Under load, it is deferred while the log is short, and then keeps pace with the appends. Load does not defer it on
+  /// a node without pages, because retiring chunks is cheap.
+  func defersCoalescing(_ store: borrowing NodeStore) -> Bool {
+    guard store.mayDeferCoalescing, !store.pack.isCollecting else { return false }
+    if wasOpened || openingPauseEnd != nil { return true }
+    guard storesPages, appendPressure + appendedBytes > StorageNodeLimits.idleBytes else { return false }
+    return logExcess == 0 || credit <= 0
+  }
+
+  mutating func volumeWasOpened() { wasOpened = true }
+
+  mutating func noteAppend(bytes: Int, records: Int) {
+    appendedBytes += bytes
+    credit = min(credit + records * logExcess, StorageNodeLimits.coalescingCreditMax)
+  }
+
+  mutating func spendCredit(records: Int) {
+    credit = max(credit - records, -StorageNodeLimits.coalescingCreditMax)
+  }
+
+  mutating func tick(now: Instant, _ state: ProtocolState, _ store: borrowing NodeStore) {
+    appendPressure = (appendPressure + appendedBytes) / 2
+    appendedBytes = 0
+    (logExcess, storesPages) = (store.log.excess, state.segments.contains { $0.kind == .full })
+    if wasOpened { openingPauseEnd = now.advanced(byNanoseconds: state.configuration.openingPause) }
+    wasOpened = false
+    if let end = openingPauseEnd, now >= end { openingPauseEnd = nil }
+  }
+}

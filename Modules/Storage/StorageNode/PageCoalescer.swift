@@ -1,0 +1,178 @@
+import BorealisCore
+import BorealisStorageBackend
+import BorealisWire
+
+/// Applies the records of a single page to its stored version, and stages the result (protocol §11).
+struct PageCoalescer: Sendable {
+  /// The result of coalescing a page.
+  enum CoalescingOutcome {
+    /// Its version is staged, or needs no change.
+    case done
+    /// Like `done`, but only a journal entry is needed, and no page data is read or written.
+    case noted
+    case noRoom, failed
+  }
+
+  /// The groups for which coalescing has staged the removal of pages, until that job has ended.
+  private(set) var discarding: [ProtectionGroupID] = []
+  // Counters for `StorageNodeStatistics`.
+  private(set) var pagesCoalesced: UInt64 = 0
+  private(set) var pagesKept: UInt64 = 0
+
+  mutating func jobEnded() { discarding.removeAll(keepingCapacity: true) }
+
+  /// Stages the version of a page as of `through`, and the earlier versions that pinned read points need.
+  ///
+  /// If data has yet to be fetched, it stages nothing, and returns `done` after collecting the reads. `mayBeWhole`
+  /// indicates that a record may replace the whole page, in which case the stored version need not be read.
+  mutating func coalescePage(
+    _ i: Int, _ id: PageID, through: LSN, chunk: UInt64, mayBeWhole: Bool, _ state: ProtocolState,
+    _ store: inout NodeStore, _ reader: inout PageReader
+  ) -> CoalescingOutcome {
+    if state.configuration.plantedBug == .collectIgnoringReadPoint, through > state.segments[i].minReadPoint {
+      return .done
+    }
+    if mayBeWhole, let outcome = coalesceReplacedPage(i, id, through: through, chunk: chunk, state, &store, &reader) {
+      return outcome
+    }
+    let group = state.segments[i].group
+    let pins = state.retention.pins
+    let key = PageStore.Key(group: group, page: id)
+    guard let base = readBaseVersion(i, id, through: through, state, &store, &reader) else { return .failed }
+    var (lsn, isAbsent) = (base.page.lsn, base.page.isAbsent)
+    var isChanged = base.isAhead
+    let wasRemoved = isAbsent && lsn > .zero && !isChanged
+    let from = max(lsn, state.segments[i].gcPoint)
+    reader.entries.removeAll(keepingCapacity: true)
+    if from < through {
+      do throws(StorageBackendError) {
+        try store.log.records(
+          of: group, page: id, after: from, through: through, into: &reader.entries, from: &reader.reads.fetched)
+      } catch {
+        return .failed
+      }
+    }
+    if pins.isEmpty {
+      var pageState = isAbsent ? PageState.absent : .present(lsn: lsn)
+      guard reader.applyEntries(&pageState, state, &store) else { return .failed }
+      if let last = reader.entries.last { (lsn, isAbsent, isChanged) = (last.lsn, last.kind == .discard, true) }
+    } else {
+      for k in reader.entries.indices {
+        let entry = reader.entries[k]
+        guard state.isVisibleToReads(entry) else { continue }
+        if isChanged, !reader.isLacking, pins.contains(where: { lsn <= $0 && $0 < entry.lsn }) {
+          guard stageVersion(group, id, lsn, isAbsent: isAbsent, pins, &store, reader) else { return .noRoom }
+        }
+        guard reader.apply(entry, &store) else { return .failed }
+        (lsn, isAbsent, isChanged) = (entry.lsn, entry.kind == .discard, true)
+      }
+    }
+    guard isChanged || wasRemoved, !reader.isLacking else { return .done }
+    if isAbsent, pins.isEmpty, let outcome = drop(key, through: through, chunk: chunk, &store, &reader) {
+      return outcome
+    }
+    guard isChanged else { return .done }
+    guard stageVersion(group, id, lsn, isAbsent: isAbsent, pins, &store, reader) else { return .noRoom }
+    store.pages.stageAheadDrop(key, .zero...lsn)
+    return .done
+  }
+
+  /// Coalesces a page without reading its stored version, or returns nil unless a record replaces the whole page.
+  private mutating func coalesceReplacedPage(
+    _ i: Int, _ id: PageID, through: LSN, chunk: UInt64, _ state: ProtocolState, _ store: inout NodeStore,
+    _ reader: inout PageReader
+  ) -> CoalescingOutcome? {
+    let key = PageStore.Key(group: state.segments[i].group, page: id)
+    let from = max(store.pages.version(key.group, id) ?? .zero, state.segments[i].gcPoint)
+    // A page with versions ahead of read points may have any number of records.
+    guard state.retention.pins.isEmpty, from < through,
+      store.pages.aheadVersion(key.group, id, after: from, atOrBelow: through) == nil
+    else { return nil }
+    reader.entries.removeAll(keepingCapacity: true)
+    do throws(StorageBackendError) {
+      try store.log.records(
+        of: key.group, page: id, after: from, through: through, into: &reader.entries, from: &reader.reads.fetched)
+    } catch { return .failed }
+    guard reader.entries.allSatisfy({ state.isVisibleToReads($0) }),
+      reader.entries.contains(where: { reader.replacesPage($0) }), let last = reader.entries.last
+    else { return nil }
+    if let place = store.log.placeToKeep(last) {
+      guard !reader.isLacking else { return .noted }
+      guard store.pages.stage(key.group, id, lsn: last.lsn, image: nil, record: place, pins: []) else { return .noRoom }
+      pagesCoalesced += 1
+      pagesKept += 1
+      store.pages.stageAheadDrop(key, .zero...last.lsn)
+      return .noted
+    }
+    if last.kind == .image, reader.replacesPage(last), store.preparePack() {
+      // The record is copied as it is, without decompressing it.
+      guard reader.readRecord(last, &store) else { return .failed }
+      guard !reader.isLacking else { return .done }
+      guard store.stagePacked(reader.record, key.group, id, lsn: last.lsn) else { return .noRoom }
+      pagesCoalesced += 1
+      store.pages.stageAheadDrop(key, .zero...last.lsn)
+      return .done
+    }
+    let isAbsent = last.kind == .discard
+    if isAbsent, let outcome = drop(key, through: through, chunk: chunk, &store, &reader) { return outcome }
+    var pageState = PageState.absent
+    guard reader.applyEntries(&pageState, state, &store) else { return .failed }
+    guard !reader.isLacking else { return .done }
+    guard stageVersion(key.group, id, last.lsn, isAbsent: isAbsent, [], &store, reader) else { return .noRoom }
+    store.pages.stageAheadDrop(key, .zero...last.lsn)
+    return .done
+  }
+
+  /// Stages the removal of a discarded page, or returns nil if a tombstone must hide its records in other chunks.
+  private mutating func drop(
+    _ key: PageStore.Key, through: LSN, chunk: UInt64, _ store: inout NodeStore, _ reader: inout PageReader
+  ) -> CoalescingOutcome? {
+    let (group, id) = (key.group, key.page)
+    do throws(StorageBackendError) {
+      let others = try store.log.hasRecords(
+        of: group, page: id, after: .zero, through: through, excluding: chunk, from: &reader.reads.fetched)
+      if others { return nil }
+    } catch { return .failed }
+    guard !reader.isLacking else { return .noted }
+    if !discarding.contains(group) { discarding.append(group) }
+    // The page's state is known, so it needs no repair, and a late reply from a peer would restore the dropped page.
+    reader.damages.repaired { $0.kind == .page && $0.group == group && $0.page == id && !$0.isStaged }
+    guard store.stageDrop(group, id) else { return .noRoom }
+    store.pages.stageAheadDrop(key, .zero...through)
+    return .noted
+  }
+
+  /// Reads the version from which coalescing starts into `reader.page`, or returns nil if it cannot be read.
+  ///
+  /// It prefers a version ahead of read points (`AheadVersionWriter`) at or below `through`, unless there are pinned
+  /// read points, which may need the versions in between.
+  private func readBaseVersion(
+    _ i: Int, _ id: PageID, through: LSN, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
+  ) -> (page: StoredPage, isAhead: Bool)? {
+    let group = state.segments[i].group
+    let newest = store.pages.version(group, id) ?? .zero
+    if state.retention.pins.isEmpty,
+      let ahead = reader.readAhead(i, id, after: newest, atOrBelow: through, state, &store)
+    {
+      return (ahead, true)
+    }
+    do throws(StoreReadError) {
+      let base = try reader.readVersion(group, id, atOrBelow: .max, store)
+      return (base ?? StoredPage(lsn: .zero, isAbsent: true), false)
+    } catch {
+      if case .damaged = error { reader.damages.foundDamage(page: id, lsn: newest, group: group, store) }
+      return nil
+    }
+  }
+
+  private mutating func stageVersion(
+    _ group: ProtectionGroupID, _ id: PageID, _ lsn: LSN, isAbsent: Bool, _ pins: [LSN], _ store: inout NodeStore,
+    _ reader: PageReader
+  ) -> Bool {
+    let isStaged = reader.page.withUnsafeBytes {
+      store.stagePage(group, id, lsn: lsn, image: isAbsent ? nil : $0, pins: pins)
+    }
+    if isStaged { pagesCoalesced += 1 }
+    return isStaged
+  }
+}

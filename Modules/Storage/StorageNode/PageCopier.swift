@@ -1,0 +1,357 @@
+import BorealisCore
+import BorealisStorageBackend
+import BorealisWire
+
+/// Copies a peer's pages to a segment whose missing records are no longer in that peer's log (protocol §9).
+///
+/// This is the receiving side, and `PageCopySource` is the sending side.
+///
+/// The *baseline* of a copy is the source's GC point, so the source's pages include every record at or below it. During
+/// the copy, the source coalesces nothing above the baseline, so that the receiver can fetch the log from there on. Some
+/// pages may already have been coalesced beyond the baseline; the records that they include are skipped by LSN.
+///
+/// Each request lists the pages that the segment already has, and the source omits those whose LSN is not higher there.
+/// A copy that starts again, after a restart or with another source, therefore transfers no page twice.
+struct PageCopier: Sendable {
+  /// Pages from peers that are not durable yet, at most one reply for each group; the first is being staged.
+  private var incoming: [IncomingBaseline] = []
+  /// Groups that apply their own log before they request pages.
+  private var coalescingForCopy: [ProtectionGroupID] = []
+  /// Whether every peer understands page lists, so that a copy transfers only the pages that differ.
+  var comparesPages: Bool = true
+  private var copyMeter: CopyMeter = CopyMeter()
+  private(set) var baselinePagesInstalled: UInt64 = 0
+
+  var hasIncoming: Bool { !incoming.isEmpty }
+  var hasPagesToInstall: Bool { incoming.first?.isDone == false }
+  /// The group whose received pages are being installed.
+  var installingGroup: ProtectionGroupID? { incoming.first?.group }
+
+  /// Begins a copy, unless one is in progress or the node has reached its limit of concurrent copies.
+  mutating func hydrate(
+    _ i: Int, from source: NodeID, now: Instant, _ state: inout ProtocolState, _ store: borrowing NodeStore,
+    into out: inout [Outgoing]
+  ) {
+    guard state.segments[i].hydration == nil else { return noteAlternative(i, source, &state) }
+    guard store.health.logFailure == nil,
+      let suited = canServe(source, i, state) ? source : nextSource(i, after: source, state)
+    else { return }
+    copyMeter.add(now: now)
+    guard state.segments[i].kind == .tail || canStartCopy(state) else { return }
+    let start = mayCoalesceForCopy(i, now: now, state, store) ? state.segments[i].gcPoint : nil
+    state.segments[i].hydration = Segment.Hydration(source: suited, coalescedThrough: start)
+    guard start != nil else { return requestBaseline(i, now: now, &state, store, into: &out) }
+    if !coalescingForCopy.contains(state.segments[i].group) { coalescingForCopy.append(state.segments[i].group) }
+  }
+
+  private func canStartCopy(_ state: ProtocolState) -> Bool {
+    state.segments.count { $0.hydration?.lacksSource == false } < StorageNodeLimits.copiesMax
+  }
+
+  /// Remembers a peer that is known to be up, in case the source of the current copy is not.
+  func noteAlternative(_ i: Int, _ node: NodeID, _ state: inout ProtocolState) {
+    if state.segments[i].hydration?.source != node, canServe(node, i, state) {
+      state.segments[i].hydration?.alternative = node
+    }
+  }
+
+  /// Returns whether a member can be the source for this segment; a full segment needs a full source.
+  private func canServe(_ node: NodeID, _ i: Int, _ state: ProtocolState) -> Bool {
+    guard node != state.id, let k = state.segments[i].configuration.index(of: node) else { return false }
+    return state.segments[i].kind == .tail || state.segments[i].configuration.members[k].kind == .full
+  }
+
+  private func nextSource(_ i: Int, after node: NodeID, _ state: ProtocolState) -> NodeID? {
+    let members = state.segments[i].configuration.members
+    let start = state.segments[i].configuration.index(of: node) ?? 0
+    for step in 1...members.count {
+      let candidate = members[(start + step) % members.count].node
+      if canServe(candidate, i, state) { return candidate }
+    }
+    return nil
+  }
+
+  /// Returns whether a possible source has already discarded records that this segment is missing.
+  private func wantsBaseline(_ i: Int, _ state: ProtocolState) -> Bool {
+    state.segments[i].peers.contains { $0.gcPoint > state.segments[i].scl && canServe($0.node, i, state) }
+  }
+
+  /// Abandons a copy, together with its pages that are not installed yet.
+  mutating func endHydration(_ i: Int, _ state: inout ProtocolState) {
+    let group = state.segments[i].group
+    state.segments[i].hydration = nil
+    discardIncoming(of: group)
+  }
+  mutating func discardIncoming(of group: ProtectionGroupID) { incoming.removeAll { $0.group == group } }
+
+  mutating func tryAnotherSource(
+    _ i: Int, now: Instant, _ state: inout ProtocolState, _ store: borrowing NodeStore, into out: inout [Outgoing]
+  ) {
+    guard let copy = state.segments[i].hydration, copy.coalescedThrough == nil else { return }
+    endHydration(i, &state)
+    // This also applies before the first reply, because a recovery may name an unreachable source again. If the copy is
+    // no longer needed, the first reply ends it.
+    guard store.health.logFailure == nil, let source = copy.alternative ?? nextSource(i, after: copy.source, state)
+    else { return }
+    state.segments[i].hydration = Segment.Hydration(source: source, lacksSource: !copy.isSourceBusy)
+    requestBaseline(i, now: now, &state, store, into: &out)
+  }
+
+  /// Repeats a request that has timed out, and restarts a copy that was interrupted by a restart of the node.
+  mutating func repeatHydration(
+    _ i: Int, now: Instant, _ state: inout ProtocolState, _ store: borrowing NodeStore, into out: inout [Outgoing]
+  ) {
+    let group = state.segments[i].group
+    guard let copy = state.segments[i].hydration else {
+      if state.segments[i].isHydrating { hydrate(i, from: state.id, now: now, &state, store, into: &out) }
+      return
+    }
+    guard let deadline = copy.deadline else {
+      let isWaiting = copy.coalescedThrough != nil || incoming.contains { $0.group == group }
+      if !isWaiting { requestBaseline(i, now: now, &state, store, into: &out) }
+      return
+    }
+    guard deadline <= now else { return }
+    if !copy.isSourceBusy { state.segments[i].pace.timedOut() }
+    state.segments[i].hydration?.attempts += 1
+    let isRestartCheap = comparesPages || copy.cursor == nil
+    let most = isRestartCheap ? StorageNodeLimits.baselineAttempts : StorageNodeLimits.baselineAttemptsWithoutComparison
+    if copy.attempts >= most || copy.isSourceBusy && isRestartCheap {
+      tryAnotherSource(i, now: now, &state, store, into: &out)
+    } else {
+      requestBaseline(i, now: now, &state, store, into: &out)
+    }
+  }
+
+  private func requestBaseline(
+    _ i: Int, now: Instant, _ state: inout ProtocolState, _ store: borrowing NodeStore, into out: inout [Outgoing]
+  ) {
+    guard var copy = state.segments[i].hydration else { return }
+    copy.deadline = state.segments[i].pace.send(now: now)
+    copy.isSourceBusy = false
+    state.segments[i].hydration = copy
+    let limit = state.segments[i].kind == .tail ? 0 : UInt32(state.segments[i].pace.bytes)
+    let held = limit == 0 ? nil : heldPages(i, copy, state, store)
+    let request = Message.pullBaseline(cursor: copy.cursor, baseline: copy.baseline, limit: limit)
+    out.append(
+      Outgoing(to: .node(copy.source), bytes: request.encoded(state.envelope(state.segments[i].group), with: held)))
+  }
+
+  /// Lists the next pages that the segment has; nil if it has none, or if pages cannot be compared.
+  ///
+  /// The list is twice as long as the last reply, so it stays short while most pages differ.
+  private func heldPages(
+    _ i: Int, _ copy: Segment.Hydration, _ state: ProtocolState, _ store: borrowing NodeStore
+  ) -> PageList? {
+    let group = state.segments[i].group
+    guard comparesPages, state.retention.pins.isEmpty, store.pages.pageCount(of: group) > 0 else { return nil }
+    let count = min(
+      max(state.configuration.pagesPerReply, 2 * copy.lastPageCount),
+      state.configuration.pagesPerReply * StorageNodeLimits.comparedPagesFactor)
+    var listed: [PageID] = []
+    store.pages.pages(of: group, after: copy.cursor, limit: count, into: &listed)
+    var list = PageList(hasMore: listed.count == count)
+    for page in listed {
+      if let lsn = store.pages.version(group, page) { list.entries.append(PageList.Entry(page: page, lsn: lsn)) }
+    }
+    return list.entries.isEmpty ? nil : list
+  }
+
+  /// Accepts a reply of the source, and queues its pages for staging.
+  ///
+  /// - Returns: The index of the segment if its copy is complete.
+  mutating func receiveBaseline(
+    _ header: MessageHeader, baseline: LSN, _ batch: IncomingBaseline, bytes: Int, now: Instant,
+    _ state: inout ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader, into out: inout [Outgoing]
+  ) -> Int? {
+    guard let i = state.index(of: header.group), var copy = state.segments[i].hydration,
+      header.sender == .node(copy.source), copy.deadline != nil
+    else { return nil }
+    // Only the next part of this copy, or the first part of a copy with another baseline, is accepted. With a delayed
+    // reply, the pages before it would be mistaken for discarded ones.
+    guard batch.cursor == (baseline == copy.baseline ? copy.cursor : nil) else { return nil }
+    state.segments[i].pace.received(bytes: bytes, now: now)
+    if !state.segments[i].isHydrating, baseline <= state.segments[i].scl {
+      // Gossip has already closed the gap, or the source has no data either. The copy ends unless another peer's pages
+      // are needed, so that two new members do not keep asking each other.
+      if wantsBaseline(i, state) {
+        tryAnotherSource(i, now: now, &state, store, into: &out)
+        return nil
+      }
+      endHydration(i, &state)
+      return nil
+    }
+    // The request was sent while this was a tail segment. When it is repeated, it will ask for pages.
+    if batch.next == .unlisted, state.segments[i].kind == .full { return nil }
+    // The records between that baseline and this segment's gcPoint are gone here. The source now coalesces them.
+    guard baseline >= state.segments[i].gcPoint else {
+      state.segments[i].hydration?.isSourceBusy = true
+      return nil
+    }
+    // The copy starts from the first page with the first reply, and whenever the source changes its baseline.
+    if baseline != copy.baseline { (copy.baseline, copy.cursor, copy.coveredBytes) = (baseline, nil, 0) }
+    (copy.attempts, copy.deadline, copy.alternative, copy.lacksSource) = (0, nil, nil, false)
+    copy.lastPageCount = batch.pages.count + batch.unchanged.count
+    copy.coveredBytes += UInt64(copy.lastPageCount * store.pages.slotSize)
+    copyMeter.add(received: bytes, covered: copy.lastPageCount * store.pages.slotSize, now: now)
+    state.segments[i].hydration = copy
+    (state.segments[i].pull, state.segments[i].pulled) = (nil, nil)
+    if !state.segments[i].isHydrating {
+      state.segments[i].isHydrating = true
+      reader.damages.forgetFetches(of: header.group)
+      state.segments[i].chain.reset(to: state.segments[i].scl)
+      state.segments[i].staged = state.segments[i].chain
+      // The flag becomes durable before the first page does, because journal jobs have priority over page jobs.
+      state.journalFacts(i, &store)
+    }
+    if state.segments[i].kind == .tail { return i }
+    incoming.append(batch)
+    if state.configuration.plantedBug == .dropUnchangedPage { incoming[incoming.count - 1].unchanged = [] }
+    return nil
+  }
+
+  /// Stages as many of the received pages as fit in the next job.
+  mutating func stageIncoming(_ state: ProtocolState, _ store: inout NodeStore) {
+    guard incoming.first?.isDone == false, let i = state.index(of: incoming[0].group),
+      let baseline = state.segments[i].hydration?.baseline
+    else { return }
+    let (pins, listed) = (state.retention.pins, state.configuration.pagesPerReply)
+    incoming[0].stage(into: &store, baseline: baseline, pins: pins, listed: listed)
+  }
+
+  mutating func jobEnded(succeeded: Bool) {
+    let installed = incoming.isEmpty ? 0 : incoming[0].jobEnded(succeeded: succeeded)
+    baselinePagesInstalled += UInt64(installed)
+  }
+
+  /// Requests the next pages once the last reply is durable.
+  ///
+  /// - Returns: The index of the segment if its copy is complete.
+  mutating func continueHydration(
+    now: Instant, _ state: inout ProtocolState, _ store: borrowing NodeStore, into out: inout [Outgoing]
+  ) -> Int? {
+    guard incoming.first?.isDone == true else { return nil }
+    let batch = incoming.removeFirst()
+    guard let i = state.index(of: batch.group), state.segments[i].hydration != nil else { return nil }
+    if !batch.isOutdated {
+      guard let next = batch.next else { return i }
+      state.segments[i].hydration?.cursor = next
+    }
+    requestBaseline(i, now: now, &state, store, into: &out)
+    return nil
+  }
+
+  // MARK: Coalescing before a copy
+
+  // A page copy compares stored pages, and then ignores the log below its baseline. A segment therefore first applies
+  // the records that it already has, or it would fetch every page that they change. This step only saves traffic: the
+  // copy is correct wherever it stops.
+
+  /// Whether a segment is waiting for its log to be coalesced before it requests pages.
+  func hasLogToCoalesceForCopy(_ reader: PageReader) -> Bool {
+    !coalescingForCopy.isEmpty && !reader.reads.isReading(for: .coalescingForCopy)
+  }
+
+  /// Whether a segment has records that it may apply to its pages now.
+  private func mayCoalesceForCopy(
+    _ i: Int, now: Instant, _ state: ProtocolState, _ store: borrowing NodeStore
+  ) -> Bool {
+    let segment = state.segments[i]
+    return comparesPages && state.configuration.isCoalescing && state.retention.pins.isEmpty && segment.kind == .full
+      && !segment.isHydrating && !segment.needsRebuild && state.isCurrent(segment.readPointEpoch, segment)
+      && state.coalescePoint(i, now: now, store) > segment.gcPoint
+  }
+
+  /// Stages the next pages of the first waiting segment; the caller ensures that nothing else is staged.
+  mutating func stageCoalescingForCopy(
+    now: Instant, _ state: inout ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader,
+    _ pageCoalescer: inout PageCoalescer
+  ) {
+    guard hasLogToCoalesceForCopy(reader), let group = coalescingForCopy.first else { return }
+    guard let i = state.index(of: group), let after = state.segments[i].hydration?.coalescedThrough else {
+      coalescingForCopy.removeFirst()
+      return
+    }
+    var isFinished = !mayCoalesceForCopy(i, now: now, state, store)
+    if !isFinished {
+      reader.attempt(.coalescingForCopy, &store) { store, reader in
+        isFinished = coalesceNextRecords(i, after: after, now: now, &state, &store, &reader, &pageCoalescer)
+      }
+    }
+    guard isFinished else { return }
+    coalescingForCopy.removeFirst()
+    // The next tick sends the first request.
+    state.segments[i].hydration?.coalescedThrough = nil
+  }
+
+  /// Stages the pages of the records that follow `after`; returns true if none are left or they cannot be read.
+  private func coalesceNextRecords(
+    _ i: Int, after: LSN, now: Instant, _ state: inout ProtocolState, _ store: inout NodeStore,
+    _ reader: inout PageReader, _ pageCoalescer: inout PageCoalescer
+  ) -> Bool {
+    let (group, through) = (state.segments[i].group, state.coalescePoint(i, now: now, store))
+    var records: [RecordEntry] = []
+    do throws(StorageBackendError) {
+      try store.log.records(
+        of: group, after: max(after, state.segments[i].gcPoint), through: through,
+        limit: StorageNodeLimits.strayRecords, into: &records, from: &reader.reads.fetched)
+    } catch { return !reader.isLacking }
+    guard !reader.isLacking else { return false }
+    var staged: Set<PageID> = []
+    for record in records {
+      if store.pages.version(group, record.page) ?? .zero < record.lsn, !staged.contains(record.page) {
+        guard staged.count < StorageNodeLimits.coalescePages * StorageNodeLimits.urgentCoalesceFactor else { break }
+        // No chunk is retired, so a discarded page keeps a version that hides its records.
+        switch pageCoalescer.coalescePage(
+          i, record.page, through: through, chunk: CoalescingPass.noChunk, mayBeWhole: false, state, &store, &reader)
+        {
+        case .done, .noted: staged.insert(record.page)
+        case .noRoom: return false
+        case .failed: return !reader.isLacking
+        }
+      }
+      if !reader.isLacking { state.segments[i].hydration?.coalescedThrough = record.lsn }
+    }
+    return records.isEmpty
+  }
+
+  // MARK: Progress
+
+  var progress: CopyProgress? { copyMeter.progress }
+
+  /// Counts log records from a peer, which the progress report includes.
+  mutating func notePulled(bytes: Int, now: Instant) { copyMeter.add(received: bytes, covered: bytes, now: now) }
+
+  /// Updates the progress report once a second while segments are catching up.
+  mutating func tick(now: Instant, _ state: inout ProtocolState) {
+    guard copyMeter.isDue(now: now) else { return }
+    var remaining: UInt64 = 0
+    for i in state.segments.indices { remaining += remainingBytes(i, &state) }
+    copyMeter.sample(remaining: remaining, now: now)
+  }
+
+  /// Estimates what a segment has yet to compare or copy; zero if it is only as far behind as is normal under load.
+  private func remainingBytes(_ i: Int, _ state: inout ProtocolState) -> UInt64 {
+    let segment = state.segments[i]
+    if segment.hydration != nil || segment.isHydrating || wantsBaseline(i, state) {
+      let total = segment.peers.map(\.usedBytes).max() ?? 0
+      return max(1, total - min(total, segment.hydration?.coveredBytes ?? 0))
+    }
+    guard let pulled = segment.pulled else { return 0 }
+    let done = liveLSNs(after: pulled.from, through: segment.scl, state)
+    let left = liveLSNs(after: segment.scl, through: segment.peers.map(\.scl).max() ?? .zero, state)
+    let estimate = min(Double(left) / Double(max(1, done)) * Double(pulled.bytes), Double(state.configuration.logLimit))
+    guard estimate < Double(StorageNodeLimits.pullBytes) else { return UInt64(estimate) }
+    state.segments[i].pulled = nil
+    return 0
+  }
+
+  /// Counts the LSNs in a range that are not void.
+  private func liveLSNs(after: LSN, through: LSN, _ state: ProtocolState) -> UInt64 {
+    guard through > after else { return 0 }
+    return state.truncation.ranges.reduce(through.value - after.value) { count, range in
+      let (low, high) = (max(after, range.after), min(through, range.through))
+      return high > low ? count - (high.value - low.value) : count
+    }
+  }
+}

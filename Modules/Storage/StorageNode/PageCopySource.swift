@@ -1,0 +1,128 @@
+import BorealisCore
+import BorealisStorageBackend
+import BorealisWire
+
+/// Sends a segment's pages to a peer; `PageCopier` is the receiving side and describes the procedure.
+///
+/// Each request renews a lease (`Segment.Hold`) that stops coalescing at the baseline, so that the peer can fetch the
+/// later records afterward.
+struct PageCopySource: Sendable {
+  private(set) var baselinePagesSent: UInt64 = 0
+
+  /// Sends the next pages after `cursor`, without the images of those that `held` shows the peer to have.
+  ///
+  /// - Returns: The reason for rejecting the request, if any.
+  mutating func sendPages(
+    _ header: MessageHeader, cursor: PageID?, baseline: LSN, limit: UInt32, held: PageList?, now: Instant,
+    _ state: inout ProtocolState, _ store: borrowing NodeStore, _ reader: inout PageReader, into out: inout [Outgoing]
+  ) -> RejectReason? {
+    guard let i = state.index(of: header.group) else { return .noSuchSegment }
+    guard limit == 0 || state.segments[i].kind == .full else { return .tailSegment }
+    guard !state.segments[i].isHydrating else { return .notComplete }
+    guard limit == 0 || mayServeCopy(i, now: now, state),
+      state.segments[i].hold(
+        for: header.sender, nanoseconds: state.configuration.baselineHold, isCopying: limit > 0, now: now)
+    else { return .busy }
+    let point = state.segments[i].gcPoint
+    let from = baseline == point ? cursor : nil
+    if limit == 0 {
+      state.send(
+        .baseline(baseline: point, after: from, pages: [], next: .unlisted), to: header.sender, group: header.group,
+        into: &out)
+      return nil
+    }
+    let needed = state.segments[i].peers.first { .node($0.node) == header.sender }?.gcPoint ?? .zero
+    state.segments[i].wantedGCPoint = max(state.segments[i].wantedGCPoint, needed)
+    // A baseline that the peer cannot use must not keep this segment from reaching one that it can.
+    defer { if needed > point { state.segments[i].holds.removeLast() } }
+    let most = min(Int(limit), StorageNodeLimits.baselineBytes)
+    guard let reply = nextPages(i, after: from, bytes: most, held: held ?? PageList(), state, store, &reader) else {
+      return .damaged
+    }
+    guard !reader.isLacking else { return nil }
+    if reply.next == nil { state.segments[i].holds[state.segments[i].holds.count - 1].isCopying = false }
+    baselinePagesSent += UInt64(reply.pages.count)
+    let message = Message.baseline(baseline: point, after: from, pages: reply.pages, next: reply.next)
+    let omitted = held == nil ? nil : PageList(reply.unchanged)
+    out.append(Outgoing(to: header.sender, bytes: message.encoded(state.envelope(header.group), with: omitted)))
+    return nil
+  }
+
+  /// Whether the node has capacity for a copy of this segment.
+  private func mayServeCopy(_ i: Int, now: Instant, _ state: ProtocolState) -> Bool {
+    state.segments[i].isServingCopy(now: now)
+      || state.segments.count { $0.isServingCopy(now: now) } < StorageNodeLimits.copiesMax
+  }
+
+  /// Collects the contents of one reply, or returns nil if a page cannot be read.
+  private func nextPages(
+    _ i: Int, after cursor: PageID?, bytes most: Int, held: PageList, _ state: ProtocolState,
+    _ store: borrowing NodeStore, _ reader: inout PageReader
+  ) -> (pages: [PageVersion], unchanged: [PageList.Entry], next: PageID?)? {
+    let group = state.segments[i].group
+    let count = min(
+      state.configuration.pagesPerReply + held.entries.count,
+      state.configuration.pagesPerReply * (StorageNodeLimits.comparedPagesFactor + 1))
+    var listed: [PageID] = []
+    store.pages.pages(of: group, after: cursor, limit: count, into: &listed)
+    // The peer may also have the pages beyond its list, so the reply ends with that list.
+    let end = held.hasMore ? held.entries.last?.page : nil
+    var (pages, unchanged): ([PageVersion], [PageList.Entry]) = ([], [])
+    var (bytes, h) = (0, 0)
+    for (k, id) in listed.enumerated() {
+      if let end, id > end { return (pages, unchanged, end) }
+      guard let lsn = store.pages.version(group, id) else { continue }
+      while h < held.entries.count, held.entries[h].page < id { h += 1 }
+      if h < held.entries.count, held.entries[h].page == id, state.retention.pins.isEmpty,
+        held.entries[h].lsn >= lsn || state.configuration.plantedBug == .skipChangedPage
+      {
+        unchanged.append(PageList.Entry(page: id, lsn: min(lsn, held.entries[h].lsn)))
+        continue
+      }
+      guard versions(i, id, into: &pages, bytes: &bytes, state, store, &reader) else { return nil }
+      if bytes >= most || pages.count >= state.configuration.pagesPerReply, k + 1 < listed.count {
+        return (pages, unchanged, id)
+      }
+    }
+    return (pages, unchanged, listed.count < count ? nil : listed.last)
+  }
+
+  /// Appends all versions of a page, oldest first, or returns false if one cannot be read.
+  private func versions(
+    _ i: Int, _ id: PageID, into pages: inout [PageVersion], bytes: inout Int, _ state: ProtocolState,
+    _ store: borrowing NodeStore, _ reader: inout PageReader
+  ) -> Bool {
+    let group = state.segments[i].group
+    var found: [PageVersion] = []
+    var bound = LSN.max
+    while let lsn = store.pages.version(group, id, atOrBelow: bound) {
+      var isAbsent = false
+      do throws(StoreReadError) {
+        isAbsent = try reader.readVersion(group, id, atOrBelow: bound, store)?.isAbsent ?? true
+      } catch {
+        if case .damaged = error { reader.damages.foundDamage(page: id, lsn: lsn, group: group, store) }
+        return false
+      }
+      let used = isAbsent || reader.isLacking ? 0 : reader.page.withUnsafeBytes { significantBytes($0) }
+      found.append(PageVersion(page: id, lsn: lsn, image: Array(reader.page[..<used])))
+      bytes += used + 28
+      guard lsn > .zero else { break }
+      bound = LSN(lsn.value - 1)
+    }
+    pages.append(contentsOf: found.reversed())
+    return true
+  }
+}
+
+extension Segment {
+  /// Grants or renews a peer's lease on the log above the GC point, or returns false if there are too many leases.
+  fileprivate mutating func hold(for peer: PeerID, nanoseconds: UInt64, isCopying: Bool, now: Instant) -> Bool {
+    holds.removeAll { $0.peer == peer || $0.deadline <= now }
+    guard holds.count < StorageNodeLimits.holdsMax else { return false }
+    holds.append(
+      Hold(peer: peer, baseline: gcPoint, deadline: now.advanced(byNanoseconds: nanoseconds), isCopying: isCopying))
+    return true
+  }
+
+  fileprivate func isServingCopy(now: Instant) -> Bool { holds.contains { $0.isCopying && $0.deadline > now } }
+}

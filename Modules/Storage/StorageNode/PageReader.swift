@@ -1,0 +1,313 @@
+import BorealisCore
+import BorealisStorageBackend
+import BorealisWire
+
+/// The state of a page at a read point; its contents are in `PageReader.page`.
+enum PageState: Sendable, Equatable {
+  /// All visible changes up to `lsn` are in `PageReader.page`.
+  case present(lsn: LSN)
+  /// The page was never written, or has been discarded.
+  case absent
+  /// The version for the read point has been garbage-collected.
+  case tooOld
+  /// Required data is corrupt or currently unreadable.
+  case damaged
+}
+
+/// Reads records and page versions from a node's store, and builds a page by applying records to a version.
+///
+/// Results are left in buffers that are reused, so they are valid only until the next call. Corrupt data is added to
+/// `damages`. If a read job has yet to fetch some data, `isLacking` becomes true and the results must not be used.
+struct PageReader: Sendable {
+  var reads: ReadQueue = ReadQueue()
+  var damages: DamageList
+  /// The result of the last lookup in the log's index.
+  var entries: [RecordEntry] = []
+  /// The page that is being built.
+  private(set) var page: [UInt8]
+  /// The encoded records that were read last.
+  private(set) var record: [UInt8] = []
+  /// The number of times that a read has found a version ahead of read points to be corrupt.
+  private(set) var damagedVersionsRead: Int = 0
+  // Counters for `StorageNodeStatistics`.
+  private(set) var recordsApplied: UInt64 = 0
+  private(set) var malformedPayloads: UInt64 = 0
+
+  init(pageSize: Int, now: Instant) {
+    damages = DamageList(now: now)
+    page = [UInt8](repeating: 0, count: pageSize)
+  }
+
+  /// Whether the current operation needs data that has not been fetched, and will therefore be run again.
+  var isLacking: Bool { reads.fetched.isLacking }
+
+  /// Runs an operation with the data fetched for it, and queues a read job if it needs more; see `ReadQueue`.
+  mutating func attempt(
+    _ purpose: ReadJob.Purpose, horizon: LSN = .max, _ store: inout NodeStore,
+    _ operation: (inout NodeStore, inout PageReader) -> Void
+  ) {
+    guard var read = reads.begin(purpose, horizon: horizon) else { return }
+    repeat { operation(&store, &self) } while reads.endRun(&read, &store)
+  }
+
+  /// Builds the page as of `readPoint` in `page`, by applying the visible records to a stored version.
+  mutating func makePage(
+    _ i: Int, _ id: PageID, at readPoint: LSN, _ state: ProtocolState, _ store: inout NodeStore
+  ) -> PageState {
+    let group = state.segments[i].group
+    let newest = store.pages.version(group, id)
+    var from = state.segments[i].gcPoint
+    if let newest, newest > readPoint, state.configuration.plantedBug != .coalesceAboveMinReadPoint {
+      // The page was coalesced beyond the read point, and older versions are exact only at pinned read points.
+      guard state.retention.pins.contains(readPoint) else { return .tooOld }
+      from = readPoint
+    }
+    var pageState = PageState.absent
+    let coalesced = newest.map { min($0, readPoint) } ?? .zero
+    if let ahead = readAhead(i, id, after: max(from, coalesced), atOrBelow: readPoint, state, &store) {
+      from = ahead.lsn
+      if !ahead.isAbsent { pageState = .present(lsn: ahead.lsn) }
+      return applyRecords(i, id, pageState, from: from, to: readPoint, state, &store)
+    }
+    do throws(StoreReadError) {
+      let bound = state.configuration.plantedBug == .coalesceAboveMinReadPoint ? LSN.max : readPoint
+      if let base = try readVersion(group, id, atOrBelow: bound, store) {
+        from = max(from, base.lsn)
+        if !base.isAbsent { pageState = .present(lsn: base.lsn) }
+      }
+    } catch {
+      if case .damaged = error, let version = store.pages.version(group, id, atOrBelow: readPoint) {
+        damages.foundDamage(page: id, lsn: version, group: group, store)
+      }
+      return .damaged
+    }
+    return applyRecords(i, id, pageState, from: from, to: readPoint, state, &store)
+  }
+
+  /// Reads the newest stored version at or below `bound` into `page`; without one, it zeroes `page` and returns nil.
+  mutating func readVersion(
+    _ group: ProtectionGroupID, _ id: PageID, atOrBelow bound: LSN, _ store: borrowing NodeStore
+  ) throws(StoreReadError) -> StoredPage? {
+    try page.withUnsafeMutableBytesTyped { raw throws(StoreReadError) in
+      let stored = try store.pages.read(group, id, atOrBelow: bound, into: raw, from: &reads.fetched)
+      if stored == nil { raw.initializeMemory(as: UInt8.self, repeating: 0) }
+      return stored
+    }
+  }
+
+  /// Reads the image record of a version that is stored in the log file into `record`.
+  mutating func readImageRecord(of version: InstalledPage, _ store: borrowing NodeStore) throws(StoreReadError) {
+    try store.pages.readRecord(of: version, into: &record, from: &reads.fetched)
+  }
+
+  /// Applies the page's records in `(from, readPoint]` to `page`.
+  private mutating func applyRecords(
+    _ i: Int, _ id: PageID, _ before: PageState, from: LSN, to readPoint: LSN, _ state: ProtocolState,
+    _ store: inout NodeStore
+  ) -> PageState {
+    if case .present(let lsn) = before, state.configuration.plantedBug == nil {
+      ensure(lsn <= readPoint, "a page version from after the read point would be served")
+    }
+    guard from < readPoint else { return before }
+    entries.removeAll(keepingCapacity: true)
+    do throws(StorageBackendError) {
+      try store.log.records(
+        of: state.segments[i].group, page: id, after: from, through: readPoint, into: &entries, from: &reads.fetched)
+    } catch {
+      return .damaged
+    }
+    ensure(entries.last?.lsn ?? .zero <= readPoint, "a record from after the read point would be served")
+    var pageState = before
+    guard applyEntries(&pageState, state, &store) else { return .damaged }
+    if entries.count > 2 * state.configuration.changesPerVersion, let last = entries.last {
+      keepAhead(i, id, pageState, lsn: last.lsn, state, &store)
+      releaseEntries()
+    }
+    return pageState
+  }
+
+  /// Applies the visible records in `entries` to `page` and updates `pageState`; returns false if one cannot be read.
+  mutating func applyEntries(_ pageState: inout PageState, _ state: ProtocolState, _ store: inout NodeStore) -> Bool {
+    if entries.contains(where: { !state.isVisibleToReads($0) }) {
+      entries = entries.filter { state.isVisibleToReads($0) }
+    }
+    guard let last = entries.last else { return true }
+    var next = firstNeeded
+    ensure(
+      (next + 1..<entries.count).allSatisfy { entries[$0 - 1].lsn < entries[$0].lsn },
+      "the records of a page would be applied twice or out of order")
+    while next < entries.count {
+      let end = endOfRead(from: next, store)
+      if end == next + 1 {
+        guard apply(entries[next], &store) else { return false }
+        next = end
+      } else {
+        guard let count = applyTogether(entries[next..<end], &store) else { return false }
+        next += count
+      }
+    }
+    pageState = last.kind == .discard ? .absent : .present(lsn: last.lsn)
+    return true
+  }
+
+  /// The index of the first entry to apply; the records before the last full-page image or discard have no effect.
+  private var firstNeeded: Int { entries.lastIndex { replacesPage($0) } ?? 0 }
+
+  /// Returns whether a record replaces the entire contents of its page.
+  ///
+  /// A record with an oversized payload does not, because it cannot be applied.
+  func replacesPage(_ entry: RecordEntry) -> Bool {
+    entry.kind != .delta && Int(entry.length) <= RecordHeader.encodedSize + (entry.kind == .image ? page.count : 0)
+  }
+
+  /// Returns the end of the entries, starting at `first`, that are read with one call.
+  ///
+  /// Several records are read together only if the operation's memory budget for read jobs is exhausted.
+  private func endOfRead(from first: Int, _ store: borrowing NodeStore) -> Int {
+    guard reads.fetched.isFull, !isLacking, entries.count - first > StorageNodeLimits.recordsTogether else {
+      return first + 1
+    }
+    return store.log.neighbours(
+      entries[first...], gap: StorageNodeLimits.gapTogether, limit: StorageNodeLimits.bytesTogether
+    ).end
+  }
+
+  /// Reads several records synchronously and applies them; returns their number, or nil if the first cannot be read.
+  private mutating func applyTogether(_ some: ArraySlice<RecordEntry>, _ store: inout NodeStore) -> Int? {
+    record.removeAll(keepingCapacity: true)
+    let count: Int
+    do throws(StoreReadError) {
+      count = try store.log.read(some, limit: .max, gap: StorageNodeLimits.gapTogether, into: &record)
+    } catch {
+      if case .damaged = error, let first = some.first { damages.foundDamage(record: first, store) }
+      return nil
+    }
+    var at = 0
+    for entry in some.prefix(count) {
+      applyPayload(entry, at: at)
+      at += Int(entry.length)
+    }
+    return count
+  }
+
+  /// Applies one record to `page`, or returns false if it cannot be read.
+  mutating func apply(_ entry: RecordEntry, _ store: inout NodeStore) -> Bool {
+    guard readRecord(entry, &store) else { return false }
+    if !isLacking { applyPayload(entry, at: 0) }
+    return true
+  }
+
+  /// Reads a record into `record` unless it has yet to be fetched; returns false if it is corrupt or unreadable.
+  mutating func readRecord(_ entry: RecordEntry, _ store: inout NodeStore) -> Bool {
+    record.removeAll(keepingCapacity: true)
+    do throws(StoreReadError) { try store.log.read(entry, into: &record, from: &reads.fetched) } catch {
+      if case .damaged = error { damages.foundDamage(record: entry, store) }
+      return false
+    }
+    return true
+  }
+
+  /// Applies the record at `offset` of the buffer `record` to `page`.
+  private mutating func applyPayload(_ entry: RecordEntry, at offset: Int) {
+    recordsApplied += 1
+    let isApplied = page.withUnsafeMutableBytes { target in
+      record.withUnsafeBytes { raw in
+        let payload = UnsafeRawBufferPointer(
+          rebasing: raw[(offset + RecordHeader.encodedSize)..<(offset + Int(entry.length))])
+        do throws(DecodeError) {
+          try RecordPayload.apply(kind: entry.isCompressed ? .delta : entry.kind, payload: payload, to: target)
+          return true
+        } catch { return false }
+      }
+    }
+    // The checksum is valid, so the writer produced this malformed payload. Every copy skips it in the same way.
+    if !isApplied { malformedPayloads += 1 }
+  }
+
+  /// Frees the lookup buffer if an unusually large result has grown it.
+  mutating func releaseEntries() {
+    if entries.capacity > StorageNodeLimits.entriesKept { entries = [] }
+  }
+
+  // MARK: Versions ahead of read points
+
+  /// Returns the LSN of the newest usable version ahead of read points in `(after, bound]`, if any.
+  ///
+  /// A version at or below the GC point is unusable, because a later record that discarded the page may be gone.
+  func aheadVersion(
+    _ i: Int, _ id: PageID, after: LSN, atOrBelow bound: LSN, _ state: ProtocolState, _ store: borrowing NodeStore
+  ) -> LSN? {
+    var bound = bound
+    while let lsn = store.pages.aheadVersion(
+      state.segments[i].group, id, after: max(after, state.segments[i].gcPoint), atOrBelow: bound),
+      state.showsAllOfHistory
+    {
+      // A void version was stored for a recovery attempt that was superseded. The older versions are still valid.
+      guard state.truncation.isVoid(lsn) else { return lsn }
+      bound = LSN(lsn.value - 1)
+    }
+    return nil
+  }
+
+  /// Puts the newest intact version ahead of read points into `page`; nil if there is none or it cannot be read now.
+  mutating func readAhead(
+    _ i: Int, _ id: PageID, after: LSN, atOrBelow bound: LSN, _ state: ProtocolState, _ store: inout NodeStore
+  ) -> StoredPage? {
+    let group = state.segments[i].group
+    var bound = bound
+    while let lsn = aheadVersion(i, id, after: after, atOrBelow: bound, state, store) {
+      do throws(StoreReadError) { return try readVersion(group.ahead, id, atOrBelow: lsn, store) } catch {
+        guard case .damaged = error else { return nil }
+        damagedVersionsRead += 1
+        replaceVersionAhead(PageStore.Key(group: group, page: id), lsn: lsn, &store)
+        bound = LSN(lsn.value - 1)
+      }
+    }
+    return nil
+  }
+
+  /// Drops a corrupt version ahead of read points, and queues the page to be checked for a new one.
+  func replaceVersionAhead(_ key: PageStore.Key, lsn: LSN, _ store: inout NodeStore) {
+    store.pages.stageAheadDrop(key, lsn...lsn)
+    store.log.noteBusy(key)
+  }
+
+  /// Returns the LSN up to which a segment's records are *settled*, which means that they can no longer become void.
+  func settled(_ i: Int, _ state: ProtocolState) -> LSN {
+    guard state.segments[i].kind == .full, !state.segments[i].isHydrating, !state.segments[i].needsRebuild,
+      state.showsAllOfHistory, state.isCurrent(state.volumeEpoch, state.segments[i]),
+      state.configuration.plantedBug != .keepNoVersionsAhead
+    else { return .zero }
+    return min(state.settledVDL, state.segments[i].scl, reads.horizon)
+  }
+
+  /// Stages the contents of `page` as a version, after a read had to apply many records to build it.
+  private func keepAhead(
+    _ i: Int, _ id: PageID, _ pageState: PageState, lsn: LSN, _ state: ProtocolState, _ store: inout NodeStore
+  ) {
+    guard lsn <= settled(i, state), !isLacking else { return }
+    let key = PageStore.Key(group: state.segments[i].group, page: id)
+    // If the version cannot be staged now, a later read tries again.
+    _ = page.withUnsafeBytes { store.pages.stageAhead(key, lsn: lsn, image: pageState == .absent ? nil : $0) }
+  }
+}
+
+/// Returns the length of the data without its trailing zeros.
+func significantBytes(_ raw: UnsafeRawBufferPointer) -> Int {
+  var count = raw.count
+  while count >= 8, raw.loadUnaligned(fromByteOffset: count - 8, as: UInt64.self) == 0 { count -= 8 }
+  while count > 0, raw[count - 1] == 0 { count -= 1 }
+  return count
+}
+
+extension Array where Element == UInt8 {
+  /// `withUnsafeMutableBytes` with a typed error.
+  mutating func withUnsafeMutableBytesTyped<R, E: Error>(
+    _ body: (UnsafeMutableRawBufferPointer) throws(E) -> R
+  ) throws(E) -> R {
+    let result: Result<R, E> = withUnsafeMutableBytes { raw in
+      do throws(E) { return .success(try body(raw)) } catch { return .failure(error) }
+    }
+    return try result.get()
+  }
+}

@@ -1,0 +1,157 @@
+import BorealisCore
+import BorealisStorageBackend
+import BorealisWire
+
+/// An operation that is waiting for disk reads, with the data fetched for it so far.
+struct WaitingRead: Sendable {
+  var purpose: ReadJob.Purpose
+  /// The value of `ReadQueue.horizon` in each of its runs.
+  var horizon: LSN
+  var fetched = FetchedBytes(room: StorageNodeLimits.fetchedBytes)
+  /// The job that it waits for, which may be `ReadQueue.indexJob`, or nil once that job has completed.
+  var job: UInt64?
+}
+
+/// Asynchronous disk reads, which are used for replies, coalescing, versions ahead of read points and scrubbing.
+///
+/// An operation takes its records and page slots from `fetched`. If one is missing, the operation continues only to
+/// collect the other disk ranges that it needs: it sends nothing, stages nothing, and advances no cursor. It then waits
+/// for a `ReadJob`. When the job completes, the operation is run again from the start, with all its checks and lookups.
+/// Its effects therefore happen in one step, and are based on the node's state at that moment.
+///
+/// The contents of a disk range do not change while it holds a record or a page version. A range is overwritten or
+/// released only after the background job that freed it has ended, and at that moment all waiting operations discard
+/// their copy of it (`forgetFreedRanges`).
+///
+/// Uncached indexes of sealed chunks are read in the same way, before any range: the operation collects its queries, and
+/// a job evaluates them. Outside an operation, a lookup that needs such an index fails.
+struct ReadQueue: Sendable {
+  /// The data fetched for the operation that is currently running.
+  var fetched: FetchedBytes = FetchedBytes(room: 0)
+  /// The highest LSN that the current operation considers.
+  ///
+  /// Without this bound, every run of the operation under load would find newer records that it has yet to fetch.
+  private(set) var horizon: LSN = .max
+  /// Whether the driver performs the jobs; otherwise the node performs each of them synchronously.
+  private var isHandedOut: Bool = false
+  private var waiting: [WaitingRead] = []
+  /// The jobs that the driver has not taken yet.
+  private var jobs: [ReadJob] = []
+  private var lastJob: UInt64 = 0
+  /// The job that is reading indexes for a request.
+  ///
+  /// Other requests that need an index wait for it, because they usually need the same one, and each takes megabytes.
+  private var indexJob: UInt64?
+
+  var hasJobs: Bool { !jobs.isEmpty }
+  var isFull: Bool { waiting.count >= StorageNodeLimits.waitingReadsMax }
+  /// Returns whether a job for this operation is in progress.
+  func isReading(for purpose: ReadJob.Purpose) -> Bool { waiting.contains { $0.job != nil && $0.purpose == purpose } }
+
+  /// Leaves all further jobs to the driver, which gets them from `takeJob`.
+  mutating func handOut() {
+    isHandedOut = true
+    fetched.indexes.source = .nowhere
+  }
+  mutating func takeJob() -> ReadJob? { jobs.isEmpty ? nil : jobs.removeFirst() }
+
+  /// Begins a run of an operation, or returns nil if the operation is still waiting for a job.
+  ///
+  /// The caller must run the operation and call `endRun`, and repeat both for as long as that returns true.
+  /// `firstHorizon` is used only if this is the operation's first run; later runs keep the original value.
+  mutating func begin(_ purpose: ReadJob.Purpose, horizon firstHorizon: LSN = .max) -> WaitingRead? {
+    var read = WaitingRead(purpose: purpose, horizon: firstHorizon)
+    if let k = waiting.firstIndex(where: { $0.purpose == purpose }) {
+      guard waiting[k].job == nil else { return nil }
+      read = waiting.remove(at: k)
+    }
+    beginRun(&read)
+    return read
+  }
+  private mutating func beginRun(_ read: inout WaitingRead) {
+    swap(&fetched, &read.fetched)
+    horizon = read.horizon
+  }
+
+  /// Ends a run, and creates a job for any data that it lacked.
+  ///
+  /// - Returns: Whether the job was performed synchronously, in which case the next run has begun.
+  mutating func endRun(_ read: inout WaitingRead, _ store: inout NodeStore) -> Bool {
+    horizon = .max
+    swap(&fetched, &read.fetched)
+    guard read.fetched.isLacking else { return false }
+    let questions = read.fetched.takeQueries()
+    if !questions.isEmpty, case .answer = read.purpose, let other = indexJob {
+      read.job = other
+      waiting.append(read)
+      return false
+    }
+    var job = makeJob(for: &read, questions, store)
+    if isHandedOut {
+      if !questions.isEmpty, case .answer = read.purpose { indexJob = job.id }
+      read.job = job.id
+      waiting.append(read)
+      jobs.append(job)
+      return false
+    }
+    job.read(from: store.log.backend)
+    store.log.take(job, into: &read.fetched)
+    beginRun(&read)
+    return true
+  }
+
+  /// Returns a job that evaluates the index queries or, if there are none, reads the missing disk ranges.
+  private mutating func makeJob(
+    for read: inout WaitingRead, _ questions: [IndexResults.Key], _ store: borrowing NodeStore
+  ) -> ReadJob {
+    lastJob += 1
+    if questions.isEmpty { return ReadJob(id: lastJob, purpose: read.purpose, places: read.fetched.beginJob()) }
+    return ReadJob(
+      id: lastJob, purpose: read.purpose, indexes: store.log.indexReads(for: questions),
+      memory: store.configuration.indexMemory)
+  }
+
+  /// Ends the wait of the next operation that depends on a completed job, and returns it; nil if none is left.
+  ///
+  /// The operation that created the job has waited longest, so it comes first.
+  mutating func wakeNext(after job: ReadJob, _ store: inout NodeStore) -> ReadJob.Purpose? {
+    if indexJob == job.id { indexJob = nil }
+    guard let k = waiting.firstIndex(where: { $0.job == job.id }) else { return nil }
+    waiting[k].job = nil
+    if waiting[k].purpose == job.purpose { store.log.take(job, into: &waiting[k].fetched) }
+    return waiting[k].purpose
+  }
+
+  /// Drops the fetched data of an operation that will not run again.
+  mutating func discardResults(for purpose: ReadJob.Purpose) {
+    waiting.removeAll { $0.job == nil && $0.purpose == purpose }
+  }
+
+  /// Makes all waiting operations repeat their index queries, whose results may list records that have been lost.
+  mutating func forgetIndexResults() {
+    for k in waiting.indices { waiting[k].fetched.indexes = IndexResults(from: .jobs) }
+  }
+
+  /// Removes the page slots and chunks that a background job has just freed from the data of all waiting operations.
+  ///
+  /// These ranges can be reused. The stale data would then fail verification, and intact data would be reported as
+  /// corrupt.
+  mutating func forgetFreedRanges(_ store: borrowing NodeStore) {
+    guard store.configuration.plantedBug != .useStaleBytes else { return }
+    for k in waiting.indices {
+      waiting[k].fetched.forget { place in
+        place.file == .log ? store.log.chunk(at: place.offset) == 0 : store.pages.isFree(at: place.offset)
+      }
+    }
+  }
+}
+
+extension LogStore {
+  /// Passes the results of a job to its operation, and caches the indexes that it has read.
+  fileprivate mutating func take(_ job: ReadJob, into fetched: inout FetchedBytes) {
+    guard !job.indexes.isEmpty else { return fetched.take(job) }
+    for read in job.indexes {
+      if take(read) { fetched.indexes.take(read) }
+    }
+  }
+}
