@@ -151,7 +151,7 @@ struct LoadNodeTests {
     }
     let store = try NodeStore(
       node: NodeID(0), volume: testVolume, backend: backend, configuration: NodeStoreConfiguration(pageSize: 512))
-    var (bytes, atOnce, inPlace) = ([UInt8](repeating: 0, count: 512), FetchedBytes(room: 0), 0)
+    var (bytes, atOnce, inPlace) = ([UInt8](repeating: 0, count: 512), FetchedBytes(budget: 0), 0)
     for page in UInt64(0)..<48 {
       _ = try bytes.withUnsafeMutableBytes {
         try store.pages.read(pg0, testPage(page), atOrBelow: .max, into: $0, from: &atOnce)

@@ -144,7 +144,7 @@ import Testing
           break
         } catch {
           // An index and records of a chunk are gone: said once, then what is left is given.
-          guard store.log.heedLoss() != nil else { throw error }
+          guard store.log.takeLoss() != nil else { throw error }
         }
       }
       for entry in entries {

@@ -40,10 +40,10 @@ extension StorageFleet {
     guard let pause else { return }
     _ = WorkerThread("\(placements[i].node) disk") { [weak self] in
       ThreadSignal().wait(milliseconds: pause * 1000)
-      self?.openAgain(i)
+      self?.reopen(i)
     }
   }
-  private func openAgain(_ i: Int) {
+  private func reopen(_ i: Int) {
     func isWanted() -> Bool { disks.withLock { $0[i].isWanted } }
     var hasFailed = false
     lifecycleLocks[i].withLock { _ in

@@ -95,7 +95,7 @@ extension StorageFleet {
   }
 
   func learnDisks(_ hosts: [StorageNodeHost]) {
-    let found = hosts.map(\.acquaintance)
+    let found = hosts.map(\.diskIdentities)
     knownDisks.withLock { known in
       func add(_ disk: NodeDisk) {
         if !known.contains(where: { $0.node == disk.node }) { known.append(disk) }
@@ -113,7 +113,7 @@ extension StorageFleet {
   /// The candidates that most nodes contradict are removed first, because a disk from another volume contradicts all of
   /// the correct nodes.
   private func mismatchedCandidates(_ candidates: [Candidate]) -> [Int] {
-    let known = candidates.map { $0.host?.acquaintance }
+    let known = candidates.map { $0.host?.diskIdentities }
     var left = Array(candidates.indices.filter { known[$0] != nil })
     var found: [Int] = []
     while true {

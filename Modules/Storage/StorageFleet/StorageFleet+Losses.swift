@@ -13,13 +13,13 @@ extension StorageFleet {
   func found(_ finding: DiskFinding, at i: Int) {
     let node = placements[i].node
     switch finding {
-    case .damage(let found, let repaired): eventQueue.tell(.damage(node, found: found, repaired: repaired))
+    case .damage(let found, let repaired): eventQueue.emit(.damage(node, found: found, repaired: repaired))
     case .loss(let error): lose(i, error)
     case .isFound:
       guard let before = disks.withLock({ disks in disks[i].loss.exchange(with: nil) }) else { return }
       if before == .servesReads { host(node)?.refuseRecords(false) }
       setFailure(nil, of: i)
-      eventQueue.tell(.nodeFound(node))
+      eventQueue.emit(.nodeFound(node))
     }
   }
 
@@ -47,7 +47,7 @@ extension StorageFleet {
       } else if before == .servesReads {
         host(placements[i].node)?.refuseRecords(false)
       }
-      eventQueue.tell(.nodeLost(placements[i].node, error, outcome))
+      eventQueue.emit(.nodeLost(placements[i].node, error, outcome))
     }
   }
 
@@ -56,18 +56,20 @@ extension StorageFleet {
     guard network == nil else { return .isDown }
     let (lost, own) = (placements[i].node, host(placements[i].node))
     let states = disks.withLock { $0 }
-    func isUp(_ node: NodeID, soundly: Bool) -> Bool {
+    func isUp(_ node: NodeID, withFiles: Bool) -> Bool {
       guard node != lost, let j = placements.firstIndex(where: { $0.node == node }), host(node) != nil else {
         return false
       }
-      return states[j].isWanted && !(soundly && states[j].loss != nil)
+      return states[j].isWanted && !(withFiles && states[j].loss != nil)
     }
     var state = LostNodeState.isDown
     for configuration in own?.configurations ?? [] where configuration.index(of: lost) != nil {
       let all = MemberSet.first(configuration.members.count)
-      if configuration.isCommitQuorum(all.filter(configuration.members) { isUp($0.node, soundly: false) }) { continue }
-      let sound = all.filter(configuration.members) { isUp($0.node, soundly: true) }
-      if !configuration.isOpeningQuorum(sound) { return .servesReads }
+      if configuration.isCommitQuorum(all.filter(configuration.members) { isUp($0.node, withFiles: false) }) {
+        continue
+      }
+      let intact = all.filter(configuration.members) { isUp($0.node, withFiles: true) }
+      if !configuration.isOpeningQuorum(intact) { return .servesReads }
       state = .servesOn
     }
     return state

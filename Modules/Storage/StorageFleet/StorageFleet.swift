@@ -231,7 +231,7 @@ public final class StorageFleet: Sendable {
   public func stop() {
     for node in placements { stop(node.node) }
     remote?.close()
-    fileMonitor.settle()
+    fileMonitor.waitForCheck()
     sharing.withLock { $0.atStop }?()
   }
 

@@ -75,7 +75,7 @@ final class FleetEventQueue: Sendable {
   private static let undeliveredMax = 100
   private let state = Guarded(State())
 
-  func tell(_ event: StorageFleetEvent) {
+  func emit(_ event: StorageFleetEvent) {
     let handler = state.withLock { state in
       if state.handler == nil, state.undelivered.count < Self.undeliveredMax { state.undelivered.append(event) }
       return state.handler

@@ -5,9 +5,9 @@ import Synchronization
 
 /// Checks the volume's files outside the node directories about once a second, for as long as any node is running.
 final class VolumeFileMonitor: Sendable {
-  typealias Look = @Sendable () -> [StorageFleetEvent]
+  typealias Check = @Sendable () -> [StorageFleetEvent]
   private struct State {
-    var looks: [Look] = []
+    var checks: [Check] = []
     /// The descriptions of the problems that have been reported and still persist.
     var reported: [String] = []
   }
@@ -15,25 +15,25 @@ final class VolumeFileMonitor: Sendable {
   private let state = Guarded(State())
 
   /// Adds a check, and returns whether it is the first one.
-  func add(_ look: @escaping Look) -> Bool {
+  func add(_ check: @escaping Check) -> Bool {
     state.withLock { state in
-      state.looks.append(look)
-      return state.looks.count == 1
+      state.checks.append(check)
+      return state.checks.count == 1
     }
   }
   /// Runs the checks if `isWanted` returns true, and reports the events that the previous run did not find.
-  func look(isWanted: () -> Bool, tell: (StorageFleetEvent) -> Void) {
+  func check(isWanted: () -> Bool, emit: (StorageFleetEvent) -> Void) {
     let events = state.withLock { state -> [StorageFleetEvent] in
       guard isWanted() else { return [] }
-      let found = state.looks.flatMap { $0() }
+      let found = state.checks.flatMap { $0() }
       let sentences = found.map(\.description)
       defer { state.reported = sentences }
       return zip(found, sentences).filter { !state.reported.contains($0.1) }.map(\.0)
     }
-    for event in events { tell(event) }
+    for event in events { emit(event) }
   }
   /// Waits up to five seconds for a check in progress, so that no file is written after the fleet has stopped.
-  func settle() { _ = state.withLock(within: 5000) { _ in } }
+  func waitForCheck() { _ = state.withLock(within: 5000) { _ in } }
 
   /// Starts a thread that runs the checks until the fleet is deallocated.
   static func run(for fleet: StorageFleet) {
@@ -41,18 +41,18 @@ final class VolumeFileMonitor: Sendable {
       while fleet != nil {
         ThreadSignal().wait(until: SystemClock.now.next(multipleOf: 1_000_000_000))
         guard let fleet else { return }
-        fleet.fileMonitor.look(isWanted: { fleet.isRunning }) { fleet.eventQueue.tell($0) }
+        fleet.fileMonitor.check(isWanted: { fleet.isRunning }) { fleet.eventQueue.emit($0) }
       }
     }
   }
 }
 
 extension StorageFleet {
-  /// Calls `look` about once a second while any node is running, on a thread that may block.
+  /// Calls `check` about once a second while any node is running, on a thread that may block.
   ///
   /// The function should recreate deleted files that the next start needs, and return events that describe them.
-  package func keepFiles(_ look: @escaping @Sendable () -> [StorageFleetEvent]) {
-    if fileMonitor.add(look) { VolumeFileMonitor.run(for: self) }
+  package func keepFiles(_ check: @escaping @Sendable () -> [StorageFleetEvent]) {
+    if fileMonitor.add(check) { VolumeFileMonitor.run(for: self) }
   }
   /// Whether any node runs.
   var isRunning: Bool { remote?.isOpen ?? !running.isEmpty }

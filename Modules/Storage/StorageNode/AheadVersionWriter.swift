@@ -113,7 +113,8 @@ struct AheadVersionWriter: Sendable {
     let from = newestVersion(i, key.page, atOrBelow: reader.settled(i, state), state, store, reader)
     if reader.aheadVersion(i, key.page, after: .zero, atOrBelow: from, state, store) == from {
       // `reader.entries` follow exactly this version, so an older one cannot replace it.
-      guard reader.readAhead(i, key.page, after: LSN(from.value - 1), atOrBelow: from, state, &store) != nil else {
+      guard reader.readVersionAhead(i, key.page, after: LSN(from.value - 1), atOrBelow: from, state, &store) != nil
+      else {
         return false
       }
     } else {

@@ -41,7 +41,7 @@ struct AppendQueue: Sendable {
   private(set) var malformedBatches: UInt64 = 0
 
   /// Returns whether `bytes` more can be staged without exceeding `stagedLimit`.
-  func hasRoom(for bytes: Int, _ state: ProtocolState) -> Bool {
+  func hasCapacity(for bytes: Int, _ state: ProtocolState) -> Bool {
     stagedBytes + bytes <= state.configuration.stagedLimit
   }
 

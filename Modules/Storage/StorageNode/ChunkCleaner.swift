@@ -45,8 +45,8 @@ struct ChunkCleaner: Sendable {
   mutating func beginCleaning(isCoalescingDue: Bool, _ state: ProtocolState, _ store: borrowing NodeStore) {
     guard cleaning == nil, mayClean, store.log.loads.keptCount > 0, state.configuration.isCoalescing else { return }
     // On a nearly full disk, coalescing goes first, because discards may free whole chunks while copying needs space.
-    let isWelcome = store.log.freeSpace != .enough || store.log.isQuiet
-    guard isCleaningUrgent(state, store) || !isCoalescingDue && isWelcome else { return }
+    let isIdleOrShortOfSpace = store.log.freeSpace != .enough || store.log.isQuiet
+    guard isCleaningUrgent(state, store) || !isCoalescingDue && isIdleOrShortOfSpace else { return }
     var sparsest: (slot: UInt32?, bytes: Int) = (nil, store.log.chunkSize * 2 / 3)
     for slot in 0..<UInt32(store.pages.kept.slotCount) where store.log.isKept(slot) && slot != store.pack.slot {
       let bytes =
@@ -67,7 +67,7 @@ struct ChunkCleaner: Sendable {
       if store.pages.kept.bytes(in: current.slot) > 0 { mayClean = false }
       return cleaning = nil
     }
-    reader.attempt(.folding, &store) { store, reader in stageCleaning(current, state, &store, &reader) }
+    reader.attempt(.coalescing, &store) { store, reader in stageCleaning(current, state, &store, &reader) }
   }
   private mutating func stageCleaning(
     _ current: Cleaning, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader

@@ -176,13 +176,13 @@ struct Coalescer: Sendable {
   mutating func step(now: Instant, _ state: inout ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
     canCoalesce = false
     guard !pace.defersCoalescing(store) else { return }
-    if pass == nil, !reader.reads.isReading(for: .folding) {
+    if pass == nil, !reader.reads.isReading(for: .coalescing) {
       cleaner.beginCleaning(isCoalescingDue: true, state, store)
     }
     guard !cleaner.isCleaning else { return cleaner.step(state, &store, &reader) }
     if pass == nil {
-      reader.attempt(.folding, &store) { store, reader in beginPass(now: now, state, &store, &reader) }
-      canCoalesce = pass == nil && reader.reads.isReading(for: .folding)
+      reader.attempt(.coalescing, &store) { store, reader in beginPass(now: now, state, &store, &reader) }
+      canCoalesce = pass == nil && reader.reads.isReading(for: .coalescing)
     }
     guard let current = pass, !current.isRetiring else { return }
     // A page copy has begun meanwhile. The pages coalesced so far remain valid, but no more may be written.
@@ -205,7 +205,8 @@ struct Coalescer: Sendable {
     for point in current.points {
       if let i = state.index(of: point.group) { highest = max(highest, state.coalescePoint(i, now: now, store)) }
     }
-    reader.attempt(.folding, horizon: highest, &store) { store, reader in stagePass(now: now, state, &store, &reader) }
+    reader.attempt(.coalescing, horizon: highest, &store) { store, reader in stagePass(now: now, state, &store, &reader)
+    }
   }
 
   /// Stages the next pages of the pass, and finishes it if none is left.
@@ -243,7 +244,7 @@ struct Coalescer: Sendable {
     _ current: inout CoalescingPass, _ budget: inout Int, now: Instant, _ state: ProtocolState,
     _ store: inout NodeStore, _ reader: inout PageReader
   ) -> CoalescingProgress {
-    var passes = StorageNodeLimits.skippedPagesMax
+    var skipBudget = StorageNodeLimits.skippedPagesMax
     // After the first page with unfetched data, only this local cursor advances, to collect the reads of later pages.
     var cursor = current.cursor
     while true {
@@ -254,12 +255,12 @@ struct Coalescer: Sendable {
             ofChunk: current.sequence, cursor: &cursor, into: &passEntries, from: &reader.reads.fetched)
         else { break }
       } catch { return .failed }
-      guard budget > 0, passes > 0 else { return .paused }
+      guard budget > 0, skipBudget > 0 else { return .paused }
       guard let first = passEntries.first, let i = state.index(of: first.group), state.segments[i].kind == .full,
         let point = current.points.first(where: { $0.group == first.group })
       else { continue }
       if isCoalesced(passEntries, store) {
-        passes -= 1
+        skipBudget -= 1
         continue
       }
       // An image that can stay in place costs no write now. If its page is removed in a later chunk, it never does.
@@ -272,9 +273,9 @@ struct Coalescer: Sendable {
       switch pageCoalescer.coalescePage(
         i, first.page, through: newest, chunk: current.sequence, mayBeWhole: isWhole, state, &store, &reader)
       {
-      case .noted: passes -= StorageNodeLimits.skippedPagesMax / StorageNodeLimits.notedPages
+      case .journalOnly: skipBudget -= StorageNodeLimits.skippedPagesMax / StorageNodeLimits.journalOnlyPages
       case .done: budget -= 1 + reader.entries.count / StorageNodeLimits.recordsPerPage
-      case .noRoom: return .paused
+      case .jobFull: return .paused
       case .failed: return .failed
       }
     }
@@ -382,8 +383,8 @@ struct Coalescer: Sendable {
             switch pageCoalescer.coalescePage(
               i, entry.page, through: through, chunk: current.sequence, mayBeWhole: false, state, &store, &reader)
             {
-            case .done, .noted: budget -= 1
-            case .noRoom: return .paused
+            case .done, .journalOnly: budget -= 1
+            case .jobFull: return .paused
             case .failed: return .failed
             }
             if !reader.isLacking { pace.spendCredit(records: 1) }

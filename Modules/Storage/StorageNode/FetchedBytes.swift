@@ -18,7 +18,7 @@ package struct FetchedBytes: Sendable {
     /// The next job reads it, and the operation is run again.
     case lacking
     /// The range has not been fetched and the memory budget is exhausted, so the store must read it synchronously.
-    case noRoom
+    case overBudget
   }
 
   /// The requested disk ranges in ascending order, each with its offset in `bytes`.
@@ -31,13 +31,13 @@ package struct FetchedBytes: Sendable {
   /// The disk ranges that were missing in the current run of the operation.
   private var lacking: [DiskRange] = []
   /// The remaining memory budget, in bytes.
-  private var room: Int
+  private var budget: Int
   var indexes: IndexResults
 
-  /// Creates an empty buffer with a budget of `room` bytes; with a budget of 0, the stores read synchronously.
-  package init(room: Int) {
-    self.room = room
-    indexes = IndexResults(from: room > 0 ? .jobs : .disk)
+  /// Creates an empty buffer with a budget of `budget` bytes; with a budget of 0, the stores read synchronously.
+  package init(budget: Int) {
+    self.budget = budget
+    indexes = IndexResults(from: budget > 0 ? .jobs : .disk)
   }
 
   /// Whether a disk range or an index result was missing in the current run of the operation.
@@ -45,7 +45,7 @@ package struct FetchedBytes: Sendable {
   /// Such a run only collects the ranges that it needs, and its results must be discarded.
   var isLacking: Bool { !lacking.isEmpty || !indexes.lacking.isEmpty }
   /// Whether the memory budget is exhausted.
-  var isFull: Bool { room <= 0 }
+  var isFull: Bool { budget <= 0 }
 
   /// Looks up a disk range, and adds it to the next job if it has not been fetched.
   mutating func find(_ place: DiskRange) -> Found {
@@ -58,8 +58,8 @@ package struct FetchedBytes: Sendable {
       let at = pieces[low].at
       return failures[at].map { .failure($0) } ?? .bytes(at..<(at + place.length))
     }
-    guard !isFull else { return isLacking ? .lacking : .noRoom }
-    room -= place.length
+    guard !isFull else { return isLacking ? .lacking : .overBudget }
+    budget -= place.length
     lacking.append(place)
     return .lacking
   }
@@ -69,7 +69,7 @@ package struct FetchedBytes: Sendable {
   /// If there are any, the missing disk ranges are discarded, because the results may show that others are needed.
   mutating func takeQueries() -> [IndexResults.Key] {
     guard !indexes.lacking.isEmpty else { return [] }
-    for place in lacking { room += place.length }
+    for place in lacking { budget += place.length }
     lacking.removeAll()
     defer { indexes.lacking = [] }
     return indexes.lacking

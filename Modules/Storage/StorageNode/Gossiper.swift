@@ -61,25 +61,25 @@ struct Gossiper: Sendable {
       || state.segments[i].isBehind(truncationEpoch: state.truncation.epoch)
     {
       // A peer that has the same SCL does not answer by itself, but a tail segment may be waiting for its answer.
-      gossip(i, isQuestion: state.segments[i].hasAnnounced, &state, store, damages, into: &out)
+      gossip(i, isPoll: state.segments[i].hasAnnounced, &state, store, damages, into: &out)
       state.segments[i].schedule.announcements += 1
       return nil
     }
     // A member that a transition removes learns that the transition has ended only by polling.
-    let asksAll = holdsLog || state.segments[i].configuration.pending != nil
+    let pollsAll = holdsLog || state.segments[i].configuration.pending != nil
     let own = state.id
-    func isAsked(_ peer: Segment.Peer) -> Bool { peer.node != own && (asksAll || !peer.agrees) }
-    guard state.segments[i].peers.contains(where: isAsked) else { return Instant(nanoseconds: .max) }
-    if now >= state.segments[i].schedule.nextQuestion {
-      for peer in state.segments[i].peers.filter(isAsked) {
-        askForGossip(i, of: peer.node, state, store, damages, into: &out)
+    func isPolled(_ peer: Segment.Peer) -> Bool { peer.node != own && (pollsAll || !peer.agrees) }
+    guard state.segments[i].peers.contains(where: isPolled) else { return Instant(nanoseconds: .max) }
+    if now >= state.segments[i].schedule.nextPoll {
+      for peer in state.segments[i].peers.filter(isPolled) {
+        poll(i, of: peer.node, state, store, damages, into: &out)
       }
-      let doublings = min(state.segments[i].schedule.questions + 1, GossipSchedule.doublingsMax)
-      state.segments[i].schedule.questions = doublings
-      state.segments[i].schedule.nextQuestion = now.next(
+      let doublings = min(state.segments[i].schedule.pollRounds + 1, GossipSchedule.doublingsMax)
+      state.segments[i].schedule.pollRounds = doublings
+      state.segments[i].schedule.nextPoll = now.next(
         multipleOf: state.configuration.gossipInterval << UInt64(doublings))
     }
-    return state.segments[i].schedule.nextQuestion
+    return state.segments[i].schedule.nextPoll
   }
 
   private func summary(of i: Int, _ state: ProtocolState) -> GossipSchedule.Summary {
@@ -97,7 +97,7 @@ struct Gossiper: Sendable {
 
   /// Sends this segment's status to the next peer of its configuration.
   private mutating func gossip(
-    _ i: Int, isQuestion: Bool = false, _ state: inout ProtocolState, _ store: borrowing NodeStore,
+    _ i: Int, isPoll: Bool = false, _ state: inout ProtocolState, _ store: borrowing NodeStore,
     _ damages: DamageList, into out: inout [Outgoing]
   ) {
     let count = state.segments[i].peers.count
@@ -106,7 +106,7 @@ struct Gossiper: Sendable {
       state.segments[i].gossipCursor = (cursor + 1) % count
       let peer = state.segments[i].peers[cursor].node
       if peer == state.id { continue }
-      if isQuestion { return askForGossip(i, of: peer, state, store, damages, into: &out) }
+      if isPoll { return poll(i, of: peer, state, store, damages, into: &out) }
       gossipSent += 1
       state.send(
         gossipMessage(state.segments[i], state, store, damages), to: .node(peer), group: state.segments[i].group,
@@ -119,7 +119,7 @@ struct Gossiper: Sendable {
   ///
   /// The question is a membership epoch of 0 in the envelope. Nodes of release 0.2.0 ignore that field of a gossip
   /// message, and need no question because they never stop gossiping.
-  private mutating func askForGossip(
+  private mutating func poll(
     _ i: Int, of peer: NodeID, _ state: ProtocolState, _ store: borrowing NodeStore, _ damages: DamageList,
     into out: inout [Outgoing]
   ) {
@@ -155,8 +155,8 @@ struct GossipSchedule: Sendable {
   /// The number of messages that have announced the last change.
   var announcements = 0
   /// The number of polling rounds since then, up to `doublingsMax`.
-  var questions = 0
-  var nextQuestion = Instant.zero
+  var pollRounds = 0
+  var nextPoll = Instant.zero
 }
 
 extension Segment {

@@ -31,7 +31,7 @@ struct IndexRead: Sendable {
   let sequence: UInt64
   /// Whether the node has already handled a loss of records in this chunk, so that a partial index is acceptable.
   let isLossHandled: Bool
-  let questions: [IndexQuery]
+  let queries: [IndexQuery]
   private let identity: StoreIdentity
   /// The byte range of the chunk's flush blocks in the log file.
   private let blocks: Range<UInt64>
@@ -46,11 +46,11 @@ struct IndexRead: Sendable {
   private(set) var hasReadIndex = false
   /// Whether the index was corrupt and has been rebuilt from the records.
   private(set) var isRebuilt = false
-  private(set) var fault: ReadFailure?
-  private var answers: [[RecordEntry]] = []
+  private(set) var failure: ReadFailure?
+  private var results: [[RecordEntry]] = []
 
   /// Creates a read for the chunk at offset `base` of the log file, whose index is at offset `position`.
-  init(_ chunk: LogStore.Chunk, base: UInt64, position: UInt64, identity: StoreIdentity, questions: [IndexQuery]) {
+  init(_ chunk: LogStore.Chunk, base: UInt64, position: UInt64, identity: StoreIdentity, queries: [IndexQuery]) {
     sequence = chunk.sequence
     isLossHandled = chunk.isLossHandled
     blocks = base..<(base + UInt64(chunk.used))
@@ -59,13 +59,13 @@ struct IndexRead: Sendable {
     filter = chunk.filter
     self.position = position
     self.identity = identity
-    self.questions = questions
+    self.queries = queries
   }
 
-  /// Returns the result of `questions[k]`.
-  func answer(_ k: Int) -> Result<[RecordEntry], StorageBackendError> {
-    switch fault {
-    case nil: .success(hasReadIndex ? answers[k] : [])
+  /// Returns the result of `queries[k]`.
+  func result(_ k: Int) -> Result<[RecordEntry], StorageBackendError> {
+    switch failure {
+    case nil: .success(hasReadIndex ? results[k] : [])
     case .failed(let error): .failure(error)
     case .lostRecords:
       .failure(
@@ -75,10 +75,10 @@ struct IndexRead: Sendable {
 
   /// Releases the index and keeps the results, unless a query has asked for the whole index.
   mutating func dropIndex() {
-    if !questions.contains(.all) { index = nil }
+    if !queries.contains(.all) { index = nil }
   }
 
-  mutating func fail(with error: StorageBackendError) { fault = .failed(error) }
+  mutating func fail(with error: StorageBackendError) { failure = .failed(error) }
 
   /// Reads the index and evaluates the queries, unless the Bloom filter excludes all requested pages.
   mutating func perform(on backend: any StorageBackend) {
@@ -87,16 +87,16 @@ struct IndexRead: Sendable {
       hasReadIndex = true
       var entries = try readEntries(backend)
       if entries == nil { entries = try rebuildEntries(backend) }
-      guard let entries else { return fault = .lostRecords }
+      guard let entries else { return failure = .lostRecords }
       let whole = SealedIndex(entries)
-      answers = questions.map(whole.answer)
+      results = queries.map(whole.result)
       index = whole
-    } catch { fault = .failed(error) }
+    } catch { failure = .failed(error) }
   }
 
   private mutating func needsIndex(_ backend: any StorageBackend) throws(StorageBackendError) -> Bool {
-    for question in questions {
-      guard case .page(let group, let page) = question else { return true }
+    for query in queries {
+      guard case .page(let group, let page) = query else { return true }
       if filter == nil {
         let (records, sequence, identity) = (records, sequence, identity)
         filter = try bytes(IndexBlock.prefixSize(records), backend).withUnsafeBytes {
@@ -146,9 +146,9 @@ struct IndexRead: Sendable {
 
 extension SealedIndex {
   /// Returns the records that match a query, in LSN order.
-  fileprivate func answer(_ question: IndexQuery) -> [RecordEntry] {
+  fileprivate func result(_ query: IndexQuery) -> [RecordEntry] {
     var found: [RecordEntry] = []
-    switch question {
+    switch query {
     case .page(let group, let page):
       collect(group, page: page, after: .zero, through: .max, void: TruncationList(), into: &found)
     case .span(let group, let after, let limit, let void):

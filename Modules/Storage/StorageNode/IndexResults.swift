@@ -17,7 +17,7 @@ struct IndexResults: Sendable {
   /// A query to the chunk with the given sequence number.
   struct Key: Hashable, Sendable {
     var sequence: UInt64
-    var question: IndexQuery
+    var query: IndexQuery
   }
 
   var source: Source
@@ -34,11 +34,11 @@ struct IndexResults: Sendable {
 
   /// Stores the results that a job has read from one chunk.
   mutating func take(_ read: IndexRead) {
-    for (k, question) in read.questions.enumerated() {
-      if question == .all, let index = read.index {
+    for (k, query) in read.queries.enumerated() {
+      if query == .all, let index = read.index {
         walked = (read.sequence, index)
       } else {
-        known[Key(sequence: read.sequence, question: question)] = read.answer(k)
+        known[Key(sequence: read.sequence, query: query)] = read.result(k)
       }
     }
   }

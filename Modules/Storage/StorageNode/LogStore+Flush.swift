@@ -75,7 +75,7 @@ extension LogStore {
   }
 
   /// Returns the bytes available for records and their index entries, without subtracting the staged ones.
-  private func room(_ purpose: StagePurpose) -> Int {
+  private func availableBytes(_ purpose: StagePurpose) -> Int {
     let limit = purpose == .append ? slotsForAppendsNow : slotsMax
     let used = chunks.count + (active == nil ? 0 : 1)
     let inActive = active.map { max(0, chunkSize - $0.used - IndexBlock.size($0.written) - recordLengthMax) } ?? 0
@@ -93,7 +93,7 @@ extension LogStore {
     guard count > 0, isWhole(bytes, range, count) else { return nil }
     let inFlight = flight.map { $0.end + $0.count * Self.recordOverhead } ?? 0
     let waiting = staging.count + stagedRecords * Self.recordOverhead + inFlight
-    guard waiting + range.count + count * Self.recordOverhead + 1024 <= room(purpose) else { return nil }
+    guard waiting + range.count + count * Self.recordOverhead + 1024 <= availableBytes(purpose) else { return nil }
     bytes.withUnsafeBytes { staging.append(contentsOf: UnsafeRawBufferPointer(rebasing: $0[range])) }
     lastTicket += 1
     stagedRecords += count
@@ -158,7 +158,7 @@ extension LogStore {
     let (end, records) = fitting()
     precondition(records > 0, "a record fits in an empty chunk")
     let base = position(of: active.slot) + UInt64(active.used)
-    var (bytes, mine) = (staging, batches)
+    var (bytes, blockBatches) = (staging, batches)
     // Reuse the buffers of an earlier block. Its job no longer references them, so clearing them keeps their memory.
     staging = spareBytes
     spareBytes = []
@@ -171,10 +171,10 @@ extension LogStore {
       // The records that do not fit stay staged for the next block.
       staging.append(contentsOf: bytes[end...])
       bytes.removeLast(bytes.count - end)
-      for batch in mine where batch.end > end {
+      for batch in blockBatches where batch.end > end {
         batches.append(StagedBatch(ticket: batch.ticket, end: batch.end - end + FlushBlock.headerSize))
       }
-      mine.removeAll { $0.end > end }
+      blockBatches.removeAll { $0.end > end }
       // The ticket of a batch that is split completes with the block that holds its end.
     }
     stagedRecords -= records
@@ -187,18 +187,18 @@ extension LogStore {
       "a flush would overwrite the index of its chunk")
     block.store(to: &bytes, identity: identity)
     bytes.appendZeros(block.size - end)
-    let completed = mine.last?.ticket ?? completedTicket
+    let completed = blockBatches.last?.ticket ?? completedTicket
     flight = FlushedBlock(
-      bytes: bytes, batches: mine, end: end, base: base, completedTicket: completed, count: records)
+      bytes: bytes, batches: blockBatches, end: end, base: base, completedTicket: completed, count: records)
     return [.write(.log, at: base, bytes), .sync(.log)]
   }
 
   /// Returns how much of the staged data fits in the active chunk while leaving space for its index.
   private func fitting() -> (end: Int, records: Int) {
     guard let active else { return (0, 0) }
-    let room = chunkSize - active.used
+    let availableBytes = chunkSize - active.used
     func fits(_ end: Int, _ records: Int) -> Bool {
-      FlushBlock.size(end - FlushBlock.headerSize) + IndexBlock.size(active.written + records) <= room
+      FlushBlock.size(end - FlushBlock.headerSize) + IndexBlock.size(active.written + records) <= availableBytes
     }
     if fits(staging.count, stagedRecords) { return (staging.count, stagedRecords) }
     return staging.withUnsafeBytes { raw in

@@ -27,24 +27,24 @@ extension LogStore {
 
   /// Queries a sealed chunk whose index is not cached, or returns nil if a read job has to fetch the result.
   ///
-  /// If the chunk has lost an unknown set of records, the query throws until `heedLoss` has reported that loss.
-  mutating func ask(
-    _ question: IndexQuery, of i: Int, _ answers: inout IndexResults
+  /// If the chunk has lost an unknown set of records, the query throws until `takeLoss` has reported that loss.
+  mutating func lookUp(
+    _ query: IndexQuery, of i: Int, _ results: inout IndexResults
   ) throws(StorageBackendError) -> [RecordEntry]? {
-    let key = IndexResults.Key(sequence: chunks[i].sequence, question: question)
-    if let known = answers.known[key] { return try known.get() }
-    if chunks[i].isUnreadable || answers.source == .nowhere {
+    let key = IndexResults.Key(sequence: chunks[i].sequence, query: query)
+    if let known = results.known[key] { return try known.get() }
+    if chunks[i].isUnreadable || results.source == .nowhere {
       throw StorageBackendError(
         .inputOutput, operation: "index", file: .log, detail: "chunk \(key.sequence) cannot be read now")
     }
-    if answers.source == .jobs {
-      answers.lacking.append(key)
+    if results.source == .jobs {
+      results.lacking.append(key)
       return nil
     }
-    var read = indexRead(i, [question])
+    var read = indexRead(i, [query])
     read.perform(on: backend)
     take(read)
-    return try read.answer(0).get()
+    return try read.result(0).get()
   }
 
   /// Returns the reads that evaluate these queries, one for each chunk, oldest first.
@@ -52,15 +52,15 @@ extension LogStore {
     var reads: [IndexRead] = []
     for i in chunks.indices {
       let sequence = chunks[i].sequence
-      let questions = keys.filter { $0.sequence == sequence }.map(\.question)
-      if !questions.isEmpty { reads.append(indexRead(i, questions)) }
+      let queries = keys.filter { $0.sequence == sequence }.map(\.query)
+      if !queries.isEmpty { reads.append(indexRead(i, queries)) }
     }
     return reads
   }
-  private func indexRead(_ i: Int, _ questions: [IndexQuery]) -> IndexRead {
+  private func indexRead(_ i: Int, _ queries: [IndexQuery]) -> IndexRead {
     let base = UInt64(chunks[i].slot) * UInt64(chunkSize)
     return IndexRead(
-      chunks[i], base: base, position: base + UInt64(indexOffset(chunks[i])), identity: identity, questions: questions)
+      chunks[i], base: base, position: base + UInt64(indexOffset(chunks[i])), identity: identity, queries: queries)
   }
 
   /// Caches the index that a read has loaded, or records its failure.
@@ -73,7 +73,7 @@ extension LogStore {
     if read.hasReadIndex { indexesRead += 1 }
     if read.isRebuilt { rebuiltIndexes += 1 }
     if let filter = read.filter { chunks[i].filter = filter }
-    switch read.fault {
+    switch read.failure {
     case .lostRecords: if !losses.contains(read.sequence) { losses.append(read.sequence) }
     case .failed(let error): chunks[i].isUnreadable = error.code == .inputOutput && !losses.contains(read.sequence)
     case nil:
@@ -88,7 +88,7 @@ extension LogStore {
   /// Marks the next chunk with lost records as handled and returns its groups, or returns nil if there is none.
   ///
   /// Lookups then return the chunk's remaining records, so the caller must assume that each of these groups has gaps.
-  package mutating func heedLoss() -> [ProtectionGroupID]? {
+  package mutating func takeLoss() -> [ProtectionGroupID]? {
     while let sequence = losses.popLast() {
       guard let i = chunks.firstIndex(where: { $0.sequence == sequence }) else { continue }
       chunks[i].isLossHandled = true

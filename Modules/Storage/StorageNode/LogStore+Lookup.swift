@@ -45,12 +45,12 @@ extension LogStore {
         touch(i)
         loaded.collect(group, after: after, through: through, limit: limit, void: void, into: &entries)
       } else {
-        let question = IndexQuery.span(group, after: after < low ? .zero : after, limit: limit, void: void)
+        let query = IndexQuery.span(group, after: after < low ? .zero : after, limit: limit, void: void)
         // This chunk's result determines whether the following chunks are needed.
-        guard let found = try ask(question, of: i, &fetched.indexes) else { return }
+        guard let found = try lookUp(query, of: i, &fetched.indexes) else { return }
         entries += found.prefix { $0.lsn <= through }
       }
-      settle(&entries, from: start, boundary: before)
+      restoreOrder(&entries, from: start, boundary: before)
       if entries.count - start > limit { entries.removeLast(entries.count - start - limit) }
     }
   }
@@ -75,7 +75,7 @@ extension LogStore {
 
   private mutating func collect(
     _ group: ProtectionGroupID, _ page: PageID, after: LSN, through: LSN, excluding: UInt64?,
-    into entries: inout [RecordEntry], _ answers: inout IndexResults
+    into entries: inout [RecordEntry], _ results: inout IndexResults
   ) throws(StorageBackendError) {
     let start = entries.count
     let hash = pageHash(group, page)
@@ -91,22 +91,22 @@ extension LogStore {
         touch(i)
         chunks[i].loaded?.collect(group, page: page, after: after, through: through, void: void, into: &entries)
       } else {
-        for entry in try ask(.page(group, page), of: i, &answers) ?? []
+        for entry in try lookUp(.page(group, page), of: i, &results) ?? []
         where entry.lsn > after && entry.lsn <= through && !void.isVoid(entry.lsn) {
           entries.append(entry)
         }
       }
-      settle(&entries, from: start, boundary: before)
+      restoreOrder(&entries, from: start, boundary: before)
     }
     if active?.sequence != excluding || excluding == nil {
       let before = entries.count
       index.collect(group, page: page, after: after, through: through, void: void, into: &entries)
-      settle(&entries, from: start, boundary: before)
+      restoreOrder(&entries, from: start, boundary: before)
     }
   }
 
   /// Restores LSN order after another chunk's records were appended at `boundary`, keeping the newer of two copies.
-  private func settle(_ entries: inout [RecordEntry], from start: Int, boundary: Int) {
+  private func restoreOrder(_ entries: inout [RecordEntry], from start: Int, boundary: Int) {
     guard boundary > start, boundary < entries.count, entries[boundary - 1].lsn >= entries[boundary].lsn else { return }
     entries[start...].sort {
       $0.lsn == $1.lsn ? chunk(at: $0.position) < chunk(at: $1.position) : $0.lsn < $1.lsn
@@ -135,11 +135,11 @@ extension LogStore {
   }
 
   private mutating func last(
-    inChunk i: Int, of group: ProtectionGroupID, atOrBelow lsn: LSN, _ answers: inout IndexResults
+    inChunk i: Int, of group: ProtectionGroupID, atOrBelow lsn: LSN, _ results: inout IndexResults
   ) throws(StorageBackendError) -> RecordEntry? {
     if let open = chunks[i].open { return void.lastKept(atOrBelow: lsn) { open.last(of: group, atOrBelow: $0) } }
     guard let loaded = chunks[i].loaded else {
-      return try ask(.last(group, atOrBelow: lsn, void: void), of: i, &answers)?.first
+      return try lookUp(.last(group, atOrBelow: lsn, void: void), of: i, &results)?.first
     }
     touch(i)
     return void.lastKept(atOrBelow: lsn) { loaded.last(of: group, atOrBelow: $0) }
@@ -156,7 +156,7 @@ extension LogStore {
     guard let i = chunks.firstIndex(where: { $0.sequence == sequence && $0.isSealed }) else { return false }
     touch(i)
     if fetched.indexes.walked?.sequence != sequence {
-      if chunks[i].loaded == nil { _ = try ask(.all, of: i, &fetched.indexes) }
+      if chunks[i].loaded == nil { _ = try lookUp(.all, of: i, &fetched.indexes) }
       fetched.indexes.walked = chunks[i].loaded.map { (sequence, $0) }
     }
     return fetched.indexes.walked?.index.nextPage(&cursor, void: void, into: &entries) ?? false
@@ -181,7 +181,7 @@ extension LogStore {
     case .bytes(let range): buffer.append(contentsOf: fetched.bytes[range])
     case .failure(let error): throw StoreReadError(error)
     case .lacking: return
-    case .noRoom: try fetch(entry.position, count: Int(entry.length), to: &buffer)
+    case .overBudget: try fetch(entry.position, count: Int(entry.length), to: &buffer)
     }
     if let problem = problem(with: entry, in: buffer, at: start) {
       buffer.removeLast(buffer.count - start)

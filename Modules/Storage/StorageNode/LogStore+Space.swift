@@ -22,10 +22,10 @@ extension LogStore {
     else { return }
     // Only the records added since the last call are counted.
     if discards.chunk != active.sequence { discards = (active.sequence, 0, 0) }
-    for i in discards.looked..<max(discards.looked, index.entries.count) where index.entries[i].kind == .discard {
+    for i in discards.scanned..<max(discards.scanned, index.entries.count) where index.entries[i].kind == .discard {
       discards.count += 1
     }
-    discards.looked = index.entries.count
+    discards.scanned = index.entries.count
     guard discards.count * configuration.pageSize >= chunkSize else { return }
     closeActive()
   }

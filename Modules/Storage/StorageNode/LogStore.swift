@@ -122,8 +122,8 @@ package struct LogStore: ~Copyable, Sendable {
   var loads = LoadSlots()
   /// Whether a writer has sent a compressed image, which shows that the volume's format level allows them.
   var hasCompressedRecords = false
-  /// The number of discard records among the first `looked` records of the active chunk.
-  var discards: (chunk: UInt64, looked: Int, count: Int) = (0, 0, 0)
+  /// The number of discard records among the first `scanned` records of the active chunk.
+  var discards: (chunk: UInt64, scanned: Int, count: Int) = (0, 0, 0)
   /// The sequence number of the chunk in each slot: 0 if it is free, `LoadSlots.keptSequence` if it is kept.
   var slotSequence: [UInt64] = []
   /// Upper bounds of the LSNs in full and sealed chunks, by group; never lowered.
@@ -143,7 +143,7 @@ package struct LogStore: ~Copyable, Sendable {
   private static let busyPagesMax = 256
   /// The sealed chunks whose changes have to be counted again.
   var recount = Recount()
-  /// The sealed chunks with a corrupt index and corrupt records; lookups in them fail until `heedLoss` is called.
+  /// The sealed chunks with a corrupt index and corrupt records; lookups in them fail until `takeLoss` is called.
   var losses: [UInt64] = []
   /// The number of corrupt indexes that were rebuilt from their records.
   package internal(set) var rebuiltIndexes = 0

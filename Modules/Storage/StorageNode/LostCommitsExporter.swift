@@ -66,10 +66,10 @@ struct LostCommitsExporter: Sendable {
     guard var export = lostCommits, export.segment < state.segments.count else { return nil }
     defer { lostCommits = export }
     let (segment, after) = (state.segments[export.segment], export.header.after)
-    var (bytes, disk): ([UInt8], FetchedBytes) = ([], FetchedBytes(room: 0))
+    var (bytes, disk): ([UInt8], FetchedBytes) = ([], FetchedBytes(budget: 0))
     guard let last = export.record else {
       var listed: [PageID] = []
-      store.pages.pages(of: segment.group, after: export.page, limit: StorageNodeLimits.notedPages, into: &listed)
+      store.pages.pages(of: segment.group, after: export.page, limit: StorageNodeLimits.journalOnlyPages, into: &listed)
       for id in listed where store.pages.version(segment.group, id) ?? .zero > after {
         try appendImage(of: id, in: segment.group, to: &bytes, state, store)
       }
@@ -81,7 +81,8 @@ struct LostCommitsExporter: Sendable {
     var records: [RecordEntry] = []
     do throws(StorageBackendError) {
       try store.log.records(
-        of: segment.group, after: last, through: .max, limit: StorageNodeLimits.notedPages, into: &records, from: &disk)
+        of: segment.group, after: last, through: .max, limit: StorageNodeLimits.journalOnlyPages, into: &records,
+        from: &disk)
     } catch { throw StoreReadError(error) }
     for record in records { try store.log.read(record, into: &bytes, from: &disk) }
     export.record = records.last?.lsn
@@ -93,7 +94,7 @@ struct LostCommitsExporter: Sendable {
     of id: PageID, in group: ProtectionGroupID, to bytes: inout [UInt8], _ state: ProtocolState,
     _ store: borrowing NodeStore
   ) throws(StoreReadError) {
-    var (image, disk) = ([UInt8](repeating: 0, count: state.configuration.pageSize), FetchedBytes(room: 0))
+    var (image, disk) = ([UInt8](repeating: 0, count: state.configuration.pageSize), FetchedBytes(budget: 0))
     let stored = try image.withUnsafeMutableBytesTyped { raw throws(StoreReadError) in
       try store.pages.read(group, id, atOrBelow: .max, into: raw, from: &disk)
     }

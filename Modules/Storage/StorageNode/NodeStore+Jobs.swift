@@ -96,7 +96,7 @@ extension NodeStore {
     case .facts, .repair:
       journal.endAppend(succeeded: succeeded)
       if succeeded {
-        settle(done.facts)
+        applyDurableFacts(done.facts)
         // The journal is writable again. Facts resume at once, so that work that depends on them cannot go first.
         waiting &= ~(1 << UInt16(BackgroundOutcome.Kind.facts.rawValue))
       }
@@ -141,7 +141,7 @@ extension NodeStore {
     return outcome
   }
 
-  private mutating func settle(_ count: Int) {
+  private mutating func applyDurableFacts(_ count: Int) {
     for fact in facts[..<count] {
       journal.state.apply(fact)
       if case .truncation(let list) = fact { log.truncation = list }

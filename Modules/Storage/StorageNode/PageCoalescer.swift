@@ -9,8 +9,8 @@ struct PageCoalescer: Sendable {
     /// Its version is staged, or needs no change.
     case done
     /// Like `done`, but only a journal entry is needed, and no page data is read or written.
-    case noted
-    case noRoom, failed
+    case journalOnly
+    case jobFull, failed
   }
 
   /// The groups for which coalescing has staged the removal of pages, until that job has ended.
@@ -61,7 +61,7 @@ struct PageCoalescer: Sendable {
         let entry = reader.entries[k]
         guard state.isVisibleToReads(entry) else { continue }
         if isChanged, !reader.isLacking, pins.contains(where: { lsn <= $0 && $0 < entry.lsn }) {
-          guard stageVersion(group, id, lsn, isAbsent: isAbsent, pins, &store, reader) else { return .noRoom }
+          guard stageVersion(group, id, lsn, isAbsent: isAbsent, pins, &store, reader) else { return .jobFull }
         }
         guard reader.apply(entry, &store) else { return .failed }
         (lsn, isAbsent, isChanged) = (entry.lsn, entry.kind == .discard, true)
@@ -72,7 +72,7 @@ struct PageCoalescer: Sendable {
       return outcome
     }
     guard isChanged else { return .done }
-    guard stageVersion(group, id, lsn, isAbsent: isAbsent, pins, &store, reader) else { return .noRoom }
+    guard stageVersion(group, id, lsn, isAbsent: isAbsent, pins, &store, reader) else { return .jobFull }
     store.pages.stageAheadDrop(key, .zero...lsn)
     return .done
   }
@@ -97,18 +97,20 @@ struct PageCoalescer: Sendable {
       reader.entries.contains(where: { reader.replacesPage($0) }), let last = reader.entries.last
     else { return nil }
     if let place = store.log.placeToKeep(last) {
-      guard !reader.isLacking else { return .noted }
-      guard store.pages.stage(key.group, id, lsn: last.lsn, image: nil, record: place, pins: []) else { return .noRoom }
+      guard !reader.isLacking else { return .journalOnly }
+      guard store.pages.stage(key.group, id, lsn: last.lsn, image: nil, record: place, pins: []) else {
+        return .jobFull
+      }
       pagesCoalesced += 1
       pagesKept += 1
       store.pages.stageAheadDrop(key, .zero...last.lsn)
-      return .noted
+      return .journalOnly
     }
     if last.kind == .image, reader.replacesPage(last), store.preparePack() {
       // The record is copied as it is, without decompressing it.
       guard reader.readRecord(last, &store) else { return .failed }
       guard !reader.isLacking else { return .done }
-      guard store.stagePacked(reader.record, key.group, id, lsn: last.lsn) else { return .noRoom }
+      guard store.stagePacked(reader.record, key.group, id, lsn: last.lsn) else { return .jobFull }
       pagesCoalesced += 1
       store.pages.stageAheadDrop(key, .zero...last.lsn)
       return .done
@@ -118,7 +120,7 @@ struct PageCoalescer: Sendable {
     var pageState = PageState.absent
     guard reader.applyEntries(&pageState, state, &store) else { return .failed }
     guard !reader.isLacking else { return .done }
-    guard stageVersion(key.group, id, last.lsn, isAbsent: isAbsent, [], &store, reader) else { return .noRoom }
+    guard stageVersion(key.group, id, last.lsn, isAbsent: isAbsent, [], &store, reader) else { return .jobFull }
     store.pages.stageAheadDrop(key, .zero...last.lsn)
     return .done
   }
@@ -133,13 +135,13 @@ struct PageCoalescer: Sendable {
         of: group, page: id, after: .zero, through: through, excluding: chunk, from: &reader.reads.fetched)
       if others { return nil }
     } catch { return .failed }
-    guard !reader.isLacking else { return .noted }
+    guard !reader.isLacking else { return .journalOnly }
     if !discarding.contains(group) { discarding.append(group) }
     // The page's state is known, so it needs no repair, and a late reply from a peer would restore the dropped page.
     reader.damages.repaired { $0.kind == .page && $0.group == group && $0.page == id && !$0.isStaged }
-    guard store.stageDrop(group, id) else { return .noRoom }
+    guard store.stageDrop(group, id) else { return .jobFull }
     store.pages.stageAheadDrop(key, .zero...through)
-    return .noted
+    return .journalOnly
   }
 
   /// Reads the version from which coalescing starts into `reader.page`, or returns nil if it cannot be read.
@@ -152,7 +154,7 @@ struct PageCoalescer: Sendable {
     let group = state.segments[i].group
     let newest = store.pages.version(group, id) ?? .zero
     if state.retention.pins.isEmpty,
-      let ahead = reader.readAhead(i, id, after: newest, atOrBelow: through, state, &store)
+      let ahead = reader.readVersionAhead(i, id, after: newest, atOrBelow: through, state, &store)
     {
       return (ahead, true)
     }

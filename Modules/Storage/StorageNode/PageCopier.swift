@@ -305,8 +305,8 @@ struct PageCopier: Sendable {
         switch pageCoalescer.coalescePage(
           i, record.page, through: through, chunk: CoalescingPass.noChunk, mayBeWhole: false, state, &store, &reader)
         {
-        case .done, .noted: staged.insert(record.page)
-        case .noRoom: return false
+        case .done, .journalOnly: staged.insert(record.page)
+        case .jobFull: return false
         case .failed: return !reader.isLacking
         }
       }

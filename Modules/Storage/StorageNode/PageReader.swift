@@ -64,7 +64,7 @@ struct PageReader: Sendable {
     }
     var pageState = PageState.absent
     let coalesced = newest.map { min($0, readPoint) } ?? .zero
-    if let ahead = readAhead(i, id, after: max(from, coalesced), atOrBelow: readPoint, state, &store) {
+    if let ahead = readVersionAhead(i, id, after: max(from, coalesced), atOrBelow: readPoint, state, &store) {
       from = ahead.lsn
       if !ahead.isAbsent { pageState = .present(lsn: ahead.lsn) }
       return applyRecords(i, id, pageState, from: from, to: readPoint, state, &store)
@@ -120,7 +120,7 @@ struct PageReader: Sendable {
     var pageState = before
     guard applyEntries(&pageState, state, &store) else { return .damaged }
     if entries.count > 2 * state.configuration.changesPerVersion, let last = entries.last {
-      keepAhead(i, id, pageState, lsn: last.lsn, state, &store)
+      stageVersionAhead(i, id, pageState, lsn: last.lsn, state, &store)
       releaseEntries()
     }
     return pageState
@@ -250,7 +250,7 @@ struct PageReader: Sendable {
   }
 
   /// Puts the newest intact version ahead of read points into `page`; nil if there is none or it cannot be read now.
-  mutating func readAhead(
+  mutating func readVersionAhead(
     _ i: Int, _ id: PageID, after: LSN, atOrBelow bound: LSN, _ state: ProtocolState, _ store: inout NodeStore
   ) -> StoredPage? {
     let group = state.segments[i].group
@@ -282,7 +282,7 @@ struct PageReader: Sendable {
   }
 
   /// Stages the contents of `page` as a version, after a read had to apply many records to build it.
-  private func keepAhead(
+  private func stageVersionAhead(
     _ i: Int, _ id: PageID, _ pageState: PageState, lsn: LSN, _ state: ProtocolState, _ store: inout NodeStore
   ) {
     guard lsn <= settled(i, state), !isLacking else { return }

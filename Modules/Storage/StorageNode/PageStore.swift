@@ -142,7 +142,7 @@ package struct PageStore: ~Copyable, Sendable {
     case .bytes(let range): return fetched.bytes.withUnsafeBytes { check(UnsafeRawBufferPointer(rebasing: $0[range])) }
     case .failure(let error): return .failure(StoreReadError(error))
     case .lacking: return .success(StoredPage(lsn: wanted.lsn, isAbsent: false))
-    case .noRoom:
+    case .overBudget:
       return withUnsafeTemporaryAllocation(byteCount: place.length, alignment: 8) { raw in
         do throws(StorageBackendError) { try backend.read(place.file, at: place.offset, into: raw) } catch {
           return .failure(StoreReadError(error))

@@ -53,7 +53,7 @@ struct ProtocolState: Sendable {
         configuration: c, node: id, base: base, gcPoint: facts.gcPoint, requestTimeout: configuration.requestTimeout)
       segment.isHydrating = facts.flags & SegmentFacts.hydrating != 0
       if c.index(of: id) == nil, facts.flags & SegmentFacts.tail != 0 { segment.kind = .tail }
-      segment.recall(facts)
+      segment.restore(facts)
       segments.append(segment)
     }
     segments.sort { $0.group < $1.group }
@@ -179,8 +179,9 @@ struct ProtocolState: Sendable {
     if !ignoresReaders { point = min(point, segments[i].minReadPoint) }
     point = min(point, retention.floor)
     if segments[i].kind == .tail, bug != .tailDropsUnheldRecords {
-      let hasRoom = store.log.fullness < StorageNodeLimits.tailLogFullness
-      point = min(point, segments[i].tailDropPoint(node: id, truncationEpoch: truncation.epoch, hasRoom: hasRoom))
+      let hasLogSpace = store.log.fullness < StorageNodeLimits.tailLogFullness
+      point = min(
+        point, segments[i].tailDropPoint(node: id, truncationEpoch: truncation.epoch, hasLogSpace: hasLogSpace))
     }
     return min(point, segments[i].heldBaseline(now: now))
   }
@@ -230,7 +231,7 @@ struct ProtocolState: Sendable {
 
 extension Segment {
   /// Restores the PGMRPL, and the two epochs that `facts(of:)` has packed into `mark`.
-  fileprivate mutating func recall(_ facts: SegmentFacts) {
+  fileprivate mutating func restore(_ facts: SegmentFacts) {
     guard facts.mark != .zero else { return }
     oldestEpoch = VolumeEpoch(UInt32(truncatingIfNeeded: facts.mark.value))
     let epoch = VolumeEpoch(UInt32(facts.mark.value >> 32))

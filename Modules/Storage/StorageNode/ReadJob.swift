@@ -24,7 +24,7 @@ package struct ReadJob: Sendable {
     /// Replying to this encoded request.
     case answer([UInt8])
     /// The next step of coalescing.
-    case folding
+    case coalescing
     /// Storing additional versions of frequently changed pages.
     case versionsAhead
     /// The next step of the scrubber.

@@ -7,7 +7,7 @@ struct WaitingRead: Sendable {
   var purpose: ReadJob.Purpose
   /// The value of `ReadQueue.horizon` in each of its runs.
   var horizon: LSN
-  var fetched = FetchedBytes(room: StorageNodeLimits.fetchedBytes)
+  var fetched = FetchedBytes(budget: StorageNodeLimits.fetchedBytes)
   /// The job that it waits for, which may be `ReadQueue.indexJob`, or nil once that job has completed.
   var job: UInt64?
 }
@@ -27,7 +27,7 @@ struct WaitingRead: Sendable {
 /// a job evaluates them. Outside an operation, a lookup that needs such an index fails.
 struct ReadQueue: Sendable {
   /// The data fetched for the operation that is currently running.
-  var fetched: FetchedBytes = FetchedBytes(room: 0)
+  var fetched: FetchedBytes = FetchedBytes(budget: 0)
   /// The highest LSN that the current operation considers.
   ///
   /// Without this bound, every run of the operation under load would find newer records that it has yet to fetch.
@@ -80,15 +80,15 @@ struct ReadQueue: Sendable {
     horizon = .max
     swap(&fetched, &read.fetched)
     guard read.fetched.isLacking else { return false }
-    let questions = read.fetched.takeQueries()
-    if !questions.isEmpty, case .answer = read.purpose, let other = indexJob {
+    let queries = read.fetched.takeQueries()
+    if !queries.isEmpty, case .answer = read.purpose, let other = indexJob {
       read.job = other
       waiting.append(read)
       return false
     }
-    var job = makeJob(for: &read, questions, store)
+    var job = makeJob(for: &read, queries, store)
     if isHandedOut {
-      if !questions.isEmpty, case .answer = read.purpose { indexJob = job.id }
+      if !queries.isEmpty, case .answer = read.purpose { indexJob = job.id }
       read.job = job.id
       waiting.append(read)
       jobs.append(job)
@@ -102,12 +102,12 @@ struct ReadQueue: Sendable {
 
   /// Returns a job that evaluates the index queries or, if there are none, reads the missing disk ranges.
   private mutating func makeJob(
-    for read: inout WaitingRead, _ questions: [IndexResults.Key], _ store: borrowing NodeStore
+    for read: inout WaitingRead, _ queries: [IndexResults.Key], _ store: borrowing NodeStore
   ) -> ReadJob {
     lastJob += 1
-    if questions.isEmpty { return ReadJob(id: lastJob, purpose: read.purpose, places: read.fetched.beginJob()) }
+    if queries.isEmpty { return ReadJob(id: lastJob, purpose: read.purpose, places: read.fetched.beginJob()) }
     return ReadJob(
-      id: lastJob, purpose: read.purpose, indexes: store.log.indexReads(for: questions),
+      id: lastJob, purpose: read.purpose, indexes: store.log.indexReads(for: queries),
       memory: store.configuration.indexMemory)
   }
 

@@ -33,7 +33,7 @@ struct Scrubber: Sendable {
       Double(scrubState.slot) < Double(slotCount) * elapsed * 1e9 / Double(state.configuration.plannedScrubTime)
     pace = ScrubPace(slotCount: slotCount, logBytes: store.log.usedBytes, isLate: isLate, state.configuration)
     nextScrub = now.next(multipleOf: pace.interval)
-    verifyNextPlaces(state, &store, &reader)
+    verifyNext(state, &store, &reader)
     if now >= nextScrubSave, store.health.backgroundFailure == nil, store.health.logFailure == nil,
       store.log.freeSpace != .none
     {
@@ -48,7 +48,7 @@ struct Scrubber: Sendable {
   }
 
   /// Verifies the next slots and records, and moves on once their bytes have been read.
-  mutating func verifyNextPlaces(_ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
+  mutating func verifyNext(_ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
     reader.attempt(.scrub, &store) { store, reader in
       var progress = scrubState
       let count = scrubPages(&progress, state, &store, &reader) + scrubLog(&progress, state, &store, &reader)

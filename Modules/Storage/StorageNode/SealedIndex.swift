@@ -70,7 +70,7 @@ struct SealedIndex: Sendable {
       order[Int(next[b])] = UInt32(i)
       next[b] += 1
     }
-    for b in 0..<(buckets.count - 1) { settle(Int(buckets[b])..<Int(buckets[b + 1])) }
+    for b in 0..<(buckets.count - 1) { sortBucket(Int(buckets[b])..<Int(buckets[b + 1])) }
   }
 
   private func bucket(_ group: ProtectionGroupID, _ page: PageID) -> Int {
@@ -83,7 +83,7 @@ struct SealedIndex: Sendable {
     return x.page == y.page ? x.lsn < y.lsn : x.page < y.page
   }
   /// Sorts one bucket by group, page and LSN, unless it is already in that order.
-  private mutating func settle(_ range: Range<Int>) {
+  private mutating func sortBucket(_ range: Range<Int>) {
     var isMixed = false
     for i in range.dropFirst() where !isOrdered(order[i - 1], order[i]) { isMixed = true }
     if !isMixed { return }

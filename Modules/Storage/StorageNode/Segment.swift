@@ -178,7 +178,7 @@ struct Segment: Sendable {
   /// While the log has free space, all full members are required, because an AZ+1 failure can destroy two of them.
   /// Otherwise two suffice (or all, if there are fewer), so that one absent member does not stop commits. It does not
   /// matter whether they have coalesced the records, which a node with few appends may not do for a long time.
-  func tailDropPoint(node: NodeID, truncationEpoch: VolumeEpoch, hasRoom: Bool) -> LSN {
+  func tailDropPoint(node: NodeID, truncationEpoch: VolumeEpoch, hasLogSpace: Bool) -> LSN {
     var points: [LSN] = []
     for i in peers.indices where configuration.members[i].kind == .full && peers[i].node != node {
       // Under another truncation list, an SCL may be that of a void record.
@@ -186,6 +186,6 @@ struct Segment: Sendable {
     }
     guard !points.isEmpty else { return .zero }
     points.sort(by: >)
-    return points[hasRoom ? points.count - 1 : min(1, points.count - 1)]
+    return points[hasLogSpace ? points.count - 1 : min(1, points.count - 1)]
   }
 }

@@ -9,11 +9,11 @@ extension StorageNode {
     _ header: MessageHeader, vdl: LSN, minReadPoint: LSN, _ batch: RecordBatch, into out: inout [Outgoing]
   ) {
     guard let i = acceptWriterState(header, vdl: vdl, minReadPoint: minReadPoint, into: &out) else { return }
-    if let fault = store.health.logFailure {
-      reject(header, fault.isFull ? .diskFull : .diskFailed, into: &out)
+    if let failure = store.health.logFailure {
+      reject(header, failure.isFull ? .diskFull : .diskFailed, into: &out)
       return
     }
-    guard appends.hasRoom(for: batch.range.count, state) else {
+    guard appends.hasCapacity(for: batch.range.count, state) else {
       reject(header, .busy, into: &out)
       return
     }

@@ -97,7 +97,7 @@ extension StorageNode {
       state.segments[i].pulled = (pulled.from, pulled.bytes + UInt64(count))
       copier.notePulled(bytes: count, now: now)
     }
-    guard appends.hasRoom(for: batch.range.count, state) else { return }
+    guard appends.hasCapacity(for: batch.range.count, state) else { return }
     _ = appends.stage(i, batch, epoch: nil, &state, &store, &reader, &coalescer.pace)
   }
 

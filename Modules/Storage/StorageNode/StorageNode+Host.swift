@@ -45,7 +45,7 @@ extension StorageNode {
   /// Whether coalescing will soon read the records that are being appended.
   package var readsLogBack: Bool { coalescer.pace.storesPages && !store.log.loads.isLoading }
   /// Whether the log and the disk have enough free space for coalescing to be deferred.
-  package var mayFoldLater: Bool { store.mayDeferCoalescing }
+  package var mayDeferCoalescing: Bool { store.mayDeferCoalescing }
 
   /// Sets whether the node rejects new records as if its disk had failed; it still serves reads and its peers.
   package mutating func refuseRecords(_ refuses: Bool) { store.health.refuseRecords(refuses) }
@@ -53,11 +53,11 @@ extension StorageNode {
   /// Reports a failed background write once to each sender whose reply is waiting for the journal.
   ///
   /// The replies stay queued until the disk is writable again. Meanwhile, a recovery can report why it is delayed.
-  mutating func explainDelay(_ fault: DiskFailure, into out: inout [Outgoing]) {
-    var told: [PeerID] = []
-    for reply in replies where !told.contains(reply.request.sender) {
-      told.append(reply.request.sender)
-      reject(reply.request, fault.isFull ? .diskFull : .diskFailed, into: &out)
+  mutating func explainDelay(_ failure: DiskFailure, into out: inout [Outgoing]) {
+    var notified: [PeerID] = []
+    for reply in replies where !notified.contains(reply.request.sender) {
+      notified.append(reply.request.sender)
+      reject(reply.request, failure.isFull ? .diskFull : .diskFailed, into: &out)
     }
   }
 }

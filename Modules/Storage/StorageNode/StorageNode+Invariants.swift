@@ -52,12 +52,12 @@ extension StorageNode {
   /// Verifies the back-links of each segment from its GC point to its SCL; the work is unbounded, so it is for tests.
   package mutating func checkChains() throws(StorageBackendError) -> [String] {
     var wrong: [String] = []
-    var atOnce = FetchedBytes(room: 0)
+    var synchronous = FetchedBytes(budget: 0)
     for i in state.segments.indices where !state.segments[i].isHydrating {
       reader.entries.removeAll(keepingCapacity: true)
       try store.log.records(
         of: state.segments[i].group, after: state.segments[i].gcPoint, through: state.segments[i].scl, limit: .max,
-        into: &reader.entries, from: &atOnce)
+        into: &reader.entries, from: &synchronous)
       var at = state.segments[i].gcPoint
       for entry in reader.entries where !state.truncation.isVoid(entry.lsn) {
         if entry.previousInGroup != at {

@@ -27,7 +27,7 @@ extension StorageNode {
         preconditionFailure("a message that waits was decoded before")
       }
       attempt(purpose, into: &out) { $0.answerFromDisk(header, message, list, now: now, into: &$1) }
-    case .scrub: scrubber.verifyNextPlaces(state, &store, &reader)
+    case .scrub: scrubber.verifyNext(state, &store, &reader)
     case .truncation:
       // A list that arrived by gossip is not queued. It will be sent again, and then uses the fetched results.
       guard let (header, list, vdl) = pendingTruncate.take(), admit(header, into: &out) else { return }
@@ -38,7 +38,7 @@ extension StorageNode {
       // Results that are still unused belong to a removed segment or an abandoned recovery.
       reader.reads.discardResults(for: purpose)
     // These operations resume in `nextJob` and `tick`.
-    case .folding, .versionsAhead, .repair, .coalescingForCopy: break
+    case .coalescing, .versionsAhead, .repair, .coalescingForCopy: break
     }
   }
 

@@ -184,7 +184,7 @@ extension StorageNode {
   /// The SCL of each affected segment is recomputed from its GC point, so that it stops before the first missing
   /// record. Gossip then fetches the missing records from peers.
   mutating func handleLosses() {
-    while let groups = store.log.heedLoss() {
+    while let groups = store.log.takeLoss() {
       reader.reads.forgetIndexResults()
       for group in groups {
         guard let i = state.index(of: group) else { continue }

@@ -3,12 +3,12 @@ import BorealisStorageBackend
 import BorealisWire
 
 /// The schedule of a node's checks of its free disk space.
-struct SpaceWatch: Sendable {
+struct SpaceCheckSchedule: Sendable {
   private static let interval: UInt64 = 1_000_000_000
   private(set) var next = Instant.zero
 
   func isDue(_ now: Instant) -> Bool { now >= next }
-  mutating func looked(_ now: Instant) { next = now.next(multipleOf: SpaceWatch.interval) }
+  mutating func scheduleNext(_ now: Instant) { next = now.next(multipleOf: SpaceCheckSchedule.interval) }
   /// Stops the node's own checks, because its driver performs them.
   mutating func handOver() { next = Instant(nanoseconds: .max) }
 }
@@ -23,9 +23,9 @@ struct SpaceWatch: Sendable {
 //   proceed on a full disk. The pages of a chunk take about as much space as the chunk, which is freed afterward and
 //   provides the space for the next one.
 extension StorageNode {
-  mutating func watchSpace(now: Instant) {
-    space.looked(now)
-    heed(freeBytes: store.log.backend.freeBytes)
+  mutating func checkSpace(now: Instant) {
+    space.scheduleNext(now)
+    updateSpace(freeBytes: store.log.backend.freeBytes)
   }
 
   /// The disk space that compressed pages will need in addition once they are changed or copied.
@@ -35,11 +35,11 @@ extension StorageNode {
     UInt64(max(0, store.pages.kept.pages * store.pages.pageSize - store.pages.kept.bytes) + store.log.savedBytes)
   }
 
-  /// Stops the node from querying its free space, which can block; the caller must call `heed` about once a second.
-  package mutating func handOverSpaceWatch() { space.handOver() }
+  /// Stops the node from querying its free space, which can block; the caller must call `updateSpace` about once a second.
+  package mutating func handOverSpaceChecks() { space.handOver() }
 
   /// Updates the node's space management with the disk's free bytes, which are nil if unknown.
-  package mutating func heed(freeBytes: ByteCount?) {
+  package mutating func updateSpace(freeBytes: ByteCount?) {
     let free = freeBytes?.value ?? .max
     let chunk = UInt64(store.log.chunkSize)
     // Once the disk is full, it counts as full until two chunks are free, so that the pending writes have space.

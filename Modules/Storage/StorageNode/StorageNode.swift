@@ -67,7 +67,7 @@ public struct StorageNode: ~Copyable, Sendable {
   private var hasFactsForSealing: Bool = false
   /// Whether coalescing has priority over `reclaimer` in the next background job.
   private var coalescesFirst: Bool = false
-  var space: SpaceWatch = SpaceWatch()
+  var space: SpaceCheckSchedule = SpaceCheckSchedule()
   var activity: NodeActivity = NodeActivity()
   var lastTick: Instant
   /// The counters that belong to no part; `statistics` adds the others.
@@ -124,11 +124,11 @@ public struct StorageNode: ~Copyable, Sendable {
   public var hasBackgroundWork: Bool {
     guard backgroundJob == nil else { return false }
     if store.hasBackgroundWork { return true }
-    if store.pack.isCollecting { return !reader.reads.isReading(for: .folding) }
+    if store.pack.isCollecting { return !reader.reads.isReading(for: .coalescing) }
     guard store.pack.bytes.isEmpty else { return false }
     // After a write failure, no new work is reported until the retry is due.
     guard store.health.backgroundFailure == nil, !lostCommitsExporter.hasLostCommits else { return false }
-    let coalesces = coalescer.hasNextStep && !reader.reads.isReading(for: .folding)
+    let coalesces = coalescer.hasNextStep && !reader.reads.isReading(for: .coalescing)
     return (coalesces && !coalescer.pace.defersCoalescing(store)) || copier.hasPagesToInstall
       || reader.damages.hasFetched || reclaimer.hasPagesToDrop || copier.hasLogToCoalesceForCopy(reader)
       || (aheadWriter.hasBusyPages(store) && !reader.reads.isReading(for: .versionsAhead))
@@ -167,7 +167,7 @@ public struct StorageNode: ~Copyable, Sendable {
   private mutating func stageBackgroundWork(now: Instant) {
     guard !lostCommitsExporter.hasLostCommits else { return store.pack.isCollecting = false }
     if store.pack.isCollecting {
-      guard !reader.reads.isReading(for: .folding) else { return }
+      guard !reader.reads.isReading(for: .coalescing) else { return }
       coalescer.step(now: now, &state, &store, &reader)
     } else {
       guard store.pack.bytes.isEmpty else { return }
@@ -176,8 +176,8 @@ public struct StorageNode: ~Copyable, Sendable {
     store.pack.isCollecting =
       coalescer.hasMoreToStage && !copier.hasIncoming && !reader.damages.hasFetched && store.packWantsMore()
     guard store.pack.isCollecting else { return }
-    if !reader.reads.isReading(for: .folding) { coalescer.step(now: now, &state, &store, &reader) }
-    store.pack.isCollecting = reader.reads.isReading(for: .folding)
+    if !reader.reads.isReading(for: .coalescing) { coalescer.step(now: now, &state, &store, &reader) }
+    store.pack.isCollecting = reader.reads.isReading(for: .coalescing)
   }
   private mutating func stageFirstPages(now: Instant) {
     copier.stageIncoming(state, &store)
@@ -210,7 +210,7 @@ public struct StorageNode: ~Copyable, Sendable {
         return
       }
       if let error {
-        let failure = fault(error, now: now)
+        let failure = countFailure(error, now: now)
         store.health.logWriteFailed(failure)
       }
       if error == nil { counters.flushNanoseconds &+= now.nanoseconds(since: logJobStart) }
@@ -247,7 +247,7 @@ public struct StorageNode: ~Copyable, Sendable {
   private mutating func noteBackgroundJob(_ error: StorageBackendError?, now: Instant, into out: inout [Outgoing]) {
     activity.needsTick = true
     guard let error else { return }
-    let found = fault(error, now: now)
+    let found = countFailure(error, now: now)
     store.health.backgroundWriteFailed(found)
     if found.isFull { store.log.freeSpace = .none }
     explainDelay(found, into: &out)
@@ -273,7 +273,7 @@ public struct StorageNode: ~Copyable, Sendable {
     for i in state.segments.indices { repeatRequests(i, now: now, into: &out) }
     reader.damages.requestRepairs(now: now, state, &store, &reader.reads, into: &out)
     if configuration.scrubInterval > 0, scrubber.nextScrub <= now { scrub(now: now) }
-    if space.isDue(now) { watchSpace(now: now) }
+    if space.isDue(now) { checkSpace(now: now) }
     coalescer.tick(now: now, state, &store, &reader)
     startRecountIfNeeded()
     flushReplies(into: &out)
@@ -327,7 +327,7 @@ public struct StorageNode: ~Copyable, Sendable {
     return s
   }
 
-  private mutating func fault(_ error: StorageBackendError, now: Instant) -> DiskFailure {
+  private mutating func countFailure(_ error: StorageBackendError, now: Instant) -> DiskFailure {
     counters.storageFailures += 1
     return DiskFailure(
       isFull: error.code == .noSpace, retryAt: now.advanced(byNanoseconds: configuration.diskRetryInterval))

@@ -17,7 +17,7 @@ enum StorageNodeLimits {
   /// The factor applied to `coalescePages` when the log is filling up, which amortizes the two syncs of each job.
   static let urgentCoalesceFactor = 4
   /// The maximum number of pages in one job that need no I/O, because they stay in place or are removed.
-  static let notedPages = 512
+  static let journalOnlyPages = 512
   /// The number of applied records that count as one page toward `coalescePages`, as a record is cheaper to read.
   static let recordsPerPage = 16
   /// The bytes appended between two ticks above which the node counts as under load.

@@ -115,7 +115,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       incarnation: UInt64.random(in: 1...UInt64.max), now: SystemClock.now)
     machine.handOutReads()
     machine.comparesPages = Self.carriesPageLists(transport)
-    machine.handOverSpaceWatch()
+    machine.handOverSpaceChecks()
     machine.wallClockSeconds = Self.wallClockSeconds
     start = (UInt64.random(in: 1...UInt64(UInt32.max)), machine.logPosition)
     node = Guarded(machine)
@@ -132,10 +132,10 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     guard isRunning.load(ordering: .acquiring) else { return }
     let plain = FilteredRead.isOne(bytes) ? filters.begin(bytes) : nil
     let bytes = plain ?? bytes
-    let question = ReadRequestID(bytes)
-    if let question, answering.load(ordering: .relaxed) == question.number { return replyBusy(to: bytes) }
+    let requestID = ReadRequestID(bytes)
+    if let requestID, answering.load(ordering: .relaxed) == requestID.number { return replyBusy(to: bytes) }
     var out: [Outgoing] = []
-    let answer = withNode { node in work(on: question, &node) { $0.receive(bytes, now: SystemClock.now, into: &out) } }
+    let answer = withNode { node in work(on: requestID, &node) { $0.receive(bytes, now: SystemClock.now, into: &out) } }
     // If the node is blocked, the message is dropped as a network might drop it, and the sender retries.
     guard let job = answer else { return }
     send(out)
@@ -196,11 +196,11 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   ///
   /// The background thread takes any further read jobs.
   private func work(
-    on question: ReadRequestID?, _ node: inout StorageNode, _ step: (inout StorageNode) -> Void
+    on requestID: ReadRequestID?, _ node: inout StorageNode, _ step: (inout StorageNode) -> Void
   ) -> ReadJob? {
-    if let question { answering.store(question.number, ordering: .relaxed) }
+    if let requestID { answering.store(requestID.number, ordering: .relaxed) }
     step(&node)
-    if question != nil { answering.store(0, ordering: .relaxed) }
+    if requestID != nil { answering.store(0, ordering: .relaxed) }
     let job = node.nextRead()
     if node.hasLogWork { wantsLog.store(true, ordering: .relaxed) }
     if needsBackground(node) { wantsBackground.store(true, ordering: .relaxed) }
@@ -237,7 +237,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   }
 
   /// The node's disk identity, the identities that it has recorded, and the members of its groups.
-  package var acquaintance: (disk: NodeDisk, disks: [NodeDisk], members: [NodeID]) {
+  package var diskIdentities: (disk: NodeDisk, disks: [NodeDisk], members: [NodeID]) {
     node.withLock { ($0.disk, $0.knownDisks, $0.knownMembers) }
   }
   /// Records the disk identities of the volume's nodes in this node's journal.
@@ -303,7 +303,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     logSignal.raise()
     backgroundSignal.raise()
     let lockTimeout = StorageNodeHost.lockTimeout
-    let answers = reader.close(within: lockTimeout) && node.withLock(within: lockTimeout, { _ in true }) != nil
+    let isResponsive = reader.close(within: lockTimeout) && node.withLock(within: lockTimeout, { _ in true }) != nil
     let last = threads.withLock { threads in
       defer { threads = [] }
       return threads
@@ -315,7 +315,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       isClosed.raise()
     }
     // If the disk or a single write or sync hangs, the threads exit and the backend closes when that call returns.
-    if answers { isClosed.wait(milliseconds: StorageNodeHost.stopTimeout) }
+    if isResponsive { isClosed.wait(milliseconds: StorageNodeHost.stopTimeout) }
   }
 
   private func send(_ out: [Outgoing]) {
@@ -438,7 +438,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     let comparesPages = Self.carriesPageLists(transport)
     let (damage, readsLogBack) = node.withLock { node in
       node.comparesPages = comparesPages
-      node.heed(freeBytes: free)
+      node.updateSpace(freeBytes: free)
       return (node.damageCounts, node.readsLogBack)
     }
     if let files = backend as? any LocalFilesBackend {
@@ -461,7 +461,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private func takeReads(from node: inout StorageNode, into reads: inout BackgroundReads) {
     while let job = node.nextRead() {
       switch job.purpose {
-      case .folding, .versionsAhead, .scrub: reads.jobs.append(job)
+      case .coalescing, .versionsAhead, .scrub: reads.jobs.append(job)
       case .answer, .truncation, .chain, .links, .repair, .coalescingForCopy: handOver(job)
       }
     }
@@ -471,7 +471,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private func performReads(_ reads: inout BackgroundReads, until deadline: Instant) -> Bool {
     let now = SystemClock.now
     let yields = reads.throttle.yields(othersWait: DiskReader.hasWaitingReads(now), now: now)
-    let isThrottled = yields && now < reads.nextCoalescing && node.withLock { $0.mayFoldLater }
+    let isThrottled = yields && now < reads.nextCoalescing && node.withLock { $0.mayDeferCoalescing }
     while let k = reads.jobs.firstIndex(where: { !isThrottled || $0.isBegun || $0.purpose == .scrub }) {
       if !reads.jobs[k].isBegun, reads.jobs[k].purpose != .scrub {
         reads.nextCoalescing = now.advanced(byMilliseconds: StorageNodeHost.throttleMilliseconds)
