@@ -53,6 +53,7 @@ extension StorageFleet {
       halt(i)
       // Stopping the node may have blocked for so long that a concurrent `stop` has timed out and returned.
       guard isWanted() else { return }
+      // After an error, `hasFailed` stays set, which schedules another restart.
       do throws(StorageBackendError) { try begin(i) } catch { return }
       hasFailed = false
       // A concurrent `stop` may also have timed out while the node was starting.

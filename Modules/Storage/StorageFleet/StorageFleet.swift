@@ -203,6 +203,7 @@ public final class StorageFleet: Sendable {
 
   /// Stops a node immediately without flushing, as `kill -9` would.
   public func stop(_ node: NodeID) {
+    // This method cannot throw. A remote node that the request does not reach keeps running, which loses no data.
     try? remote?.setRunning(false, node)
     guard let i = placements.firstIndex(where: { $0.node == node }) else { return }
     disks.withLock { $0[i].isWanted = false }

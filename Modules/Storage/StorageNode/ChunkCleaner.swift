@@ -98,6 +98,7 @@ struct ChunkCleaner: Sendable {
         _ = try reader.readVersion(version.group, version.page, atOrBelow: version.lsn, store)
       }
     } catch {
+      // The unread version stays in place, which keeps its slot from being freed.
       if case .damaged = error, state.index(of: version.group) != nil {
         reader.damages.foundDamage(page: version.page, lsn: version.lsn, group: version.group, store)
       }

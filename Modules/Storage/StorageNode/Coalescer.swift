@@ -348,6 +348,7 @@ struct Coalescer: Sendable {
     for span in chunk.groups {
       guard let i = state.index(of: span.group) else { continue }
       // The new GC point must be the LSN of an actual record, because the next record links back to it.
+      // If the index is unreadable, no pass begins and the chunk stays, so that a later step tries again.
       let last: RecordEntry?
       do throws(StorageBackendError) {
         last = try store.log.last(of: span.group, atOrBelow: span.maxLSN, from: &reader.reads.fetched)

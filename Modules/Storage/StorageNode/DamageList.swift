@@ -192,6 +192,8 @@ struct DamageList: Sendable {
     }
     let point = min(state.knownVDL, state.segments[i].scl, state.segments[i].minReadPoint)
     var last: RecordEntry?
+    // If the lookup fails, the lower read point is still valid. A peer that has coalesced beyond it rejects the
+    // request, and the next attempt repeats the lookup.
     if var read = reads.begin(.repair) {
       repeat {
         last = try? store.log.last(of: damage.group, atOrBelow: point, from: &reads.fetched)

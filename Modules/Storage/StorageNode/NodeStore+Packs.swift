@@ -123,9 +123,11 @@ extension NodeStore {
   }
   /// Ends the write of a pack; on failure, it discards all staged versions and returns the outcome of a failed job.
   mutating func endPackWrite(succeeded: Bool) -> BackgroundOutcome? {
+    // This flush has no records to index.
     _ = log.endFlush(succeeded: succeeded)
     pack.phase = .written
     guard !succeeded else { return nil }
+    // Beginning a page job and failing it at once returns the slots of the staged versions.
     _ = pages.beginJob()
     _ = pages.endJob(succeeded: false)
     retires.removeAll()

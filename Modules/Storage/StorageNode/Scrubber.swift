@@ -38,6 +38,7 @@ struct Scrubber: Sendable {
       store.log.freeSpace != .none
     {
       nextScrubSave = now.advanced(byNanoseconds: state.configuration.scrubPeriod / Self.firstScrubSaveDivisor * 10)
+      // No reply waits for this entry, because losing it only repeats some scrubbing.
       _ = store.record(.segment(scrubState.facts))
     }
     guard mayPrune else { return }

@@ -97,6 +97,7 @@ extension StorageNode {
       state.segments[i].pulled = (pulled.from, pulled.bytes + UInt64(count))
       copier.notePulled(bytes: count, now: now)
     }
+    // Records that do not fit are dropped. The SCL then stays behind, so they are requested again.
     guard appends.hasCapacity(for: batch.range.count, state) else { return }
     _ = appends.stage(i, batch, epoch: nil, &state, &store, &reader, &coalescer.pace)
   }

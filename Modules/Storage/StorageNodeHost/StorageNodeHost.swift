@@ -268,6 +268,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// The volume epoch that the node has promised, or nil if it does not respond.
   package var promisedEpoch: VolumeEpoch? { withNode { $0.volumeEpoch } }
   /// Sets whether the node rejects new records; it still serves reads and its peers.
+  ///
+  /// The call has no effect if the node's lock cannot be acquired within the timeout.
   package func refuseRecords(_ refuses: Bool) { _ = withNode { $0.refuseRecords(refuses) } }
 
   /// Sets a handler that saves acknowledged commits that a recovery has voided, which are otherwise discarded.
