@@ -24,9 +24,9 @@
     return frames[at].value
   }
 
-  /// Keeps a value, in the place of the key's former one or, where the cache is full, of one not used lately.
+  /// Inserts or replaces the value of a key; if the cache is full, a new key evicts one that was not used recently.
   ///
-  /// - Parameter isReferenced: whether the new value counts as used, so that the hand spares it once.
+  /// - Parameter isReferenced: whether the new value counts as used, so that the sweep skips it once.
   @inlinable package mutating func insert(_ value: Value, for key: Key, isReferenced: Bool) {
     if let at = places[key] {
       frames[at] = (key, value, isReferenced)

@@ -4,7 +4,7 @@ public struct DecodeError: Error, Hashable, Sendable, CustomStringConvertible {
   public enum Code: String, Hashable, Sendable {
     /// Fewer bytes than the structure needs or its length field says.
     case truncated
-    /// The first bytes are not this structure's.
+    /// The input does not start with the structure's magic number.
     case badMagic
     /// A version that this build does not read.
     case unsupportedVersion

@@ -41,12 +41,12 @@ public struct VolumeEpoch: Hashable, Comparable, Sendable, CustomStringConvertib
 
 /// A random number that distinguishes attempts to open a volume for writing at the same volume epoch.
 ///
-/// Metadata that was restored from a copy can issue an epoch again. A storage node promises an epoch to only one
-/// `OpeningID`, so at most one of those attempts ever reaches a write quorum.
+/// If the volume's metadata store is restored from an older copy, two recoveries can choose the same epoch. A storage
+/// node promises an epoch to only one `OpeningID`, so at most one of those attempts ever reaches a write quorum.
 public struct OpeningID: Hashable, Sendable, CustomStringConvertible {
   /// The number, or 0 if it is unspecified.
   public let value: UInt32
-  /// Creates an opening from its number.
+  /// Creates an ID from its number.
   @inlinable public init(_ value: UInt32) { self.value = value }
   /// The unspecified ID, which appears in data that was written before these IDs existed.
   @inlinable public static var none: OpeningID { OpeningID(0) }
@@ -117,11 +117,11 @@ public struct PageID: Hashable, Comparable, Sendable, CustomStringConvertible {
 
 /// A protection group: the unit of replication, up to 10 GiB of pages held by (normally six) segments.
 public struct ProtectionGroupID: Hashable, Comparable, Sendable, CustomStringConvertible {
-  /// The number, counted from 0 in order of growth.
+  /// The number, counted from 0 in the order in which the groups were added to the volume.
   public let value: UInt32
   /// Creates a group identity from its number.
   @inlinable public init(_ value: UInt32) { self.value = value }
-  /// Order of growth.
+  /// Orders by number.
   @inlinable public static func < (lhs: ProtectionGroupID, rhs: ProtectionGroupID) -> Bool { lhs.value < rhs.value }
   /// `pg` and the number.
   public var description: String { "pg\(value)" }
@@ -155,7 +155,7 @@ public struct ZoneID: Hashable, Comparable, Sendable, CustomStringConvertible {
 
 /// One end of the transport: a storage node or a database instance (writer or reader).
 public struct PeerID: Hashable, Comparable, Sendable, CustomStringConvertible {
-  /// Nodes are their number; instances have bit 63 set.
+  /// The number of the node, or the number of the instance with bit 63 set.
   public let value: UInt64
   /// Creates a peer from its encoded number, as on the wire.
   @inlinable public init(rawValue: UInt64) { value = rawValue }
@@ -163,7 +163,7 @@ public struct PeerID: Hashable, Comparable, Sendable, CustomStringConvertible {
   @inlinable public static func node(_ node: NodeID) -> PeerID { PeerID(rawValue: UInt64(node.value)) }
   /// The peer that is a database instance.
   @inlinable public static func instance(_ number: UInt32) -> PeerID { PeerID(rawValue: 1 << 63 | UInt64(number)) }
-  /// The storage node, when it is one.
+  /// The ID of the storage node, or nil if the peer is an instance.
   @inlinable public var node: NodeID? { value >> 63 == 0 ? NodeID(UInt32(truncatingIfNeeded: value)) : nil }
   /// Orders by encoded number: nodes before instances.
   @inlinable public static func < (lhs: PeerID, rhs: PeerID) -> Bool { lhs.value < rhs.value }
@@ -185,7 +185,7 @@ public struct ByteCount: Hashable, Comparable, Sendable, CustomStringConvertible
   @inlinable public static func gibibytes(_ n: UInt64) -> ByteCount { ByteCount(n << 30) }
   /// Units of 1024 GiB.
   @inlinable public static func tebibytes(_ n: UInt64) -> ByteCount { ByteCount(n << 40) }
-  /// Whether `lhs` is fewer.
+  /// Whether `lhs` is smaller.
   @inlinable public static func < (lhs: ByteCount, rhs: ByteCount) -> Bool { lhs.value < rhs.value }
   /// The size in the largest binary unit that does not exceed it, with at most one decimal.
   public var description: String {

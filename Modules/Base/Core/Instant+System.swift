@@ -5,7 +5,9 @@ package import BorealisSystem
 extension SystemClock {
   /// Monotonic time.
   package static var now: Instant { Instant(nanoseconds: monotonic) }
-  /// The time until the next whole second of the monotonic clock, at which the slow timers of the process expire.
+  /// The time until the next whole second of the monotonic clock.
+  ///
+  /// Periodic tasks sleep until then, so that an idle process wakes up once for all of them.
   package static var untilNextSecond: Duration { .nanoseconds(1_000_000_000 - monotonic % 1_000_000_000) }
 }
 

@@ -6,7 +6,8 @@ package struct LZ4: Sendable {
   /// The size of the largest input.
   package static let inputMax = 1 << 16
   private static let matchMin = 4
-  /// The format requires that the last match starts 12 bytes before the end, and that 5 literals follow it.
+  /// The format requires that the last match starts at least 12 bytes before the end, and that at least 5 literals
+  /// follow it.
   private static let (matchMargin, literalMargin) = (12, 5)
   private static let hashBits: UInt32 = 12
 
@@ -110,7 +111,7 @@ package struct LZ4: Sendable {
   package static func decompress(_ block: UnsafeRawBufferPointer, into output: UnsafeMutableRawBufferPointer) -> Int? {
     guard let source = block.baseAddress, let target = output.baseAddress else { return nil }
     return walk(block, limit: output.count) { from, to, count in
-      // A copy of a fixed size needs no call.
+      // A copy of a fixed size compiles to a few instructions instead of a call to `memmove`.
       if count <= 16, from &+ 16 <= block.count, to &+ 16 <= output.count {
         (target + to).copyMemory(from: source + from, byteCount: 16)
       } else {
@@ -130,7 +131,7 @@ package struct LZ4: Sendable {
     }
   }
 
-  /// Checks each sequence, and passes its two copies on as source offset, output offset and count.
+  /// Validates each sequence, and calls `literals` and `match` with a source offset, an output offset and a length.
   @inline(__always)
   private static func walk(
     _ block: UnsafeRawBufferPointer, limit: Int, literals: (Int, Int, Int) -> Void, match: (Int, Int, Int) -> Void

@@ -2,9 +2,9 @@ import BorealisCore
 
 /// Makes and reads the payload of a compressed page image, which is `u32 0xFFFFFFFF | LZ4 block`.
 ///
-/// The record has the kind `delta` and header version 2. The payload starts with an offset that no range can have, so
-/// `RecordPayload` applies it correctly for a caller that knows nothing of compression. Missing trailing bytes of the
-/// page are zero.
+/// The record has the kind `delta` and header version 2. An ordinary delta starts with the page offset of a changed
+/// byte range. The marker is never a valid offset, so `RecordPayload` applies it correctly for a caller that knows
+/// nothing of compression. Missing trailing bytes of the page are zero.
 package struct CompressedImage: Sendable {
   private static let marker = UInt32.max
   private static let markerSize = 4
@@ -42,7 +42,7 @@ package struct CompressedImage: Sendable {
     return UnsafeRawBufferPointer(rebasing: payload[markerSize...])
   }
 
-  /// Calls `body` with a change as format level 1 has it, in which a compressed image is a plain one.
+  /// Calls `body` with a record's kind and payload, after converting a compressed image to an uncompressed one.
   ///
   /// Backups and other Regions get this form, so they do not depend on the volume's format level. A malformed payload
   /// is passed on unchanged, and `RecordPayload.apply` rejects it.

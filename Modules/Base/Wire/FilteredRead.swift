@@ -11,7 +11,7 @@ package protocol PageFilter: Sendable {
   func reduce(_ page: UnsafeRawBufferPointer, into output: inout [UInt8]) -> Bool
 }
 
-/// What follows the body of a `readPages` whose pages are to be filtered, and gives that message a kind of its own.
+/// The filter that is appended to a `readPages` message, which is then sent with the kind byte `messageKind`.
 ///
 /// The reply is an ordinary `pageRun`. A node that does not know the filter returns whole pages.
 package struct FilteredRead: Hashable, Sendable {
@@ -19,7 +19,7 @@ package struct FilteredRead: Hashable, Sendable {
   /// The maximum size of an encoded filter.
   package static let filterBytesMax = 4096
 
-  /// One bit for each page of the run, from the lowest bit on; the other pages are returned empty.
+  /// One bit for each requested page, from the lowest bit on; the other pages are returned empty.
   package var wanted: UInt64
   package let filterKind: UInt8
   package let filter: [UInt8]

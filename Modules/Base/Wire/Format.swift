@@ -1,4 +1,4 @@
-/// A numbered part of a protocol or of a stored format, with the format level that each of its numbers needs.
+/// A kind or version field of a message or a stored structure, with the format level that each of its values needs.
 ///
 /// A cluster runs at an active format level, and no process sends or stores anything that needs a higher one. A newer
 /// release can therefore run beside an older one, and be rolled back, until the level is raised.
@@ -45,15 +45,16 @@ package enum Format: CaseIterable, Sendable {
 
 /// The range of format levels of this release.
 ///
-/// The active level is the higher of the `format` of `node.json` and the `version` of the volume metadata, and it is
-/// the lowest version in the TCP greeting. Release 0.2.0 refuses any value other than 1 in all three places. A cluster
-/// with separate storage machines keeps its level in `node.json`, and any other cluster in its volume metadata.
+/// A cluster with separate storage machines stores its active level as `format` in each machine's `node.json`, and any
+/// other cluster as `version` in its volume metadata. If both exist, the higher one applies. A process also announces
+/// the level as the lowest protocol version that it accepts when it opens a TCP connection. Release 0.2.0 refuses any
+/// value other than 1 in all three places, so it cannot join an upgraded cluster.
 package enum FormatLevel {
-  /// The level of release 0.2.0, and of processes that report none.
+  /// The level of release 0.2.0, and of processes that do not report a level.
   package static let first = 1
   /// The highest level that this release can read and write.
   package static let supported = 3
-  /// The release of processes that report none.
+  /// The release that is assumed for a process that does not report its own.
   package static let firstRelease = "0.2.0"
 
   /// The explanation and the remedy for data at `path` whose level is above `supported`.

@@ -40,7 +40,7 @@ public struct MemberSet: OptionSet, Hashable, Sendable, CustomStringConvertible 
   }
   /// Number of members.
   @inlinable public var count: Int { rawValue.nonzeroBitCount }
-  /// Letters as in the papers: `ABCD`; `{}` when empty.
+  /// One letter for each member, starting with `A` for member 0, or `{}` for the empty set.
   public var description: String {
     let letters = (0..<16).filter { rawValue >> UInt16($0) & 1 == 1 }.map { UInt8(ascii: "A") + UInt8($0) }
     return letters.isEmpty ? "{}" : String(decoding: letters, as: UTF8.self)
@@ -66,9 +66,9 @@ public struct Threshold: Hashable, Sendable, CustomStringConvertible {
 
 /// Which sets of members form a write quorum and a read quorum.
 ///
-/// `write` is a conjunction of disjunctions (all clauses, in each at least one threshold), `read` a disjunction of
-/// conjunctions (one clause, in it every threshold). With full and tail segments: write `[[4/6 any, 3/3 full]]`,
-/// read `[[3/6 any, 1/3 full]]`.
+/// A write quorum meets at least one threshold in every clause of `write`. A read quorum meets every threshold in at
+/// least one clause of `read`. For example, with three full and three tail segments, a write needs any four segments or
+/// all three full ones, and a read needs any three segments of which one is full.
 public struct QuorumRule: Hashable, Sendable, CustomStringConvertible {
   /// The clauses of a write quorum, which must meet at least one threshold of every clause.
   public var write: [[Threshold]]
@@ -108,8 +108,8 @@ public struct QuorumRule: Hashable, Sendable, CustomStringConvertible {
 /// The members and quorum rules of one protection group at one membership epoch.
 ///
 /// In a transition, `pending` is the rule that will replace `rule`. Commits and recoveries need only `rule` until the
-/// new members have caught up. A handover epoch with both rules follows, and then the end of the transition
-/// (protocol §8).
+/// new members have caught up. In the next membership epoch, the *handover*, commits need both rules. The epoch after
+/// it ends the transition (protocol §8).
 public struct GroupConfiguration: Hashable, Sendable {
   /// The most members a configuration can name (old and new ones during a transition).
   public static let membersMax = 16
@@ -130,10 +130,10 @@ public struct GroupConfiguration: Hashable, Sendable {
   ///
   /// It is the PGCL at the start of the transition, the group's tail after a recovery, and `.max` during a handover.
   public var hydrationTarget: LSN
-  /// The geometry epoch: how many groups the volume has.
+  /// The number of protection groups in the volume.
   ///
-  /// Kept in group 0's configuration only (0 elsewhere), so that a read quorum of group 0 always knows every group that
-  /// may hold records.
+  /// It is stored in group 0's configuration only (0 elsewhere), so that a read quorum of group 0 always knows every
+  /// group that may hold records.
   public var geometry: UInt32
 
   /// Creates a configuration.
@@ -164,10 +164,10 @@ public struct GroupConfiguration: Hashable, Sendable {
   public func isReadQuorum(_ set: MemberSet) -> Bool { rule.isReadQuorum(set) }
   /// Returns whether this configuration supersedes `other`, comparing `proposedBy` first and then `epoch`.
   ///
-  /// The volume epoch acts as the ballot number. Recovery finds every configuration that an earlier writer committed,
-  /// so a later writer's proposals build on them. The earlier writer's other proposals can never be committed, however
-  /// high their membership epochs are. If membership epochs were compared first, such a proposal on a partitioned node
-  /// could undo a configuration that a later writer has committed with a lower number.
+  /// The volume epoch acts like a ballot number in Paxos. Recovery finds every configuration that an earlier writer
+  /// committed, so a later writer's proposals build on them. The earlier writer's other proposals can never be
+  /// committed, however high their membership epochs are. If membership epochs were compared first, such a proposal on
+  /// a partitioned node could undo a configuration that a later writer has committed with a lower number.
   public func supersedes(_ other: GroupConfiguration) -> Bool {
     proposedBy == other.proposedBy ? epoch > other.epoch : proposedBy > other.proposedBy
   }

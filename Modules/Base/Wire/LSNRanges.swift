@@ -19,8 +19,8 @@ public struct LSNRange: Hashable, Sendable, CustomStringConvertible {
 
 /// The complete list of truncation ranges of a volume, stamped with the volume epoch that wrote it.
 ///
-/// A list replaces any list with a lower epoch, whole. Every record inside a range is void for ever.
-/// Source: P17 §4.3, P18 §2.4, protocol §6.
+/// A list completely replaces any list with a lower epoch. Every record inside a range is void for ever. Source: P17
+/// §4.3, P18 §2.4, protocol §6.
 public struct TruncationList: Hashable, Sendable {
   /// The volume epoch whose recovery wrote this list.
   public var epoch: VolumeEpoch
@@ -40,20 +40,20 @@ public struct TruncationList: Hashable, Sendable {
   }
 }
 
-/// What a segment must keep and show of history: visible intervals (backtrack), pins (clones), and the floor.
+/// Specifies which records a segment applies to pages, and which old page versions it must keep.
 ///
-/// A record is visible when its LSN lies in an interval. The version visible at each pin, and every version at or
-/// above `floor`, must be kept. `epoch` orders replacements as for `TruncationList`.
+/// Reads apply a record only if its LSN lies in one of the `visible` intervals. The version visible at each pin, and
+/// every version at or above `floor`, must be kept. `epoch` orders replacements as for `TruncationList`.
 public struct Retention: Hashable, Sendable {
   /// The volume epoch; a retention with a higher one replaces this one completely.
   public var epoch: VolumeEpoch
   /// The number that orders retentions within an epoch.
   public var sequence: UInt32
-  /// Visible intervals, ascending, not overlapping; `[(0, max]]` when nothing was ever rewound.
+  /// Visible intervals, ascending, not overlapping; `[(0, max]]` if no record is hidden.
   public var visible: [LSNRange]
-  /// Fork points of live clones and other pinned read points, ascending.
+  /// The read points that stay readable after PGMRPL has passed them, in ascending order.
   public var pins: [LSN]
-  /// Lowest LSN to which a rewind may go; `.max` when backtrack is off.
+  /// The LSN above which no record may be coalesced, or `.max` for no such limit.
   public var floor: LSN
 
   /// Creates a retention; by default everything is visible and nothing is pinned.

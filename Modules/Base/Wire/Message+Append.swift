@@ -22,7 +22,7 @@ extension Message {
     bytes.append(LSN.zero)
     return bytes
   }
-  /// Fills in the fields of an `append` message, and seals it.
+  /// Fills in the fields of an `append` message, including its length and checksum.
   package static func sealAppend(_ bytes: inout [UInt8], epoch: MembershipEpoch, vdl: LSN, minReadPoint: LSN) {
     bytes.storeInteger(vdl.value, at: vdlOffset)
     bytes.storeInteger(minReadPoint.value, at: minReadPointOffset)

@@ -176,7 +176,7 @@ public enum RejectReason: UInt8, Hashable, Sendable {
   case diskFull = 5
   /// The node's disk failed.
   case diskFailed = 6
-  /// The read point is below PGMRPL: versions may be gone; attach again.
+  /// The read point is below PGMRPL: versions may be gone, so the reader must subscribe to the writer again.
   case readPointTooOld = 7
   /// The segment is not complete up to the required SCL.
   case notComplete = 8
@@ -184,7 +184,7 @@ public enum RejectReason: UInt8, Hashable, Sendable {
   case tailSegment = 9
   /// The page's bytes are damaged here and under repair: ask another segment.
   case damaged = 10
-  /// A range that was asked for is below the GC point: take a baseline instead.
+  /// A range that was asked for is below the GC point: the requester needs a page copy instead.
   case belowGCPoint = 11
 }
 
@@ -221,7 +221,7 @@ public enum Message: Hashable, Sendable {
   case prepare
   /// Replies to `prepare`; `links` lists all records above `status.knownVDL` that are not void, in LSN order.
   case prepared(SegmentStatus, TruncationList, Retention, GroupConfiguration, links: [RecordLink])
-  /// Asks a node to replace its truncation list and clip its SCL; `tail` is the group's tail at the recovered VDL.
+  /// Asks a node to replace its truncation list and lower its SCL below void records; `tail` is tail(g, `vdl`).
   case truncate(TruncationList, vdl: LSN, tail: LSN)
   /// Confirms that the truncation list is durable.
   case truncated(SegmentStatus)
@@ -242,7 +242,7 @@ public enum Message: Hashable, Sendable {
   case configure(GroupConfiguration)
   /// Reports the node's durable configuration, which is the requested one or supersedes it.
   case configured(GroupConfiguration)
-  /// Asks a node to adopt a retention (visible intervals, pins and floor) if that supersedes its own.
+  /// Asks a node to adopt a `Retention`, which lists the page versions to keep, if that supersedes its own.
   case retain(Retention)
   /// Node to writer: a retention at least as new is durable here.
   case retained(Retention)
@@ -282,7 +282,8 @@ public enum Message: Hashable, Sendable {
   case vdlAdvanced(vdl: LSN)
   /// Reports a reader's lowest open read point and its applied LSN to the writer.
   ///
-  /// If `applied` is 0, the read point has expired but is still in use, and it does not hold back the PGMRPL.
+  /// If `applied` is 0, the writer has expired the read point. The reader still uses it, but it does not hold back the
+  /// PGMRPL.
   case readPoint(lowest: LSN, applied: LSN)
   /// Ends a reader's subscription.
   ///

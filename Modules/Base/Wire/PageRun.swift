@@ -13,7 +13,7 @@ public struct PageRun: Sendable {
   public let range: Range<Int>
   /// How many pages there are.
   public let count: Int
-  /// Creates a run of versions: of consecutive pages, from the first one on.
+  /// Creates a run from the versions of consecutive pages, in page order.
   public init(_ pages: [(lsn: LSN, image: [UInt8])]) {
     var bytes: [UInt8] = []
     for page in pages { page.image.withUnsafeBytes { PageRun.append(page.lsn, $0, to: &bytes) } }
@@ -39,7 +39,7 @@ public struct PageRun: Sendable {
     bytes.appendInteger(UInt32(image.count))
     bytes.append(contentsOf: image)
   }
-  /// Calls `body` with the number, from 0 on, the LSN and the image of each version.
+  /// Calls `body` with the zero-based position, the LSN and the image of each version.
   public func forEach(_ body: (Int, LSN, UnsafeRawBufferPointer) -> Void) {
     bytes.withUnsafeBytes { raw in
       var at = range.lowerBound

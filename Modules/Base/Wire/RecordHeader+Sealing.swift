@@ -1,9 +1,10 @@
 import BorealisCore
 
 extension RecordHeader {
-  /// Makes the record that begins at `start` and ends with `buffer` a consistency point, and seals it.
+  /// Makes the record that begins at `start` and ends with `buffer` a consistency point, and sets its checksum.
   ///
-  /// For a writer that learns only afterwards which record of a mini-transaction is the last one.
+  /// The writer needs this because it learns only after encoding the records which record of a mini-transaction is the
+  /// last one.
   public static func sealAsConsistencyPoint(at start: Int, timestamp: UInt64, in buffer: inout [UInt8]) {
     precondition(start >= 0 && buffer.count - start >= encodedSize)
     buffer[start + 65] = 1

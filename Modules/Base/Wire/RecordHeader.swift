@@ -16,18 +16,19 @@ public enum RecordKind: UInt8, Sendable, Hashable {
 public struct RecordHeader: Hashable, Sendable {
   /// Bytes of the header on the wire and in the log; the payload follows.
   public static let encodedSize = 80
-  /// Largest record: a header, a page of 64 KiB and the ranges of a delta that touches every other byte run.
+  /// The size of the largest record: a header and twice the largest page (64 KiB), to allow for a delta's range
+  /// headers.
   public static let encodedSizeMax = 80 + 2 * 65536
 
   /// Position in the volume's order.
   public var lsn: LSN
-  /// LSN of the previous record of the volume (physical: skips void ranges only).
+  /// The LSN of the previous record of the volume that is not void.
   public var previousInVolume: LSN
-  /// LSN of the previous record of this protection group: the segment chain, which SCL follows.
+  /// LSN of the previous record of this protection group; a segment follows these links to compute its SCL.
   public var previousInGroup: LSN
-  /// The LSN of the previous visible record of this page, which is only a diagnostic hint.
+  /// The LSN of the previous record of this page, which is only a diagnostic hint.
   ///
-  /// It is `.zero` for the first record, and for a blind write of a page that was not in the writer's cache.
+  /// It is `.zero` for the first record, and if the writer changed the page without having it in its cache.
   public var previousOfPage: LSN
   /// The page that changes.
   public var page: PageID
@@ -122,7 +123,7 @@ extension RecordHeader {
 
   /// Reads and checks the record at `offset`: length, version, fields, and (unless told not to) the checksum.
   ///
-  /// - Parameter verifying: false only where the same bytes were verified before (an in-process hand-over).
+  /// - Parameter verifying: false only where the same bytes were verified before in this process.
   public static func decode(
     _ bytes: UnsafeRawBufferPointer, at offset: Int = 0, verifying: Bool = true
   ) throws(DecodeError) -> RecordHeader {

@@ -8,9 +8,9 @@ package protocol RemoteNodes: Sendable {
   var access: VolumeAccess { get }
   /// The latest report of each node, covering all its segments, in the order of the topology.
   var reports: [NodeReport] { get }
-  /// The total and free disk space that most nodes have for one copy, as last reported; never blocks.
+  /// The total and free disk space for one copy of the volume, according to the nodes' last reports; never blocks.
   var room: (total: ByteCount, free: ByteCount)? { get }
-  /// The alerts in the latest reports of their machines.
+  /// The alerts in the latest reports of the nodes' machines.
   var alerts: [StorageAlert] { get }
   /// Whether `close` has not been called yet.
   var isOpen: Bool { get }

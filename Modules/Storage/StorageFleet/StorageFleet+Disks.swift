@@ -25,8 +25,8 @@ extension StorageFleet {
 
   /// Schedules a restart of a node, as after `kill -9`, with a delay that starts at one second and doubles.
   ///
-  /// Without this, one failed sync would disable the node even after its disk recovers, or all nodes that share the
-  /// disk.
+  /// Without this, one failed sync would disable the node even after its disk recovers. If all nodes share that disk,
+  /// it could disable the whole volume.
   func diskHasFailed(_ i: Int) {
     let pause = disks.withLock { disks -> UInt64? in
       guard disks[i].isWanted, !disks[i].isRestartScheduled else { return nil }

@@ -5,7 +5,7 @@ import BorealisStorageBackend
 import BorealisStorageNode
 
 extension StorageFleet {
-  /// The keys of the fleet that is being opened.
+  /// The keys of the fleet (the storage nodes of one volume) that is being opened.
   ///
   /// The value is task-local so that it also reaches a fleet that an application's own `StorageLocation` creates.
   @TaskLocal static var openingWith: (any DataEncryption)?

@@ -102,7 +102,8 @@ extension StorageFleet {
       }
       for node in found { add(node.disk) }
       for node in found { for disk in node.disks { add(disk) } }
-      // In a volume that predates disk identities, every group member had a disk, whose incarnation is 0.
+      // In a volume that predates disk identities, every group member had a disk, whose identifier (`incarnation`) is
+      // 0.
       for node in found { for member in node.members { add(NodeDisk(node: member, incarnation: 0)) } }
       known.sort { $0.node < $1.node }
     }
@@ -110,8 +111,8 @@ extension StorageFleet {
 
   /// Returns the indexes, in descending order, of the candidates for which other nodes have recorded a different disk.
   ///
-  /// The candidates that most nodes contradict are removed first, because a disk from another volume contradicts all of
-  /// the correct nodes.
+  /// The candidates that most nodes contradict are removed first, because the identities recorded on a wrong disk may
+  /// contradict every correct node, and must not count against them.
   private func mismatchedCandidates(_ candidates: [Candidate]) -> [Int] {
     let known = candidates.map { $0.host?.diskIdentities }
     var left = Array(candidates.indices.filter { known[$0] != nil })

@@ -23,6 +23,9 @@ package struct StorageAlert: Hashable, Sendable, Codable {
 }
 
 /// Where a fleet saves lost commits, and the alerts about them.
+///
+/// Lost commits were acknowledged, but a recovery did not find them because a disk was rolled back to an older copy. A
+/// node that still has them saves them to a file before it discards them.
 struct LostCommitsState: Sendable {
   var directory: String?
   var onAlert: @Sendable (StorageAlert) -> Void = { _ in }

@@ -31,6 +31,8 @@ package struct NodeReport: Sendable {
 
 extension StorageFleet {
   /// The free space of a node's disk, less what the compressed pages of all nodes on that disk may still need.
+  ///
+  /// A compressed page can take its full size when it is rewritten.
   package func availableBytes(on place: NodePlacement) -> UInt64? {
     guard let free = host(place.node)?.freeBytes else { return nil }
     let disk = diskIdentity.current

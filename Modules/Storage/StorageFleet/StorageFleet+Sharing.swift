@@ -14,7 +14,7 @@ extension StorageFleet {
   /// Declares that the nodes are on storage shared with other hosts; it must be called before `access` is used.
   ///
   /// - Parameters:
-  ///   - readTimeout: The timeout of page reads in nanoseconds, which must allow for pauses during storage repair.
+  ///   - readTimeout: The timeout of page reads in nanoseconds, which must outlast a failover of that storage.
   ///   - atStop: Releases the storage. It is called at the end of each `stop()`, on the same thread.
   package func setShared(readTimeout: UInt64, atStop: @escaping @Sendable () -> Void) {
     sharing.withLock { $0 = Sharing(readTimeout: readTimeout, atStop: atStop) }

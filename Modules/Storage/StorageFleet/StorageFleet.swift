@@ -13,8 +13,9 @@ import Synchronization
 
 /// The storage nodes of one volume, together with their transport and the volume's metadata store.
 ///
-/// A node can be stopped abruptly, as by `kill -9`, and restarted from the data in its backend. The nodes run in this
-/// process, where they can also be disconnected, unless the fleet belongs to `StorageLocation.nodes`.
+/// A node can be stopped abruptly, as by `kill -9`, and restarted from the data in its backend. The nodes normally run
+/// in this process, where `transport` can also disconnect them. A fleet from `StorageLocation.nodes` instead represents
+/// nodes in other processes.
 public final class StorageFleet: Sendable {
   /// A function that opens a node's backend each time the node starts.
   public typealias OpenBackend = @Sendable (NodePlacement) throws(StorageBackendError) -> any StorageBackend

@@ -2,7 +2,7 @@ public import BorealisCore
 public import BorealisStorageBackend
 import BorealisSystem
 
-/// An event that concerns the disks of a fleet.
+/// An event that concerns the disks of a volume's storage nodes.
 ///
 /// Each problem is reported once. Redundancy hides these problems from readers and writers until too many accumulate.
 public enum StorageFleetEvent: Sendable, CustomStringConvertible {

@@ -4,11 +4,14 @@ import BorealisWire
 
 /// Stores versions ahead of read points, which bound the cost of reading a frequently changed page.
 ///
-/// Coalescing stops at the oldest read point (PGMRPL), so such a page can have any number of records above it, and every
-/// read would have to apply them all. The node therefore stores an additional version for every `changesPerVersion`
-/// records of a page. A read starts from the newest version at or below its read point, even after a restart, and so
-/// does coalescing once PGMRPL has advanced. The records stay in the log, and the versions are removed with them. A
-/// version takes far less space than the records that it covers.
+/// Coalescing stops at the oldest read point (PGMRPL), so such a page can have any number of records above it, and
+/// every read would have to apply them all. The node therefore stores an additional version for every
+/// `changesPerVersion` records of a page. A read starts from the newest version at or below its read point, even after
+/// a restart, and so does coalescing once PGMRPL has advanced. The records stay in the log, and the versions are
+/// removed with them. A version takes far less space than the records that it covers.
+///
+/// The log queues frequently changed (*busy*) pages as their records arrive, and *recounts* them after a restart. A
+/// version includes only *settled* records, which are at or below the VDL and can no longer become void.
 struct AheadVersionWriter: Sendable {
   /// Pages that may need a version ahead of read points, and wait for the next tick.
   private var unsettledPages: [PageStore.Key] = []

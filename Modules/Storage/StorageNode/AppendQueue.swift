@@ -20,9 +20,9 @@ struct AppendQueue: Sendable {
   /// The result of staging a batch.
   enum Staging: Sendable, Equatable {
     case staged
-    /// Nothing in it was new.
+    /// All of its records were duplicates or void.
     case nothingNew
-    /// Some of it did not fit in the log.
+    /// Some of its records did not fit in the log.
     case full
   }
 
@@ -157,12 +157,13 @@ struct AppendQueue: Sendable {
           if at >= 0, !touched.contains(at) { touched.append(at) }
         }
         guard at >= 0 else { continue }  // The segment was removed during the flush.
-        // This includes records that are rejected below, because a restart finds them in the log.
+        // `oldestEpoch` also covers records that are rejected below, because a restart finds them in the log.
         state.segments[at].oldestEpoch = min(state.segments[at].oldestEpoch, found.header.epoch)
         if next < staged.count, let epoch = staged[next].epoch, epoch < state.volumeEpoch,
           state.configuration.plantedBug != .acceptStaleEpoch
         {
-          // During the flush, the node promised a newer epoch and may have reported its records to the recovery (I6).
+          // During the flush, the node promised a newer epoch and may have reported its records to the recovery.
+          // Counting this record now could complete a write quorum that the recovery has not seen (I6).
           recordsFenced += 1
           isRefused = true
           continue
@@ -189,7 +190,7 @@ struct AppendQueue: Sendable {
     }
     staged.removeFirst(done)
     ensure(staged.isEmpty == (stagedBytes == 0), "the count of the bytes that wait for a flush is wrong")
-    // Dropped records must not remain in the staged chains, or their retransmissions would be ignored as duplicates.
+    // Dropped records must not remain in `Segment.staged`, or their retransmissions would be ignored as duplicates.
     if !succeeded || isRefused {
       for i in state.segments.indices { state.segments[i].staged = state.segments[i].chain }
     } else if staged.isEmpty {

@@ -5,21 +5,24 @@ import BorealisWire
 /// A kept chunk that is being cleaned.
 private struct Cleaning: Sendable {
   var slot: UInt32
-  /// The page table slots whose versions may be in the chunk.
+  /// The entries of `PageTable` whose versions may be in the chunk.
   let candidates: [UInt32]
   /// The number of candidates that have been processed.
   var position = 0
 }
 
-/// Cleaning reclaims slots of the log file that hold mostly superseded (dead) page versions. It copies the live versions
-/// of a kept chunk (`LogStore+Loads`) or a pack (`NodeStore+Packs`) to the open pack, which frees the slot.
+/// Reclaims slots of the log file that hold mostly superseded (dead) page versions.
+///
+/// It copies the live versions of a kept chunk (`LogStore+Loads`) or a pack (`NodeStore+Packs`) to the open pack, which
+/// frees the slot.
 ///
 /// While the node is busy, it cleans only to keep the dead bytes below the live ones. When it is idle, it cleans every
-/// chunk of which a third is dead. On a nearly full disk the copies go to the page file, so a compressed image then
-/// counts as a whole page.
+/// chunk of which a third is dead. On a nearly full disk the copies go to the page file, which stores them
+/// uncompressed, so each live version then counts as a whole page.
 struct ChunkCleaner: Sendable {
   private var cleaning: Cleaning?
-  /// Whether a kept chunk may be worth cleaning; after a search finds none, it is false until the next space check.
+  /// Whether a kept chunk may be worth cleaning; after a search finds none, it is false until the node next checks its
+  /// free disk space and calls `resume`.
   private var mayClean: Bool = true
 
   var isCleaning: Bool { cleaning != nil }

@@ -4,7 +4,9 @@ import BorealisWire
 
 /// The progress of one coalescing pass, which processes one log chunk over several jobs.
 struct CoalescingPass: Sendable {
-  /// The `sequence` of a pass that only raises a GC point for a peer, regardless of which chunks hold the records.
+  /// The `sequence` of a pass that is not tied to a chunk.
+  ///
+  /// Such a pass raises a GC point for a peer's page copy, whose baseline must not be below the peer's own GC point.
   static let noChunk: UInt64 = 0
 
   var sequence: UInt64
@@ -21,7 +23,7 @@ struct CoalescingPass: Sendable {
   /// Whether the chunk is retired when its pages are installed.
   ///
   /// It stays if a local tail segment still needs its records. The pass then only raises the GC points of the full
-  /// segments, so that tail segments on other nodes can discard their records.
+  /// segments. Tail segments on other nodes may be waiting for that before they discard their records.
   var retires = true
   /// Whether all pages are staged or installed, and the next job retires the chunk.
   var isRetiring = false
@@ -71,7 +73,7 @@ struct Coalescer: Sendable {
   ///
   /// This is normally the oldest sealed chunk. If local tail segments still need its records, it is the first chunk
   /// with uncoalesced records of a full segment. Otherwise, nodes that hold a full segment of one group and a tail
-  /// segment of another could deadlock.
+  /// segment of another could deadlock, with each tail segment waiting for the other node's full segment.
   private func chunkToCoalesce(
     now: Instant, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
   ) -> (chunk: ChunkSummary, retires: Bool)? {
@@ -86,7 +88,7 @@ struct Coalescer: Sendable {
     return nil
   }
 
-  /// A segment that can raise its gcPoint to the baseline that a peer's copy needs.
+  /// Returns a segment that can raise its GC point to the baseline that a peer's copy needs.
   ///
   /// The records may be in the active chunk, which an idle volume never fills. The copy does not wait for
   /// `keepsLogForBackup`, which lasts for as long as a reader holds a read point from before the last recovery.
@@ -108,7 +110,8 @@ struct Coalescer: Sendable {
     for span in chunk.groups {
       guard let i = state.index(of: span.group) else { continue }
       if state.segments[i].isHydrating || state.segments[i].needsRebuild { return false }
-      // The relevant epoch is that of the PGMRPL, not the promised one: records up to the PGMRPL are final as of it.
+      // Only records up to PGMRPL are coalesced, and no recovery after the epoch of that PGMRPL can void them. The
+      // truncation list of that epoch therefore suffices, even if the node has promised a later one.
       guard state.isCurrent(state.segments[i].readPointEpoch, state.segments[i]) else { return false }
       if keepsLogForBackup(i, state, store) { return false }
       guard state.segments[i].kind == .full else { continue }
@@ -118,12 +121,12 @@ struct Coalescer: Sendable {
     }
     return true
   }
-  /// Whether a segment postpones coalescing so that a new writer can archive the log that the previous one held.
+  /// Whether a segment postpones coalescing so that a new writer can archive the log that its predecessor had not.
   ///
   /// A recovery raises PGMRPL above that log. While there is free space, the log stays until the new writer has moved
   /// PGMRPL beyond its recovery, which it does once its backup has caught up.
   private func keepsLogForBackup(_ i: Int, _ state: ProtocolState, _ store: borrowing NodeStore) -> Bool {
-    // A segment that is catching up may need the space, and its source has the log too.
+    // A segment that is catching up may need the space, and the peer that it fetches from has the log too.
     guard store.mayDeferCoalescing, state.segments[i].catchUps.isEmpty, state.segments[i].pull == nil else {
       return false
     }
@@ -263,7 +266,8 @@ struct Coalescer: Sendable {
         skipBudget -= 1
         continue
       }
-      // An image that can stay in place costs no write now. If its page is removed in a later chunk, it never does.
+      // A full-page image of a bulk load can stay in the log file as the page's version, which costs no write. Such a
+      // page is not advanced to `reach`, because a later chunk may discard it before it ever has to be written.
       let stays = store.log.freeSpace == .enough && passEntries.last.flatMap { store.log.placeToKeep($0) } != nil
       let newest =
         stays
@@ -315,7 +319,7 @@ struct Coalescer: Sendable {
   /// Returns the segment state that must become durable atomically with the coalesced pages.
   ///
   /// A removed page leaves no version that would show a read point to be too old. Only the PGMRPL shows that, so it
-  /// must survive a restart, or an expired reader would be served a page of zeros.
+  /// must survive a restart, or a reader with an expired read point would be served a page of zeros.
   ///
   /// The new GC point is recorded with the retirement of the chunk, so that after a crash neither the SCL nor the GC
   /// point implies the presence of records that are gone.

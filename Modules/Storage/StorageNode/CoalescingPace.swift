@@ -13,12 +13,12 @@ struct CoalescingPace: Sendable {
   private(set) var openingPauseEnd: Instant?
   /// Whether the node had a full segment at the last tick.
   private(set) var storesPages: Bool = true
-  /// `LogStore.excess` at the last tick.
+  /// The length of the log at the last tick, as a multiple of the length that coalescing aims for, rounded down.
   private var logExcess: Int = 0
   /// The number of records that may be coalesced under load; each incoming record adds `logExcess`.
   ///
-  /// Coalescing a whole chunk at once would occupy the disk for seconds, and the resulting drop in commits could be
-  /// mistaken for an idle node.
+  /// Each coalesced record subtracts one, which spreads the work over time. Coalescing a whole chunk at once would
+  /// occupy the disk for seconds, and the resulting drop in commits could be mistaken for an idle node.
   private var credit: Int = 0
 
   /// Whether coalescing is currently deferred in favor of commits.

@@ -13,12 +13,14 @@ package struct CopyProgress: Sendable, Hashable, Codable {
   package var secondsLeft: UInt64?
 }
 
-/// Measures the transfers of all segments of a node, from the first one until none is left.
+/// Measures how fast a node's segments catch up with their peers, and starts over when all have caught up.
 struct CopyMeter: Sendable {
   private static let interval: UInt64 = 1_000_000_000
 
   private(set) var progress: CopyProgress?
-  /// The bytes received, and the bytes of the segments that they have brought up to date.
+  /// The bytes received, and the bytes of the segments that are up to date as a result.
+  ///
+  /// The second number includes pages that were compared and did not have to be sent.
   private var (received, covered): (UInt64, UInt64) = (0, 0)
   /// The time and the totals of the last sample; nil while nothing is copied.
   private var last: (at: Instant, received: UInt64, covered: UInt64)?

@@ -69,7 +69,8 @@ struct DamageList: Sendable {
     repaired { $0.kind == .record && $0.lsn == lsn && $0.group == group }
   }
 
-  /// Cancels a group's page requests when a page copy begins, because their replies could restore pages that it drops.
+  /// Cancels a group's page requests when a page copy begins, because their replies could restore pages that the copy
+  /// removes.
   mutating func forgetFetches(of group: ProtectionGroupID) {
     for k in all.indices where all[k].group == group && !all[k].isStaged {
       all[k].request = 0
@@ -179,7 +180,7 @@ struct DamageList: Sendable {
     state.retention.pins.first { $0 >= lsn && $0 < newest }
   }
 
-  /// Returns the read point at which to request a replacement for a corrupt version, or nil while an index is read.
+  /// Returns the read point at which to request a corrupt version, or nil while a chunk's index is being read.
   ///
   /// For the newest version, this is the highest LSN to which this segment may coalesce, because the peer may already
   /// have coalesced that far. For an older version, it is the pinned read point that needs it.

@@ -4,8 +4,8 @@ import BorealisStorageBackend
 /// The data that read jobs have fetched for one operation of a node, and the disk ranges that it still needs.
 ///
 /// The log store and the page store take records, page slots and index results from here, and verify records and slots
-/// as if they had read them from the disk. `ReadQueue` describes how an operation is run again until nothing
-/// is missing.
+/// as if they had read them from the disk. An operation, such as a reply or a step of coalescing, is run again after
+/// each read job until nothing is missing; see `ReadQueue`.
 package struct FetchedBytes: Sendable {
   /// The result of looking up a disk range.
   enum Found {

@@ -5,8 +5,8 @@ import BorealisWire
 /// Sends the status of each segment to its peers (protocol §9).
 ///
 /// After each change, a segment sends its status to every peer once. It then polls the peers that are not known to have
-/// the same state, at growing intervals, and stops when all of them agree. In addition, the node sends the status of one
-/// segment at a time at a slow, fixed rate, which corrects any outdated record that a peer agrees.
+/// the same state, at growing intervals, and stops when all of them agree. In addition, the node sends the status of
+/// one segment at a time at a slow, fixed rate, in case a peer that once agreed has since changed unnoticed.
 struct Gossiper: Sendable {
   private(set) var nextGossip: Instant
   private var nextIdleGossip: Instant = .zero
@@ -33,7 +33,8 @@ struct Gossiper: Sendable {
       idleGossipCursor = (idleGossipCursor + 1) % state.segments.count
       if state.segments[idleGossipCursor].hasAnnounced { gossip(idleGossipCursor, &state, store, damages, into: &out) }
     }
-    // Coalescing may be waiting for what the peers of these segments know.
+    // The oldest chunk may be retired only once its segments learn a higher VDL, PGMRPL or peer's SCL, so they keep
+    // polling.
     let oldest = (store.log.oldestSealed?.groups ?? []).compactMap { state.index(of: $0.group) }
     var next: Instant? = state.segments.isEmpty ? Instant(nanoseconds: .max) : nextIdleGossip
     for i in state.segments.indices {
@@ -60,7 +61,8 @@ struct Gossiper: Sendable {
     if !state.segments[i].hasAnnounced || state.segments[i].hasPendingWork || holdsLog && !store.mayDeferCoalescing
       || state.segments[i].isBehind(truncationEpoch: state.truncation.epoch)
     {
-      // A peer that has the same SCL does not answer by itself, but a tail segment may be waiting for its answer.
+      // A peer that has the same SCL does not answer by itself, but a tail segment needs that SCL before it can discard
+      // records.
       gossip(i, isPoll: state.segments[i].hasAnnounced, &state, store, damages, into: &out)
       state.segments[i].schedule.announcements += 1
       return nil
@@ -85,7 +87,7 @@ struct Gossiper: Sendable {
   private func summary(of i: Int, _ state: ProtocolState) -> GossipSchedule.Summary {
     var summary = GossipSchedule.Summary()
     (summary.scl, summary.gcPoint) = (state.segments[i].scl, state.segments[i].gcPoint)
-    // Above SCL these two change with the commits of other groups, and do not matter to this one.
+    // Above the SCL, the VDL and PGMRPL change with the commits of other groups, and do not matter to this one.
     (summary.durablePoint, summary.readPoint) = (
       min(state.knownVDL, summary.scl), min(state.segments[i].minReadPoint, summary.scl)
     )
@@ -117,8 +119,8 @@ struct Gossiper: Sendable {
 
   /// Sends this segment's status to a peer, and asks for the peer's.
   ///
-  /// The question is a membership epoch of 0 in the envelope. Nodes of release 0.2.0 ignore that field of a gossip
-  /// message, and need no question because they never stop gossiping.
+  /// A membership epoch of 0 in the message header marks the message as a poll. Nodes of release 0.2.0 ignore that
+  /// field of a gossip message, and need not be polled because they never stop gossiping.
   private mutating func poll(
     _ i: Int, of peer: NodeID, _ state: ProtocolState, _ store: borrowing NodeStore, _ damages: DamageList,
     into out: inout [Outgoing]
@@ -172,6 +174,6 @@ extension Segment {
 }
 
 extension Segment {
-  /// Whether every peer was told of the last change once.
+  /// Whether every peer has been sent the last change.
   fileprivate var hasAnnounced: Bool { schedule.announcements >= peers.count }
 }

@@ -15,7 +15,7 @@ struct IncomingBaseline: Sendable {
   var hasDrops = false
   /// The cursor for the next request, or nil if this is the last reply.
   var next: PageID?
-  /// How many pages and drops are staged.
+  /// How many entries of `pages` and then of `drops` are staged.
   var position = 0
   /// Whether anything has been staged for the next job.
   var hasStaged = false

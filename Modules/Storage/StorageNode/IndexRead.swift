@@ -29,7 +29,8 @@ struct IndexRead: Sendable {
   }
 
   let sequence: UInt64
-  /// Whether the node has already handled a loss of records in this chunk, so that a partial index is acceptable.
+  /// Whether the node has already lowered its SCLs for records that this chunk has lost, so that a partial index is
+  /// acceptable.
   let isLossHandled: Bool
   let queries: [IndexQuery]
   private let identity: StoreIdentity

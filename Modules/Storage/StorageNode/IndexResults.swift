@@ -2,8 +2,9 @@ import BorealisStorageBackend
 
 /// The results of one operation's queries to the indexes of sealed log chunks, and its outstanding queries.
 ///
-/// The operation keeps the results instead of the indexes, because a page can have records in so many chunks that their
-/// indexes do not fit in memory together.
+/// An operation is a reply or a step of background work, which is run again after a read job has evaluated its queries.
+/// It keeps the results instead of the indexes, because a page can have records in so many chunks that their indexes do
+/// not fit in memory together.
 struct IndexResults: Sendable {
   /// What a lookup does if an index is not in memory.
   enum Source: Sendable {

@@ -105,7 +105,7 @@ enum JournalEntry: Hashable, Sendable {
     switch tag {
     case .volumeEpoch:
       let epoch = VolumeEpoch(try e.u32())
-      // Older journals omit the opening ID.
+      // Older journals omit the ID of the recovery attempt.
       entry = .fact(.volumeEpoch(epoch, e.remaining > 0 ? OpeningID(try e.u32()) : .none))
     case .configuration:
       entry = .fact(.configuration(try GroupConfiguration.decode(try e.raw(e.remaining))))
@@ -282,7 +282,9 @@ enum JournalFrame {
 
 /// The header of a journal file.
 ///
-/// It is written last, so a file with a valid header is complete.
+/// Compaction rewrites the journal into a second file, whose *generation* is one higher.
+///
+/// The header is written last, so a file with a valid header is complete.
 struct JournalHeader: Hashable, Sendable {
   static let magic: UInt32 = 0x4E4A_4C42  // "BLJN"
   static let version: UInt16 = 1

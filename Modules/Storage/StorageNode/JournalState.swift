@@ -56,7 +56,7 @@ package enum JournalFact: Hashable, Sendable {
   case configuration(GroupConfiguration)
   /// The truncation list; replaces the previous one.
   case truncation(TruncationList)
-  /// The retention settings; replace the previous ones.
+  /// The page versions that must be kept; replaces the previous `Retention`.
   case retention(Retention)
   /// A segment's state; replaces the previous state of that group.
   case segment(SegmentFacts)

@@ -78,7 +78,7 @@ extension LogStore {
   /// Returns a slot without disk space, or nil while preallocation at the end of the file is outstanding.
   mutating func takeHollowSlot() -> UInt32? {
     if let slot = loads.hollow.popLast() { return slot }
-    // Preallocation starts at the end of the file, so extending the file now would leave an earlier slot without it.
+    // Preallocation starts at the end of the file, so extending the file now would leave an earlier slot unallocated.
     guard reserving == nil, reservedSlots >= slotCount else { return nil }
     slotCount += 1
     reservedSlots = slotCount
@@ -108,7 +108,8 @@ extension LogStore {
   mutating func vacate(_ slot: UInt32) {
     if isKept(slot) { loads.keptCount -= 1 }
     slotSequence[Int(slot)] = 0
-    // On a nearly full disk, a short log takes the slot with its space, because it may be unable to allocate another.
+    // On a nearly full disk, a log with at most four slots reuses this one without releasing its disk space, because
+    // the log may be unable to allocate another.
     guard freeSpace == .enough || ownSlots > 4 else { return freeSlot(slot) }
     loads.vacated.append(slot)
   }

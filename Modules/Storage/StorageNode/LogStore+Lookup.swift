@@ -32,7 +32,8 @@ extension LogStore {
     if let run = index.run(of: group), index.runs[run].minLSN <= through, index.runs[run].maxLSN > after {
       candidates.append((index.runs[run].minLSN, chunks.count))
     }
-    // With the chunks sorted by lowest LSN, the search can stop at the first one that starts above a full result.
+    // With the chunks sorted by lowest LSN, the search can stop at the first one that starts above the last of `limit`
+    // records found.
     candidates.sort { $0.min == $1.min ? $0.chunk < $1.chunk : $0.min < $1.min }
     for (low, i) in candidates {
       if entries.count - start >= limit, let last = entries.last, last.lsn < low { break }

@@ -1,12 +1,13 @@
 import BorealisCore
 import BorealisStorageBackend
 
-// Counting the changes of pages again.
+// Restores the per-page change counts from the records that are already in the log.
 //
 // The log counts a page's changes as they arrive, so that a frequently changed page gets versions ahead of read points
-// (`AheadVersionWriter`). The counts and the list of busy pages exist only in memory, and are discarded for a group that
-// has no full segment here. After a restart, and when a segment becomes full or is created again, the records that are
-// already in the log must therefore be counted again. Otherwise a page that stops changing would never get a version.
+// (`AheadVersionWriter`). The counts and the list of such *busy* pages exist only in memory, and are discarded for a
+// group that has no full segment here. After a restart, and when a segment becomes full or is created again, the
+// records that are already in the log must therefore be counted again. Otherwise a page that stops changing would never
+// get a version.
 
 /// The progress of counting changes in sealed chunks.
 struct Recount: Sendable {
@@ -18,7 +19,8 @@ struct Recount: Sendable {
   var cursor = 0
   /// Whether counting is in progress.
   ///
-  /// It starts only when coalescing cannot retire the chunks, and stops at an error.
+  /// It starts only when coalescing cannot retire the chunks, because retiring them makes the counts unnecessary. It
+  /// stops at an error.
   var isRunning = false
 }
 

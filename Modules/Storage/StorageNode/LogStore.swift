@@ -28,9 +28,9 @@ package struct ChunkSummary: Hashable, Sendable {
 package struct LogStore: ~Copyable, Sendable {
   /// The progress of sealing a full chunk.
   ///
-  /// The background lane writes the index but never syncs the log file. A failed sync can lose any unsynced write to
-  /// the file, including that of a flush whose own sync then succeeds. The sync of the next flush makes the index
-  /// durable.
+  /// The background lane writes the index but never syncs the log file. If that sync failed, the kernel could drop the
+  /// unsynced data of a concurrent flush, whose own sync would then report success. The sync of the next flush makes
+  /// the index durable.
   enum SealPhase: Sendable {
     /// The index has yet to be written, or must be written again.
     case none
@@ -67,7 +67,7 @@ package struct LogStore: ~Copyable, Sendable {
     var isUnreadable = false
     /// Whether the chunk belongs to a bulk load, so that coalescing leaves its page images in place.
     var isCold = false
-    /// The bytes that compression saves in it; 0 if it was sealed before the node started.
+    /// The bytes that compression saves in this chunk; 0 if it was sealed before the node started.
     var savedBytes = 0
 
     var isSealed: Bool { open == nil }
@@ -133,7 +133,8 @@ package struct LogStore: ~Copyable, Sendable {
   var busyPages: [PageStore.Key] = []
   /// The changes to each page since it was last queued in `busyPages`, counted in steps of `busyMask + 1`.
   ///
-  /// Checking a page reads the indexes of all chunks that have its records, which is too expensive to do at every step.
+  /// Checking a page reads the indexes of all chunks that have its records, which is too expensive to do each time that
+  /// the count grows.
   private var changes: [PageStore.Key: Int] = [:]
   /// The maximum size of `changes`; when it is reached, all counts restart, which only delays versions.
   private static let countedPagesMax = 4096

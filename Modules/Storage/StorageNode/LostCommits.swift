@@ -1,7 +1,9 @@
 import BorealisCore
 import BorealisWire
 
-/// Acknowledged commits that a storage node has and that a recovery did not find, as the header of their file.
+/// The header of a file of acknowledged commits that a storage node has and that a recovery did not find.
+///
+/// This happens only if a disk that the recovery relied on was rolled back to an older copy.
 ///
 /// Encoded log records follow the header. `Documentation/Internals/Formats-Node.md` has the byte table.
 package struct LostCommits: Hashable, Sendable {

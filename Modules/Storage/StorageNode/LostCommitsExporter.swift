@@ -17,7 +17,7 @@ private struct LostCommitsExport: Sendable {
 ///
 /// A recovery never voids an acknowledged commit, unless a disk that it relied on was rolled back to an older copy. A
 /// node that was absent from such a recovery finds that the new truncation list voids a VDL that it has received from a
-/// writer. It then stops taking part, and adopts the list only after its driver has saved those commits. The
+/// writer. It then ignores all messages, and adopts the list only after its driver has saved those commits. The
 /// unacknowledged tail after a crash lies above every VDL, so it is discarded as usual.
 struct LostCommitsExporter: Sendable {
   /// The shortest time between two journal writes that only record VDL.
@@ -44,7 +44,8 @@ struct LostCommitsExporter: Sendable {
     let durable =
       state.configuration.plantedBug == .reportUnacknowledgedTail
       ? state.segments.map(\.scl).max() ?? .zero : state.knownVDL
-    // The VDL of a recovery is no evidence, because a concurrent recovery may supersede it with a lower one.
+    // A VDL that came from a recovery does not prove that commits were acknowledged, because a concurrent recovery may
+    // supersede it with a lower one.
     guard keepsLostCommits, durable > state.truncation.ranges.last?.after ?? .zero,
       let range = list.ranges.first(where: { $0.contains(durable) }),
       state.segments.contains(where: { $0.scl > range.after })
@@ -126,7 +127,10 @@ struct LostCommitsExporter: Sendable {
     recordedVDL = min(recordedVDL, after)
   }
 
-  /// Records VDL when commits pause, because only the flush after a commit shows that it was acknowledged.
+  /// Writes the VDL to the journal; the node calls this while no commits arrive.
+  ///
+  /// A flush block stores the VDL from before its own records. Without this entry, a restarted node would not know that
+  /// the last commit was acknowledged.
   mutating func recordVDLIfDue(now: Instant, _ state: ProtocolState, _ store: inout NodeStore) {
     guard keepsLostCommits, state.knownVDL > recordedVDL, now >= nextVDLRecord, !state.segments.isEmpty,
       !state.segments[0].needsRebuild, store.health.backgroundFailure == nil

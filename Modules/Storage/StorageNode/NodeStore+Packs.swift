@@ -8,9 +8,10 @@ import BorealisWire
 // To everything else, a pack is a kept chunk (`LogStore+Loads`): the journal refers to its records, cleaning copies its
 // last live ones, and its space is returned with them. The stored format is therefore that of kept chunks.
 //
-// Only the log lane may sync the log file, so it writes the pack, and the background lane installs the versions
-// afterward. The page file still takes tombstones, versions ahead of read points, and all versions while the disk is
-// nearly full, because it can reuse each freed slot at once.
+// Only the log lane may sync the log file, because a failed sync of another lane could silently lose the data of a
+// concurrent flush. The log lane therefore writes the pack, and the background lane installs the versions afterward.
+// The page file still takes tombstones, versions ahead of read points, and all versions while the disk is nearly full,
+// because it can reuse each freed slot at once.
 
 /// The pack that is being filled.
 struct PagePack: Sendable {
@@ -30,7 +31,7 @@ struct PagePack: Sendable {
   var phase = Phase.open
   /// Whether coalescing is about to stage more versions, so that their job has to wait.
   var isCollecting = false
-  /// The size of `bytes` when that was last decided.
+  /// The size of `bytes` at the last call of `packWantsMore`.
   fileprivate var collected = 0
   fileprivate var images: CompressedImage?
 
@@ -53,7 +54,7 @@ extension NodeStore {
 
   /// Opens a new pack if the current one is full, and returns whether the next version can go to a pack.
   mutating func preparePack() -> Bool {
-    // A frame that may be durable can refer to a slot that looks unused.
+    // A journal frame whose write has failed may still be durable, and may refer to a slot that is free in memory.
     guard usesPacks, !journal.isFrameInDoubt, !journal.isHeaderInDoubt else { return false }
     if pack.offset + RecordHeader.encodedSize + configuration.pageSize > log.chunkSize { closePack() }
     if pack.slot == nil, let slot = log.takeHollowSlot() {
@@ -94,7 +95,7 @@ extension NodeStore {
     return record
   }
 
-  /// Closes the open pack if a third of it is dead, so that cleaning can return its space.
+  /// Closes the open pack if a third of it holds superseded versions, so that cleaning can return its space.
   mutating func closeSparsePack() {
     guard let slot = pack.slot, pack.bytes.isEmpty else { return }
     pack.bytes = []

@@ -121,7 +121,7 @@ package struct NodeStore: ~Copyable, Sendable {
   let configuration: NodeStoreConfiguration
   /// The facts that are queued for the journal, in order.
   var facts: [JournalFact] = []
-  /// Every fact with a ticket up to here is durable.
+  /// The sequence number, as returned by `record`, of the last durable fact.
   package internal(set) var durableTicket: UInt64 = 0
   var pack = PagePack()
   var health: DiskHealth = DiskHealth()
@@ -139,7 +139,8 @@ package struct NodeStore: ~Copyable, Sendable {
   /// durable and then lost. `incarnation` is the disk identifier to store if the backend is formatted.
   ///
   /// The call throws `.cannotOpen` if the files have a different node ID, volume ID or page size. It throws
-  /// `.inputOutput` if the journal is corrupt; the node must then be replaced, because it may have lost a promise.
+  /// `.inputOutput` if the journal is corrupt; the node must then be replaced, because it may have forgotten a volume
+  /// epoch that it promised.
   package init(
     node: NodeID, volume: VolumeID, backend: any StorageBackend, configuration: NodeStoreConfiguration,
     incarnation: UInt64 = 0
@@ -187,7 +188,7 @@ package struct NodeStore: ~Copyable, Sendable {
 
   /// The facts that are durable: epoch, configurations, truncation list, retention, segment facts.
   package var state: JournalState { journal.state }
-  /// Queues a fact for the journal and returns its ticket.
+  /// Queues a fact for the journal and returns its *ticket*, which is a sequence number.
   ///
   /// The fact is durable when `durableTicket` reaches the ticket, and only then appears in `state`. All facts that are
   /// queued when a job begins become durable atomically. A durable truncation list is copied to `log.truncation`.

@@ -6,7 +6,7 @@ import BorealisWire
 struct PageCoalescer: Sendable {
   /// The result of coalescing a page.
   enum CoalescingOutcome {
-    /// Its version is staged, or needs no change.
+    /// The page's version is staged, or needs no change.
     case done
     /// Like `done`, but only a journal entry is needed, and no page data is read or written.
     case journalOnly
@@ -84,7 +84,7 @@ struct PageCoalescer: Sendable {
   ) -> CoalescingOutcome? {
     let key = PageStore.Key(group: state.segments[i].group, page: id)
     let from = max(store.pages.version(key.group, id) ?? .zero, state.segments[i].gcPoint)
-    // A page with versions ahead of read points may have any number of records.
+    // If a version ahead of read points exists, starting from it is cheaper than listing all of the page's records.
     guard state.retention.pins.isEmpty, from < through,
       store.pages.aheadVersion(key.group, id, after: from, atOrBelow: through) == nil
     else { return nil }

@@ -7,8 +7,8 @@ import BorealisWire
 /// This is the receiving side, and `PageCopySource` is the sending side.
 ///
 /// The *baseline* of a copy is the source's GC point, so the source's pages include every record at or below it. During
-/// the copy, the source coalesces nothing above the baseline, so that the receiver can fetch the log from there on. Some
-/// pages may already have been coalesced beyond the baseline; the records that they include are skipped by LSN.
+/// the copy, the source coalesces nothing above the baseline, so that the receiver can fetch the log from there on.
+/// Some pages may already have been coalesced beyond the baseline; the records that they include are skipped by LSN.
 ///
 /// Each request lists the pages that the segment already has, and the source omits those whose LSN is not higher there.
 /// A copy that starts again, after a restart or with another source, therefore transfers no page twice.
@@ -89,8 +89,8 @@ struct PageCopier: Sendable {
   ) {
     guard let copy = state.segments[i].hydration, copy.coalescedThrough == nil else { return }
     endHydration(i, &state)
-    // This also applies before the first reply, because a recovery may name an unreachable source again. If the copy is
-    // no longer needed, the first reply ends it.
+    // The source is changed even if none has replied yet. Ending the copy instead would let a recovery request it from
+    // the same unreachable source again. If the copy is no longer needed, the first reply ends it.
     guard store.health.logFailure == nil, let source = copy.alternative ?? nextSource(i, after: copy.source, state)
     else { return }
     state.segments[i].hydration = Segment.Hydration(source: source, lacksSource: !copy.isSourceBusy)
@@ -139,7 +139,8 @@ struct PageCopier: Sendable {
 
   /// Lists the next pages that the segment has; nil if it has none, or if pages cannot be compared.
   ///
-  /// The list is twice as long as the last reply, so it stays short while most pages differ.
+  /// The list has twice as many pages as the last reply covered. It grows while pages are unchanged, and it stays short
+  /// while most pages differ.
   private func heldPages(
     _ i: Int, _ copy: Segment.Hydration, _ state: ProtocolState, _ store: borrowing NodeStore
   ) -> PageList? {
@@ -183,7 +184,8 @@ struct PageCopier: Sendable {
     }
     // The request was sent while this was a tail segment. When it is repeated, it will ask for pages.
     if batch.next == .unlisted, state.segments[i].kind == .full { return nil }
-    // The records between that baseline and this segment's gcPoint are gone here. The source now coalesces them.
+    // With a lower baseline, this segment would need records that it has already discarded. The request makes the
+    // source coalesce up to this segment's GC point, so the copy waits and asks again.
     guard baseline >= state.segments[i].gcPoint else {
       state.segments[i].hydration?.isSourceBusy = true
       return nil
@@ -201,7 +203,7 @@ struct PageCopier: Sendable {
       reader.damages.forgetFetches(of: header.group)
       state.segments[i].chain.reset(to: state.segments[i].scl)
       state.segments[i].staged = state.segments[i].chain
-      // The flag becomes durable before the first page does, because journal jobs have priority over page jobs.
+      // `isHydrating` becomes durable before the first page does, because journal jobs have priority over page jobs.
       state.journalFacts(i, &store)
     }
     if state.segments[i].kind == .tail { return i }
@@ -301,7 +303,7 @@ struct PageCopier: Sendable {
     for record in records {
       if store.pages.version(group, record.page) ?? .zero < record.lsn, !staged.contains(record.page) {
         guard staged.count < StorageNodeLimits.coalescePages * StorageNodeLimits.urgentCoalesceFactor else { break }
-        // No chunk is retired, so a discarded page keeps a version that hides its records.
+        // No chunk is retired, so a discarded page keeps a tombstone that hides its records.
         switch pageCoalescer.coalescePage(
           i, record.page, through: through, chunk: CoalescingPass.noChunk, mayBeWhole: false, state, &store, &reader)
         {

@@ -33,7 +33,8 @@ struct PageCopySource: Sendable {
     }
     let needed = state.segments[i].peers.first { .node($0.node) == header.sender }?.gcPoint ?? .zero
     state.segments[i].wantedGCPoint = max(state.segments[i].wantedGCPoint, needed)
-    // A baseline that the peer cannot use must not keep this segment from reaching one that it can.
+    // The peer cannot use a baseline below its own GC point. The lease is then withdrawn, so that this segment can
+    // coalesce up to that point.
     defer { if needed > point { state.segments[i].holds.removeLast() } }
     let most = min(Int(limit), StorageNodeLimits.baselineBytes)
     guard let reply = nextPages(i, after: from, bytes: most, held: held ?? PageList(), state, store, &reader) else {

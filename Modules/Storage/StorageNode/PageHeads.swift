@@ -1,7 +1,7 @@
 /// The slots of the newest versions of one object's pages in one group, ordered by page index.
 ///
-/// Consecutive pages share a block, which takes about five bytes for each page when it is full. No operation takes
-/// longer than moving the list of blocks, which the size of a group limits.
+/// Consecutive pages share a block, which takes about five bytes for each page when it is full. The slowest operation
+/// inserts or removes one element of the array of blocks, whose length the size of a protection group limits.
 struct PageHeads: Sendable {
   /// The pages from `64 * number` on.
   private struct Block: Sendable {
@@ -20,7 +20,7 @@ struct PageHeads: Sendable {
   /// The position of the first block whose number is not below `number`.
   private func position(of number: UInt64) -> Int {
     guard let first = numbers.first, number > first else { return 0 }
-    // Most objects have no holes, which makes the highest possible position the right one.
+    // Most objects have no missing blocks, so the block is usually at `number - first`.
     var (low, high) = (0, Int(min(number - first, UInt64(numbers.count))))
     if high < numbers.count, numbers[high] == number { return high }
     while low < high {

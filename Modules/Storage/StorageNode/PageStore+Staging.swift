@@ -12,7 +12,8 @@ extension PageStore {
     _ group: ProtectionGroupID, _ page: PageID, lsn: LSN, image: UnsafeRawBufferPointer?,
     record: RecordPlace? = nil, pins: [LSN]
   ) -> Bool {
-    // While a job is in progress, it is unknown whether the versions that it frees will remain.
+    // While a job is in progress, nothing is staged, because the set of installed versions depends on whether it
+    // succeeds.
     guard flight == nil, stagedBytes < Self.stagedBytesMax else { return false }
     let key = Key(group: group, page: page)
     let place = stagedPlaces[key]

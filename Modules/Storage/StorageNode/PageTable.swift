@@ -2,8 +2,9 @@ import BorealisCore
 
 /// The in-memory index from page versions to slots, which takes 32 bytes per slot and about 5 bytes per page.
 ///
-/// The versions of a page form a list from the newest to the oldest, which nearly always has one element. Except for
-/// replay and `checkInvariants`, no operation visits all slots or pages, because the node's lock is held meanwhile.
+/// A *space* holds the pages of one object in one group. The versions of a page form a list from the newest to the
+/// oldest, which nearly always has one element. Except for the replay of the journal at startup and `checkInvariants`,
+/// no operation visits all slots or pages, because the node's lock is held meanwhile.
 struct PageTable: Sendable {
   /// The highest slot number, which allows 2 TiB of 1 KiB pages; a journal with a higher one is malformed.
   static let slotMax: UInt32 = 1 << 31

@@ -4,9 +4,9 @@ import BorealisWire
 
 /// A storage node's segments, and what it knows about their volume: the promised epoch, the void ranges and the VDL.
 ///
-/// A change of protocol state, called a *fact* (an epoch, truncation list, configuration or retention setting), takes
-/// effect in memory immediately and is queued for the journal. Every reply and acknowledgement that depends on it waits
-/// until the journal is durable up to `barrier`.
+/// A change of protocol state, called a *fact* (an epoch, truncation list, configuration or `Retention`), takes effect
+/// in memory immediately and is queued for the journal. Every reply and acknowledgement that depends on it waits until
+/// the journal is durable up to `barrier`.
 struct ProtocolState: Sendable {
   let id: NodeID
   let volume: VolumeID
@@ -23,11 +23,12 @@ struct ProtocolState: Sendable {
   var knownVDL: LSN
   /// Like `knownVDL`, but excluding values that were only read from flush blocks at startup.
   ///
-  /// A flush block can become durable before the journal has the volume epoch of the writer that sent its VDL.
+  /// A flush block can become durable before the journal has the volume epoch of the writer that sent its VDL. After a
+  /// crash, such a VDL could be attributed to an older epoch, in which the records below it may be void.
   var settledVDL: LSN = .zero
   /// The highest PGMRPL that the writer of a volume epoch has sent for any group.
   private(set) var volumeReadPoint: (epoch: VolumeEpoch, lsn: LSN) = (.zero, .zero)
-  /// The journal ticket of the last fact on which acknowledgements and replies depend.
+  /// The sequence number (see `NodeStore.record`) of the last fact on which acknowledgements and replies depend.
   private(set) var barrier: UInt64 = 0
 
   /// Restores the state from the journal; the SCLs do not yet include the records that were flushed after it.
@@ -47,7 +48,8 @@ struct ProtocolState: Sendable {
       let facts = durable.segments.first { $0.group == c.group } ?? SegmentFacts(group: c.group)
       knownVDL = max(knownVDL, facts.knownVDL)
       settledVDL = max(settledVDL, facts.knownVDL)
-      // If the log is corrupt, a lost record may be below the journaled SCL, so the chain restarts at the GC point.
+      // If the log is corrupt, a lost record may be below the journaled SCL, so the SCL is recomputed from the GC
+      // point.
       let base = report.damagedLog.isEmpty ? facts.scl : min(facts.scl, facts.gcPoint)
       var segment = Segment(
         configuration: c, node: id, base: base, gcPoint: facts.gcPoint, requestTimeout: configuration.requestTimeout)
@@ -160,13 +162,13 @@ struct ProtocolState: Sendable {
     for i in segments.indices { segments[i].restartGossip() }
   }
 
-  /// Returns whether a record is visible to reads, which means neither void nor hidden by the retention settings.
+  /// Returns whether a record is visible to reads, which means neither void nor outside `Retention.visible`.
   func isVisibleToReads(_ entry: RecordEntry) -> Bool {
     retention.isVisible(entry.lsn)
       && (!truncation.isVoid(entry.lsn) || configuration.plantedBug == .gossipResurrectsVoid)
   }
 
-  /// Whether the retention settings hide no part of the log, so that the set of visible records is stable.
+  /// Whether `Retention.visible` hides no part of the log, so that the set of visible records is stable.
   var showsAllOfHistory: Bool {
     retention.visible.count == 1 && retention.visible[0] == LSNRange(after: .zero, through: .max)
   }

@@ -12,7 +12,7 @@ struct WaitingRead: Sendable {
   var job: UInt64?
 }
 
-/// Asynchronous disk reads, which are used for replies, coalescing, versions ahead of read points and scrubbing.
+/// Lets a node's *operations*, such as a reply or a step of coalescing, read the disk without blocking the node.
 ///
 /// An operation takes its records and page slots from `fetched`. If one is missing, the operation continues only to
 /// collect the other disk ranges that it needs: it sends nothing, stages nothing, and advances no cursor. It then waits
@@ -23,8 +23,8 @@ struct WaitingRead: Sendable {
 /// released only after the background job that freed it has ended, and at that moment all waiting operations discard
 /// their copy of it (`forgetFreedRanges`).
 ///
-/// Uncached indexes of sealed chunks are read in the same way, before any range: the operation collects its queries, and
-/// a job evaluates them. Outside an operation, a lookup that needs such an index fails.
+/// Uncached indexes of sealed chunks are read in the same way, before any range: the operation collects its queries,
+/// and a job evaluates them. Outside an operation, a lookup that needs such an index fails.
 struct ReadQueue: Sendable {
   /// The data fetched for the operation that is currently running.
   var fetched: FetchedBytes = FetchedBytes(budget: 0)
@@ -40,7 +40,8 @@ struct ReadQueue: Sendable {
   private var lastJob: UInt64 = 0
   /// The job that is reading indexes for a request.
   ///
-  /// Other requests that need an index wait for it, because they usually need the same one, and each takes megabytes.
+  /// Other requests that need an index wait for it, because they usually need the same index, and each copy of an index
+  /// takes megabytes of memory.
   private var indexJob: UInt64?
 
   var hasJobs: Bool { !jobs.isEmpty }

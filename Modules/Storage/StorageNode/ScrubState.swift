@@ -11,7 +11,9 @@ struct ScrubState: Sendable, Equatable {
   var segment = 0
   /// The last record of that segment that was verified.
   var record = LSN.zero
-  /// The SCL at which the scrubber leaves that segment, which may grow faster than it is read; nil before it begins.
+  /// The segment's SCL when the scrubber reached it, or nil before that.
+  ///
+  /// The scrubber stops there, because the log may grow faster than it is verified.
   var lastRecord: LSN?
   /// Whether an unreadable index has made the current pass over the log incomplete; the journal does not store this.
   var hasSkippedRecords = false
@@ -21,8 +23,8 @@ struct ScrubState: Sendable, Equatable {
   var (pagesEndedAt, logEndedAt): (UInt32, UInt32) = (0, 0)
 }
 
-// The journal stores the state as the facts of a group that cannot exist. Releases that do not know it preserve such
-// facts and never read them, so no new kind of entry is needed.
+// The journal stores the state as the facts of a group that cannot exist. Releases that do not know this group preserve
+// such facts and never read them, so no new kind of entry is needed.
 extension ScrubState {
   static let group = ProtectionGroupID(0x7FFF_FFFF)
 

@@ -4,7 +4,9 @@ import BorealisWire
 
 /// Reads all page slots and log records of a node in turn, so that corruption is found before a read needs them.
 struct Scrubber: Sendable {
-  /// The scrubber's state is saved after this fraction of `scrubPeriod` (one minute), and then ten times less often.
+  /// `scrubPeriod` divided by this is the time until the progress is first saved, which is one minute by default.
+  ///
+  /// The interval between later saves is ten times as long.
   private static let firstScrubSaveDivisor: UInt64 = 7 * 24 * 60
 
   private var scrubState: ScrubState = ScrubState()
@@ -48,7 +50,7 @@ struct Scrubber: Sendable {
       limit: max(StorageNodeLimits.prunesPerTick, pace.slots))
   }
 
-  /// Verifies the next slots and records, and moves on once their bytes have been read.
+  /// Verifies the next slots and records, and advances the cursors once their bytes have been read.
   mutating func verifyNext(_ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader) {
     reader.attempt(.scrub, &store) { store, reader in
       var progress = scrubState
@@ -111,7 +113,7 @@ struct Scrubber: Sendable {
     return reader.entries.count
   }
 
-  /// The age and the progress of the pass, over the pages or over the log, that ended longer ago.
+  /// Reports on the pass over the pages or the pass over the log, whichever was last completed longer ago.
   func report(_ state: ProtocolState, _ store: borrowing NodeStore) -> ScrubReport? {
     guard state.configuration.scrubInterval > 0 else { return nil }
     let progress = scrubState

@@ -9,7 +9,7 @@ struct Segment: Sendable {
     var scl: LSN = .zero
     var gcPoint: LSN = .zero
     var truncationEpoch: VolumeEpoch = .zero
-    /// Whether its last gossip since this segment changed showed the same SCL, epochs and configuration.
+    /// Whether the peer has reported the same SCL, epochs and configuration since this segment last changed.
     var agrees = false
     var usedBytes: UInt64 = 0
   }
@@ -37,7 +37,7 @@ struct Segment: Sendable {
     var alternative: NodeID?
     /// Whether the source has refused because it is serving other copies.
     var isSourceBusy = false
-    /// Whether a source has failed and no other has answered yet; such a copy does not keep others from starting.
+    /// Whether a source has failed and no other has answered yet; such a copy does not count toward `copiesMax`.
     var lacksSource = false
     /// How far the segment's own log has been applied to its pages; nil when that step is over.
     var coalescedThrough: LSN?
@@ -92,10 +92,14 @@ struct Segment: Sendable {
   var pace: TransferPace
   /// The SCL at which the segment began to catch up through the log, and the bytes that it has received since.
   var pulled: (from: LSN, bytes: UInt64)?
-  /// When the node first ignored a configuration that continues without its zone.
+  /// When the node first ignored a configuration that removes all members of its zone.
+  ///
+  /// The segment is kept for a while, because its data saves a full copy if the zone is added again.
   var leftOutAt: Instant?
   var holds: [Hold] = []
-  /// The gcPoint of a peer that has asked for pages, which it can use only if their baseline is at least that high.
+  /// The GC point of a peer that has requested a page copy.
+  ///
+  /// This segment must coalesce that far, because the peer cannot use a lower baseline.
   var wantedGCPoint = LSN.zero
   var catchUps: [CatchUp] = []
   /// The most recent writer, to which acknowledgements are sent.

@@ -117,7 +117,7 @@ extension StorageNode {
     return i
   }
 
-  /// Rejects a request, unless the current operation is waiting for a read job and will be run again.
+  /// Rejects a request, unless it is waiting for a read job, after which it is handled again.
   mutating func reject(
     _ header: MessageHeader, request: UInt64 = 0, _ reason: RejectReason,
     configuration: GroupConfiguration? = nil, into out: inout [Outgoing]
@@ -169,12 +169,13 @@ extension StorageNode {
     guard let i = state.index(of: header.group) else {
       return reject(header, .noSuchSegment, into: &out)
     }
-    // The SCL is unknown until the chain is rebuilt. The reply waits for the index read, or the sender retries.
+    // The SCL is unknown until it has been recomputed from the log's index. The reply waits for the index read, or the
+    // sender retries.
     guard !state.segments[i].needsRebuild else {
       if reader.reads.isReading(for: .chain(header.group)) { replies.append(reply) }
       return
     }
-    // During a page copy, the SCL does not show that the pages are complete, and the requester is waiting for both.
+    // The requester takes a sufficient SCL to mean that the segment is complete, which is false during a page copy.
     if reply.kind == .status, state.segments[i].isHydrating { return }
     let message: Message? =
       switch reply.kind {

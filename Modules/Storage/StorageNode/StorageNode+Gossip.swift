@@ -10,8 +10,8 @@ extension StorageNode {
     retention peerRetention: Retention, now: Instant, into out: inout [Outgoing]
   ) {
     guard let source = header.sender.node, source != id, configuration.group == header.group else { return }
-    // A list from before the last recovery that queried this node may belong to an attempt that this recovery has not
-    // seen and will supersede. It must not void records that were reported to the recovery.
+    // A truncation list from before the last recovery that queried this node may belong to an attempt that this
+    // recovery has not seen and will supersede. It must not void records that were reported to the recovery.
     if list.epoch > state.truncation.epoch, list.epoch >= sampledEpoch { adopt(list) }
     guard unsavedLostCommits == nil else { return }
     adopt(configuration)
@@ -36,7 +36,8 @@ extension StorageNode {
     if !agrees || state.segments[i].peers != known || state.segments[i].minReadPoint != readPoint {
       activity.needsTick = true
     }
-    // The peer replies to every older configuration, so a segment that has kept one must not reply in turn.
+    // A membership epoch of 0 asks for a reply. Otherwise, a segment that has declined the peer's newer configuration
+    // stays silent, because the peer replies to every older one and the exchange would never end.
     if isPeerBehind && !configuration.supersedes(state.segments[i].configuration) || header.membershipEpoch == .zero {
       state.send(
         gossiper.gossipMessage(state.segments[i], state, store, reader.damages), to: header.sender, group: header.group,
@@ -75,8 +76,8 @@ extension StorageNode {
     guard let pull = state.segments[i].pull, pull.deadline <= now else { return }
     state.segments[i].pull = nil
     if !pull.isAnswered { state.segments[i].pace.timedOut() }
-    // A recovery that still waits names another source. One that has finished asks no more, and its source must not
-    // keep the segment from fetching records elsewhere.
+    // The catch-up requests that name this source are dropped, so that the segment can fetch records elsewhere. A
+    // recovery that is still waiting repeats its request with another source.
     state.segments[i].catchUps.removeAll { $0.source == pull.source }
   }
 
@@ -87,7 +88,7 @@ extension StorageNode {
     _ header: MessageHeader, vdl: LSN, _ batch: RecordBatch, now: Instant, into out: inout [Outgoing]
   ) {
     guard let i = state.index(of: header.group), store.health.logFailure == nil else { return }
-    // Without the latest list, the peer's VDL could be that of a recovery that is being superseded.
+    // Without the latest truncation list, the peer's VDL could be that of a recovery that is being superseded.
     if header.volumeEpoch == state.volumeEpoch, state.truncation.epoch >= state.volumeEpoch { state.learn(vdl: vdl) }
     if let pull = state.segments[i].pull, !pull.isAnswered, batch.firstLSN > pull.after {
       let (count, pulled) = (batch.range.count, state.segments[i].pulled ?? (from: pull.after, bytes: 0))
@@ -197,7 +198,7 @@ extension StorageNode {
       if waiter.target <= scl { done.append(waiter.request) }
       return waiter.target <= scl
     }
-    // Neither a flush of the writer's newer records nor a flush of a part of the reply may repeat the request.
+    // The next request is sent only when the whole reply is durable. An earlier one would fetch the same records again.
     if let pull = state.segments[i].pull, pull.after != scl, scl >= min(state.segments[i].staged.scl, pull.through) {
       state.segments[i].pull = nil
       if pull.through > scl { self.pull(i, from: pull.source, through: pull.through, now: now, into: &out) }

@@ -7,7 +7,8 @@ import BorealisWire
 struct NodeActivity: Sendable {
   /// The number of appends after which an idle node needs ticks again.
   ///
-  /// The first commit after an idle period therefore wakes no thread. The heartbeat that follows it does.
+  /// The first commit after an idle period therefore does not pay for waking the driver's background thread. The
+  /// writer's next heartbeat (`advance`) wakes it.
   private static let appendsMax = 8
 
   /// Whether something has happened since the last round of gossip that a tick must follow up.
@@ -58,7 +59,7 @@ extension StorageNode {
 }
 
 extension Segment {
-  /// Whether the segment has a request, a page copy or a lease whose deadline a tick must check.
+  /// Whether the segment has a request, a page copy or a `Hold` whose deadline a tick must check.
   var hasPendingWork: Bool {
     pull != nil || hydration != nil || isHydrating || needsRebuild || !holds.isEmpty || !catchUps.isEmpty
   }

@@ -1,7 +1,8 @@
 import BorealisCore
 import BorealisWire
 
-// The node's handling of group configurations and retention settings (protocol §8 and §12).
+// The node's handling of group configurations and of `Retention`, which lists the page versions to keep (protocol §8
+// and §12).
 
 extension StorageNode {
   mutating func receiveConfigure(
@@ -98,7 +99,9 @@ extension StorageNode {
     }
   }
 
-  /// Whether a segment ignores a configuration that has removed its zone, because repair will add the zone again.
+  /// Returns whether a segment ignores a configuration that has removed all members of its zone.
+  ///
+  /// The zone is evidently reachable again, so repair will add it back, and the existing data then saves a full copy.
   ///
   /// The segment keeps its data and its old configuration, and catches up through gossip in the meantime. This is as
   /// safe as the loss of the message that carried the configuration.
@@ -123,7 +126,7 @@ extension StorageNode {
     state.segments[i].isHydrating = true
     state.segments[i].chain.reset(to: state.segments[i].scl)
     state.segments[i].staged = state.segments[i].chain
-    // The flag becomes durable atomically with the configuration, so a restart begins the copy again.
+    // `isHydrating` becomes durable atomically with the configuration, so a restart begins the copy again.
     state.journalFacts(i, &store)
   }
 

@@ -2,7 +2,8 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Runs the operations that wait for disk reads, and resumes them when their jobs complete; see `ReadQueue`.
+// An *operation* is work that may need the disk, such as a reply or a step of coalescing. If its data has not been
+// fetched, it has no effect except to queue a read job, and it runs again when that job completes; see `ReadQueue`.
 
 extension StorageNode {
   /// Makes the node return its reads as jobs instead of performing them.
@@ -29,7 +30,8 @@ extension StorageNode {
       attempt(purpose, into: &out) { $0.answerFromDisk(header, message, list, now: now, into: &$1) }
     case .scrub: scrubber.verifyNext(state, &store, &reader)
     case .truncation:
-      // A list that arrived by gossip is not queued. It will be sent again, and then uses the fetched results.
+      // A truncation list that arrived by gossip is not queued. It will be sent again, and then uses the fetched
+      // results.
       guard let (header, list, vdl) = pendingTruncate.take(), admit(header, into: &out) else { return }
       receiveTruncate(header, list, vdl: vdl, into: &out)
     case .chain, .links:

@@ -25,7 +25,7 @@ extension StorageNode {
       return
     }
     // The peer's read point is the LSN of a record of this group, so it is also the required SCL. A pinned read point
-    // is exempt: the peer knows no required SCL for it other than one that is below the GC point anyway.
+    // need not be the LSN of a record, so the SCL may never reach it, and none is required.
     let required = state.retention.pins.contains(readPoint) ? LSN.zero : readPoint
     // PGMRPL applies to the whole volume and can be above the group's last record, so only the GC point is a bound.
     let reason = server.serve(

@@ -2,7 +2,11 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// The node's part in fencing and recovery: volume epochs, `prepare` and `truncate` (protocol §6).
+// The node's part in fencing and recovery: `prepare` and `truncate` (protocol §6).
+//
+// A segment's *chain* (`SegmentChain`) follows the back-links of its records to compute the SCL. It is *rebuilt* from
+// the indexes of the log's chunks whenever records become void or are lost. An index may first have to be read from the
+// disk, in which case the work is repeated after a read job.
 
 extension StorageNode {
   /// Reports the segment's state to a recovery, once the promise of its epoch is durable.
@@ -35,7 +39,7 @@ extension StorageNode {
       links: links)
   }
 
-  /// Collects a segment's records above an LSN in `entries`, or returns false if an index is unavailable.
+  /// Collects a segment's records above an LSN in `reader.entries`, or returns false if an index is unavailable.
   private mutating func findRecords(_ i: Int, after: LSN, limit: Int = .max) -> Bool {
     reader.entries.removeAll(keepingCapacity: true)
     do throws(StorageBackendError) {
@@ -179,7 +183,7 @@ extension StorageNode {
     reader.releaseEntries()
   }
 
-  /// Handles sealed chunks that have lost an unknown set of records.
+  /// Handles sealed chunks in which both the index and some records are corrupt, so that the losses are unknown.
   ///
   /// The SCL of each affected segment is recomputed from its GC point, so that it stops before the first missing
   /// record. Gossip then fetches the missing records from peers.

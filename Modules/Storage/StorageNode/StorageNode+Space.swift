@@ -30,12 +30,15 @@ extension StorageNode {
 
   /// The disk space that compressed pages will need in addition once they are changed or copied.
   ///
-  /// It must not be given to new data, or a change that makes no file grow could fill the disk.
+  /// It must not be given to new data. Otherwise, updating existing pages could fill the disk although the database
+  /// does not grow.
   package var reservedBytes: UInt64 {
     UInt64(max(0, store.pages.kept.pages * store.pages.pageSize - store.pages.kept.bytes) + store.log.savedBytes)
   }
 
-  /// Stops the node from querying its free space, which can block; the caller must call `updateSpace` about once a second.
+  /// Stops the node from querying its free space, which can block.
+  ///
+  /// The caller must then call `updateSpace` about once a second.
   package mutating func handOverSpaceChecks() { space.handOver() }
 
   /// Updates the node's space management with the disk's free bytes, which are nil if unknown.

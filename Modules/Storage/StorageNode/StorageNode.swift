@@ -101,8 +101,8 @@ public struct StorageNode: ~Copyable, Sendable {
 
   /// Computes each segment's SCL from its journaled value and the log's index.
   ///
-  /// If an index cannot be read, the segment's SCL falls back to its GC point, and a later tick rebuilds its chain. The
-  /// segment answers no status requests until then.
+  /// If an index cannot be read, the segment's SCL falls back to its GC point, and a later tick computes the SCL again.
+  /// The segment answers no status requests until then.
   private mutating func reopen() {
     store.log.truncation = state.truncation
     store.log.hidesVoidRecords = configuration.plantedBug != .gossipResurrectsVoid
@@ -141,7 +141,8 @@ public struct StorageNode: ~Copyable, Sendable {
     case .log:
       guard logJob == nil else { return nil }
       logJobStart = now
-      // A recovery's VDL must not be durable before its truncation list, or it would be mistaken for a writer's VDL.
+      // A recovery's VDL must not be durable before its truncation list, or after a restart it would be mistaken for a
+      // writer's VDL, which proves that commits were acknowledged.
       operations = store.beginPackWrite() ?? store.nextFlush(knownVDL: isJournalDurable ? state.knownVDL : .zero)
     case .background:
       guard backgroundJob == nil else { return nil }
@@ -161,7 +162,7 @@ public struct StorageNode: ~Copyable, Sendable {
     return StorageJob(id: jobNumber, lane: lane, operations: operations)
   }
 
-  /// Stages the next pages, and lets coalescing take further steps until they are worth a job.
+  /// Stages the next pages, and runs further steps of coalescing until the pack has enough data for one write.
   ///
   /// Each step is short, because appends wait for it.
   private mutating func stageBackgroundWork(now: Instant) {
@@ -186,8 +187,8 @@ public struct StorageNode: ~Copyable, Sendable {
       copier.stageCoalescingForCopy(now: now, &state, &store, &reader, &coalescer.pageCoalescer)
     }
     if hasNoJob { aheadWriter.stageBusyPages(state, &store, &reader) }
-    // Coalescing and dropping alternate, because dropping a segment takes thousands of jobs, during which the records
-    // of the other segments must not fill the log.
+    // Coalescing alternates with freeing the pages of removed segments, which takes thousands of jobs, during which the
+    // records of the other segments must not fill the log.
     if coalescesFirst, hasNoJob { coalescer.step(now: now, &state, &store, &reader) }
     if hasNoJob { reclaimer.stageDropping(state, &store) }
     if !coalescesFirst, hasNoJob { coalescer.step(now: now, &state, &store, &reader) }

@@ -21,7 +21,9 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   public var stagedLimit: Int
   /// Whether the node coalesces records into pages and frees their log space.
   public var isCoalescing: Bool
-  /// Bytes appended between two ticks above which the node does not end a chunk early to free discarded pages.
+  /// The bytes appended between two ticks above which the node counts as busy.
+  ///
+  /// A node that is not busy closes a chunk with many discard records early, so that their pages are freed soon.
   public var busyBytes: Int
   /// The time for which coalescing pauses after a writer opens the volume, provided that the log is under half full.
   ///
@@ -52,7 +54,9 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   /// This bounds the cost of a read, however many records an old read point keeps from being coalesced. A lower value
   /// costs more writes and more space, because one page is stored for this many records.
   public var changesPerVersion: Int
-  /// How long a segment is kept after the node has learned that its group continues without the node's zone.
+  /// How long a segment is kept after the node has learned that its group has removed all members of the node's zone.
+  ///
+  /// If the zone is added again within this time, the segment needs no full copy.
   package var lostZoneRetention: UInt64 = 3_600_000_000_000
   /// Whether new page versions are compressed and written sequentially, unless the disk is nearly full.
   package var packsPages = true

@@ -1,12 +1,12 @@
 /// The fixed limits of a storage node.
 enum StorageNodeLimits {
-  /// The maximum bytes of records in one reply to a pull.
+  /// The maximum bytes of records in one reply to a peer that fetches missing records (`Message.pull`).
   ///
   /// This allows tens of MiB/s, while one reply does not delay appends on the same connection for long.
   static let pullBytes = 512 << 10
   /// The maximum number of records in one reply to a pull.
   static let pullRecords = 8192
-  /// The number of records examined in one step of the search for records that arrived out of order.
+  /// The number of records that coalescing looks up at once when it scans a group's log in LSN order.
   static let strayRecords = 4096
   /// The maximum bytes of pages in one reply of a page copy, chosen for the same reasons as `pullBytes`.
   static let baselineBytes = 1 << 20
@@ -16,59 +16,65 @@ enum StorageNodeLimits {
   static let coalescePages = 48
   /// The factor applied to `coalescePages` when the log is filling up, which amortizes the two syncs of each job.
   static let urgentCoalesceFactor = 4
-  /// The maximum number of pages in one job that need no I/O, because they stay in place or are removed.
+  /// The maximum number of pages in one job that need only a journal entry.
+  ///
+  /// These are discarded pages, and pages whose image record in the log file becomes their stored version.
   static let journalOnlyPages = 512
   /// The number of applied records that count as one page toward `coalescePages`, as a record is cheaper to read.
   static let recordsPerPage = 16
   /// The bytes appended between two ticks above which the node counts as under load.
   ///
-  /// A few hundred small commits per second exceed it, whether from one client or from many that wait for a disk.
+  /// A few hundred small commits per second exceed it, so a workload counts as load even if a slow disk limits its
+  /// rate.
   static let idleBytes = 1 << 10
   /// The log usage, in percent, at which coalescing is no longer deferred.
   static let urgentLogFullness = 50
-  /// The bound on the coalescing credit under load, in records.
+  /// The bound on the number of records by which coalescing may be ahead of or behind its pace under load.
   ///
-  /// It limits both the burst after coalescing was blocked and the deficit after a large step.
+  /// Appended records earn credit, and coalesced records spend it (`CoalescingPace`). The bound limits both the burst
+  /// after coalescing was blocked and the pause after a large step.
   static let coalescingCreditMax = 1024
   /// The number of already coalesced pages that one step may skip, which bounds how long it delays commits.
   static let skippedPagesMax = 2048
   /// The maximum number of replies that wait for the journal; further requests are dropped, and their senders retry.
   static let repliesMax = 1024
-  /// The maximum number of catch-up requests per segment; the recoveries of at most two epochs send them at once.
+  /// The maximum number of waiting `catchUp` requests per segment; a further one replaces the oldest.
+  ///
+  /// Each sender has at most one, and only writers and recoveries send them.
   static let catchUpsMax = 4
   /// The maximum number of corrupt items that a node tracks; the scrubber finds any others again later.
   static let damagesMax = 256
   /// The maximum number of segments on a node, which is enough for all 10 GiB groups of a 256 TiB volume.
   static let segmentsMax = 65536
-  /// The maximum number of links in a `prepared` reply, which must fit in one message at 25 bytes each.
+  /// The maximum number of records that a reply to a recovery lists; at 25 bytes each, they must fit in one message.
   ///
-  /// Recovery needs every link, so the limit exceeds the number of records that a group can have above the VDL: at most
-  /// `VolumeWriter.recordsMax` (1,500,000) from one mini-transaction, and about 200,000 from the additional 16 MiB that
-  /// may be in flight.
+  /// Recovery needs the back-links of every such record, so the limit exceeds the number of records that a group can
+  /// have above the VDL: at most `VolumeWriter.recordsMax` (1,500,000) from one mini-transaction, and about 200,000
+  /// from the additional 16 MiB that may be in flight.
   static let linksMax = 2_000_000
-  /// The capacity, in entries, that the lookup buffer may retain after use, which is 4 MiB.
+  /// The capacity that the buffer for lookups in the log's index may retain after use; 65,536 entries take 4 MiB.
   static let entriesKept = 65536
-  /// The fewest slots and log records that one step of the scrubber reads; see `ScrubPace`.
+  /// The fewest page slots and log records that one step of the scrubber reads; see `ScrubPace`.
   static let scrubsPerTick = 4
   /// The maximum number of repair requests sent in one tick.
   static let repairsPerTick = 8
-  /// The fewest slots that one step of the scrubber checks for versions that are no longer needed.
+  /// The fewest page slots that one step of the scrubber checks for versions that are no longer needed.
   static let prunesPerTick = 64
   /// The maximum number of pages in one reply to a multi-page read, which bounds how long it delays commits.
   static let readRunPages = 64
   /// The maximum bytes of pages in such a reply, which matters for large pages.
   static let readRunBytes = 1 << 20
-  /// The maximum bytes that read jobs fetch for one operation.
+  /// The maximum bytes that read jobs fetch for one operation, such as a reply or a step of coalescing.
   ///
   /// The node reads the rest synchronously and in parts, because a page can have more records than fit in memory.
   static let fetchedBytes = 16 << 20
-  /// The maximum bytes of a read job that any thread may perform.
+  /// The size in bytes up to which the thread that delivers a request may perform its read job, instead of a pool.
   ///
   /// It covers a multi-page read with its records, and is far below `fetchedBytes`.
   static let smallJobBytes = 2 << 20
   /// The maximum number of operations that wait for read jobs; further requests are dropped, and their senders retry.
   static let waitingReadsMax = 256
-  /// Up to this number of ranges in one file are read individually, without an attempt to merge them.
+  /// Up to this number of byte ranges in one file are read individually, without an attempt to merge them.
   static let recordsTogether = 3
   /// The maximum size of a merged read, in bytes.
   static let bytesTogether = 256 << 10
@@ -78,13 +84,19 @@ enum StorageNodeLimits {
   static let tailLogFullness = 50
   /// The number of retries to one source of pages before another source is tried.
   static let baselineAttempts = 2
-  /// The same for a copy that would lose its progress, because it cannot compare pages.
+  /// The number of such retries if peers cannot skip the pages that the receiver already has.
+  ///
+  /// It is higher, because another source would have to send all pages again.
   static let baselineAttemptsWithoutComparison = 8
   /// The maximum number of segments for which a node fetches pages at once, and likewise for serving pages.
   static let copiesMax = 4
-  /// The longest page list, as a multiple of `baselinePages`; comparing a page needs no disk access.
+  /// The factor by which one reply of a page copy may cover more pages than it may carry images.
+  ///
+  /// Skipping a page that the receiver already has takes only a comparison of LSNs in memory.
   static let comparedPagesFactor = 16
   /// How full the log may be, in percent, for a node to keep a segment whose group has removed its zone.
+  ///
+  /// The segment saves a full copy if the zone is added again, but must not fill the log that other segments need.
   static let lostZoneLogFullness = 90
   /// The maximum number of peers that copy pages from one segment at once.
   static let holdsMax = 4

@@ -42,7 +42,7 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   public var baselinesFinished: UInt64 = 0
   /// Pages written by coalescing.
   public var pagesCoalesced: UInt64 = 0
-  /// Coalesced pages that a bulk load wrote as full-page images, and that stay in place in the log file.
+  /// Coalesced pages that a bulk load wrote as full-page images, and whose records serve as the stored versions.
   public var pagesKept: UInt64 = 0
   /// Indexes of log chunks that were read from the disk because they were not cached.
   public var indexesRead: UInt64 = 0

@@ -2,14 +2,18 @@ import BorealisCore
 
 /// The size and the timeout of a segment's requests for records or pages, which follow the measured response time.
 ///
-/// A reply that is repeated while it is still arriving delays the next one, so a fixed timeout never finishes a copy
-/// over a slow link. A transfer therefore starts with small replies and doubles them while they arrive quickly. As in
-/// TCP, a timeout doubles the next timeout, and the reply to a repeated request is not measured.
+/// If a request is repeated while its reply is still arriving, the duplicate reply delays the next one. With a fixed
+/// timeout, a copy over a slow link would therefore never finish. A transfer therefore starts with small replies and
+/// doubles them while they arrive quickly. As in TCP, a timeout doubles the next timeout, and the reply to a repeated
+/// request is not measured.
 struct TransferPace: Sendable, Equatable {
   private static let (bytesMin, firstBytes) = (16 << 10, 64 << 10)
-  /// The size of a reply that may take the node's `requestTimeout`; larger ones get proportionally more time.
+  /// The largest reply, in bytes, whose timeout is the node's `requestTimeout`; larger ones get proportionally more
+  /// time.
   private static let bytesPerTimeout = 256 << 10
-  /// The longest timeout, as a multiple of `requestTimeout`; it is shorter than a source's `baselineHold`.
+  /// The longest timeout, as a multiple of `requestTimeout`.
+  ///
+  /// By default, the request is then repeated before the source stops keeping its log for the copy (`baselineHold`).
   private static let timeoutsMax: UInt64 = 32
 
   /// The size of the next reply.

@@ -12,7 +12,8 @@ package enum PageFilters {
 
 /// Turns filtered reads into ordinary ones, and filters the replies after the node's lock has been released.
 ///
-/// The node's state machine therefore knows nothing about filters.
+/// A filtered read asks the node to reduce each page to the data that a scan needs (`PageFilter`). The node's state
+/// machine knows nothing about filters.
 final class FilterJobs: Sendable {
   private struct Job: Sendable {
     let sender: PeerID
@@ -20,7 +21,9 @@ final class FilterJobs: Sendable {
     let wanted: UInt64
     let filter: any PageFilter
   }
-  /// A node may drop a request, so the oldest jobs are forgotten; their replies would then have whole pages.
+  /// The maximum number of remembered filters, which is needed because a node may drop a request without replying.
+  ///
+  /// The oldest filter is forgotten first. If its request is still answered, the reply has unfiltered pages.
   private static let jobsMax = 256
 
   private let pageSize: Int

@@ -31,7 +31,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// Whether the background thread sleeps beyond the next regular tick; changed only under the node's lock.
   private let isResting = Atomic<Bool>(false)
   private let isRunning = Atomic<Bool>(true)
-  /// The node's `reservedBytes` at its last tick.
+  /// The value of `reservedBytes`, as of the node's last tick.
   private let reserved = Atomic<UInt64>(0)
   /// The disk space of the node's files at the last check, or 0 if it is unknown.
   private let diskBytes = Atomic<UInt64>(0)
@@ -42,7 +42,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private let onDiskFailure: @Sendable () -> Void
   /// Called with the findings of the periodic disk check.
   private let onFinding: @Sendable (DiskFinding) -> Void
-  /// Called on the background thread when the node has found lost commits.
+  /// Called on the background thread when the node has found acknowledged commits that a recovery has voided.
   private let onLostCommits = Callback<@Sendable (LostCommits) -> Void>()
   /// The node's `logPosition` when it was opened, and a random number that identifies this run.
   package let start: (run: UInt64, logPosition: UInt64)
@@ -139,7 +139,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     // If the node is blocked, the message is dropped as a network might drop it, and the sender retries.
     guard let job = answer else { return }
     send(out)
-    // Filtered reads go to the disk threads even if their pages are in memory, so that they use all processors.
+    // Filtered reads go to `readThreads` even if their pages are in memory, so that they use all processors.
     if let job { plain == nil ? tryInline(job) : handOver(job) }
   }
 
@@ -179,7 +179,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       var out: [Outgoing] = []
       node.withLock { node in
         next = complete(job, &node, into: &out)
-        // The requests that were waiting for the same index continue in parallel.
+        // The requests that were waiting for the same chunk's index continue in parallel.
         while let other = node.nextRead() { handOver(other) }
       }
       send(out)
@@ -251,7 +251,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// The free bytes on the node's disk, or nil if the backend does not report them.
   package var freeBytes: UInt64? { backend.freeBytes?.value }
-  /// The part of the free space that the node's compressed pages may still need; never blocks.
+  /// The part of the free space that the node's compressed pages will need if they are rewritten; never blocks.
   package var reservedBytes: UInt64 { reserved.load(ordering: .relaxed) }
 
   /// The node's statistics, or the last known values if it does not respond.
@@ -280,15 +280,15 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     onLostCommits.current = handler
     node.withLock { $0.keepsLostCommits = true }
   }
-  /// See `StorageNode.nextLostRecords`.
+  /// Reads the next encoded records of the voided commits; the value is nil after the last ones.
   package func nextLostRecords() -> Result<[UInt8]?, StoreReadError> {
     node.withLock { node in
       do throws(StoreReadError) { return .success(try node.nextLostRecords()) } catch { return .failure(error) }
     }
   }
-  /// See `StorageNode.lostCommitsWereSaved`.
+  /// Lets the node continue, or returns false if its pages contain voided commits, so that it must be replaced.
   package func lostCommitsWereSaved() -> Bool { node.withLock { $0.lostCommitsWereSaved() } }
-  /// See `StorageNode.logPosition`; nil if the node does not respond.
+  /// A number that grows with each flush of the log, also across restarts; nil if the node does not respond.
   package var logPosition: UInt64? { withNode { $0.logPosition } }
 
   /// Returns a description of each violated invariant.
@@ -428,7 +428,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
   }
 
-  /// Whether all peers are known to understand page lists, which those of release 0.2.0 do not.
+  /// Whether all peers are known to understand `PageList`, which those of release 0.2.0 do not.
   private static func carriesPageLists(_ transport: any Transport) -> Bool {
     guard let source = transport as? any FormatLevelSource else { return transport is InProcessTransport }
     return Format.messageKind.allows(PageList.requestKind, at: source.formatLevel)
