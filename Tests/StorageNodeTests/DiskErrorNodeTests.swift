@@ -33,6 +33,34 @@ import Testing
     #expect(c.scl(0) == 1)
   }
 
+  @Test(arguments: [StorageFile.pages, .log])
+  func aFailedReadLeavesTheScrubIncomplete(file: StorageFile) throws {
+    // For `.log`, all records stay in the active chunk, whose index needs no read.
+    let c = try TestCluster(1) { ($0.chunkSize, $0.packsPages) = (16 << 10, false) }
+    c.create()
+    var log = TestLog()
+    for _ in 0..<(file == .pages ? 20 : 1) {
+      let from = log.last
+      for page in 0..<UInt64(20) { log.write(page, at: 0, [1]) }
+      c.give(.append(vdl: from, minReadPoint: from, log.batch(after: from)), c.header(), to: 0)
+      c.settle()
+    }
+    c.pass(milliseconds: 200)
+    let node = c.nodes[0]
+    func completesPass() -> Bool {
+      for _ in 0..<500 {
+        node.machine.scrub(now: c.now)
+        if node.machine.statistics.scrub?.ageSeconds != nil { return true }
+      }
+      return false
+    }
+    node.backend.inject(StorageFault("read", file: file, operation: .read, times: nil, effect: .fail(.injected)))
+    #expect(!completesPass())
+    #expect(node.backend.firings(of: "read") > 0)
+    node.backend.heal()
+    #expect(completesPass())
+  }
+
   @Test func anUnreadableIndexLeavesTheScrubIncomplete() throws {
     let c = try TestCluster(1) { ($0.chunkSize, $0.isCoalescing, $0.indexMemory) = (16 << 10, false, 0) }
     c.create()

@@ -15,8 +15,10 @@ struct ScrubState: Sendable, Equatable {
   ///
   /// The scrubber stops there, because the log may grow faster than it is verified.
   var lastRecord: LSN?
-  /// Whether an unreadable index has made the current pass over the log incomplete; the journal does not store this.
+  /// Whether a failed read has made the current pass over the log incomplete; the journal does not store this.
   var hasSkippedRecords = false
+  /// Whether a failed read has made the current pass over the pages incomplete; the journal does not store this.
+  var hasSkippedPages: Bool = false
   /// When the current pass over the pages began.
   var pagesBeganAt: UInt32 = 0
   /// When the last complete passes ended.

@@ -66,7 +66,11 @@ struct Scrubber: Sendable {
     _ progress: inout ScrubState, _ state: ProtocolState, _ store: inout NodeStore, _ reader: inout PageReader
   ) -> Int {
     for count in 0..<pace.slots {
-      guard let result = try? store.pages.scrub(&progress.slot, from: &reader.reads.fetched) else { return count }
+      guard let result = try? store.pages.scrub(&progress.slot, from: &reader.reads.fetched) else {
+        // The backend has failed without showing whether the page is intact. The next step continues after this slot.
+        progress.hasSkippedPages = true
+        return count
+      }
       switch result {
       case .good: break
       case .damaged(let group, let page, let lsn):
@@ -75,7 +79,8 @@ struct Scrubber: Sendable {
           reader.replaceVersionAhead(PageStore.Key(group: group.ofAhead, page: page), lsn: lsn, &store)
         }
       case .end:
-        (progress.slot, progress.pagesBeganAt, progress.pagesEndedAt) = (0, wallClockSeconds, wallClockSeconds)
+        if !progress.hasSkippedPages { progress.pagesEndedAt = wallClockSeconds }
+        (progress.slot, progress.pagesBeganAt, progress.hasSkippedPages) = (0, wallClockSeconds, false)
         if !reader.isLacking { store.log.retryUnreadable() }
         return count + 1
       }
@@ -109,7 +114,12 @@ struct Scrubber: Sendable {
       if !progress.hasSkippedRecords { progress.logEndedAt = wallClockSeconds }
       (progress.segment, progress.record, progress.lastRecord, progress.hasSkippedRecords) = (0, .zero, nil, false)
     }
-    for k in reader.entries.indices { _ = reader.readRecord(reader.entries[k], &store) }
+    for k in reader.entries.indices {
+      let entry = reader.entries[k]
+      if reader.readRecord(entry, &store) { continue }
+      // A record that is listed for repair has been checked. After any other failure, its state is unknown.
+      if !reader.damages.contains(record: entry.lsn, group: entry.group) { progress.hasSkippedRecords = true }
+    }
     return reader.entries.count
   }
 
