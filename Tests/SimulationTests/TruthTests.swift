@@ -56,9 +56,9 @@ import Testing
     let policy = AuroraPolicy()
     let first = try policy.firstConfiguration(group: group, over: nodes(1...6), proposedBy: VolumeEpoch(1))
     let second = try policy.firstConfiguration(group: group, over: nodes(2...7), proposedBy: VolumeEpoch(2))
-    let fleet = FleetTruth()
+    let fleet = FleetHistory()
     for _ in 1...7 { fleet.add() }
-    var (quorums, verdicts) = (QuorumChecker(), Verdicts(ignored: []))
+    var (quorums, verdicts) = (QuorumChecker(), ViolationLog(ignored: []))
     quorums.seen(first, tail: .zero, fleet: fleet, &verdicts)
     quorums.seen(second, tail: .zero, fleet: fleet, &verdicts)
     #expect(quorums.hasReleased(NodeID(1), from: group))

@@ -26,7 +26,7 @@ public enum BackupSinkConformance {
     public func run(
       patience: Duration = .seconds(30), _ open: @escaping @Sendable () async throws -> any BackupSink
     ) async throws(ConformanceFailure) {
-      do { try await body(SinkTrial(sink: try await open(), reopen: open, patience: patience)) } catch {
+      do { try await body(SinkTrial(sink: try await open(), reopen: open, timeout: patience)) } catch {
         throw ConformanceFailure(check: name, reason: "\(error)")
       }
     }
@@ -62,10 +62,10 @@ public enum BackupSinkConformance {
 struct SinkTrial: Sendable {
   let sink: any BackupSink
   let reopen: @Sendable () async throws -> any BackupSink
-  let patience: Duration
+  let timeout: Duration
 
   /// The same trial with a new sink on the same store.
-  func reopened() async throws -> SinkTrial { SinkTrial(sink: try await reopen(), reopen: reopen, patience: patience) }
+  func reopened() async throws -> SinkTrial { SinkTrial(sink: try await reopen(), reopen: reopen, timeout: timeout) }
 
   /// Bytes that depend on the name, with a period that is a prime, so that a shifted range differs.
   func bytes(_ name: String, _ count: Int) -> [UInt8] {
@@ -129,10 +129,10 @@ struct SinkTrial: Sendable {
     }
     if let delay { try await Task.sleep(for: delay) }
     task.cancel()
-    let hasEnded = await withTimeLimit(milliseconds: UInt64(max(0, patience / .milliseconds(1)))) {
+    let hasEnded = await withTimeLimit(milliseconds: UInt64(max(0, timeout / .milliseconds(1)))) {
       await task.value
       return true
     }
-    try demand(hasEnded == true, "a cancelled \(what) has not ended after \(patience)")
+    try demand(hasEnded == true, "a cancelled \(what) has not ended after \(timeout)")
   }
 }

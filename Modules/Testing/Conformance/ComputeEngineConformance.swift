@@ -24,7 +24,7 @@ public enum ComputeEngineConformance {
       _ engine: any ComputeEngine, patienceMilliseconds: UInt64 = 20_000
     ) async throws(ConformanceFailure) {
       do {
-        let trial = try EngineTrial(engine, patience: patienceMilliseconds)
+        let trial = try EngineTrial(engine, timeout: patienceMilliseconds)
         do { try await body(trial) } catch {
           await trial.end()
           throw error
@@ -37,5 +37,5 @@ public enum ComputeEngineConformance {
   }
 
   /// All checks.
-  public static let checks: [Check] = commits + roles + lives + statements
+  public static let checks: [Check] = commits + roles + lifecycle + statements
 }

@@ -11,14 +11,14 @@ import Synchronization
 final class EngineTrial: Sendable {
   let engine: any ComputeEngine
   /// The timeout of each operation, in milliseconds.
-  let patience: UInt64
+  let timeout: UInt64
   let fleet: StorageFleet
   private let hasVolume = Mutex(false)
   private let started = Mutex<[any EngineInstance]>([])
 
-  init(_ engine: any ComputeEngine, patience: UInt64) throws {
+  init(_ engine: any ComputeEngine, timeout: UInt64) throws {
     self.engine = engine
-    self.patience = patience
+    self.timeout = timeout
     fleet = try StorageFleet.inMemory()
   }
   /// Terminates all instances and stops the storage nodes.
@@ -96,13 +96,13 @@ final class EngineTrial: Sendable {
 
   /// Waits until `condition` holds, retrying after engine errors.
   func eventually(_ what: String, _ condition: () async throws -> Bool) async throws {
-    let deadline = SystemClock.now.advanced(byMilliseconds: patience)
+    let deadline = SystemClock.now.advanced(byMilliseconds: timeout)
     var last = ""
     while true {
       do { if try await condition() { return } } catch let finding as Finding { throw finding } catch {
         last = "; the last error: \(error)"
       }
-      try demand(SystemClock.now < deadline, "\(what) did not come true in \(patience) ms\(last)")
+      try demand(SystemClock.now < deadline, "\(what) did not come true in \(timeout) ms\(last)")
       try await Task.sleep(for: .milliseconds(2))
     }
   }
@@ -110,7 +110,7 @@ final class EngineTrial: Sendable {
   func failure(
     of what: String, _ body: @escaping @Sendable () async throws -> Void
   ) async throws -> (any Error)? {
-    let ended = await withTimeLimit(milliseconds: patience) { () -> Result<Void, any Error> in
+    let ended = await withTimeLimit(milliseconds: timeout) { () -> Result<Void, any Error> in
       do { return .success(try await body()) } catch { return .failure(error) }
     }
     switch ended {

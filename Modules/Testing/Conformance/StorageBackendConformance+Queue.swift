@@ -20,7 +20,7 @@ private final class TrialLane: LogLane {
     var isReturned: Bool
   }
   private let all = Mutex<[Ended]>([])
-  var heard: [Ended] { all.withLock { $0 } }
+  var results: [Ended] { all.withLock { $0 } }
 
   func ended(_ job: StorageJob, error: StorageBackendError?) {
     all.withLock { $0.append(Ended(id: job.id, error: error, isReturned: false)) }
@@ -31,7 +31,7 @@ private final class TrialLane: LogLane {
   /// Polls until the backend, which uses its own threads, reports the job.
   func await(_ id: UInt64) throws -> Ended {
     for _ in 0..<120_000 {
-      if let found = heard.first(where: { $0.id == id }) { return found }
+      if let found = results.first(where: { $0.id == id }) { return found }
       pause(milliseconds: 1)
     }
     throw StorageTrial.Violation("job \(id) was not reported within two minutes")
@@ -76,7 +76,7 @@ private func queuedJobs(_ trial: StorageTrial) throws {
   }
   try trial.expect(backend, .log, at: 0, is: model, "after all jobs")
   for id in queued {
-    try trial.expect(lane.heard.count { $0.id == id } == 1, "job \(id) was reported more than once")
+    try trial.expect(lane.results.count { $0.id == id } == 1, "job \(id) was reported more than once")
   }
   if trial.place.abilities.contains(.losePower) {
     let again = try trial.place.losePower(seed: 61)
@@ -94,9 +94,9 @@ private func closingWithQueuedJobs(_ trial: StorageTrial) throws {
     let isTaken = backend.begin(job, for: lane)
     backend.close()
     try trial.expect(
-      lane.heard.count == (isTaken ? 1 : 0),
-      "round \(round): \(lane.heard.count) jobs were reported when close returned")
-    if isTaken, let ended = lane.heard.first, !ended.isReturned, ended.error == nil {
+      lane.results.count == (isTaken ? 1 : 0),
+      "round \(round): \(lane.results.count) jobs were reported when close returned")
+    if isTaken, let ended = lane.results.first, !ended.isReturned, ended.error == nil {
       let again = try trial.place.open()
       try trial.expect(again, .log, at: 4096, is: bytes, "round \(round), opened again")
       again.close()

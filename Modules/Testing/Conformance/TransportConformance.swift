@@ -27,7 +27,7 @@ public enum TransportConformance {
     public func run(_ near: any Transport, _ far: any Transport, patience: Duration = .seconds(120))
       throws(ConformanceFailure)
     {
-      let trial = TransportTrial(near: near, far: far, patience: patience)
+      let trial = TransportTrial(near: near, far: far, timeout: patience)
       let outcome = Mutex<Result<Void, any Error>?>(nil)
       let done = ThreadSignal()
       // The check runs on a thread that can be abandoned, because a broken transport may never return.
@@ -73,16 +73,16 @@ private final class Inbox: MessageReceiver {
 private struct TransportTrial: Sendable {
   let near: any Transport
   let far: any Transport
-  let patience: Duration
+  let timeout: Duration
   private let one = PeerID.instance(1)
   private let two = PeerID.instance(2)
 
-  init(near: any Transport, far: any Transport, patience: Duration) {
-    (self.near, self.far, self.patience) = (near, far, patience)
+  init(near: any Transport, far: any Transport, timeout: Duration) {
+    (self.near, self.far, self.timeout) = (near, far, timeout)
   }
 
   private func again(_ what: String, until isOver: () -> Bool, _ step: () -> Void) throws {
-    let deadline = ContinuousClock.now + patience
+    let deadline = ContinuousClock.now + timeout
     repeat {
       try demand(ContinuousClock.now < deadline, "it has not happened that \(what)")
       step()

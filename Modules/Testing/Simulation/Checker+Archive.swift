@@ -10,7 +10,7 @@ struct ArchiveChecker {
   }
 
   /// Checks a new log file against I23.
-  func cut(_ name: LogLayer, _ layer: WholeLayer, durable: LSN, ledger: RecordLedger, _ verdicts: inout Verdicts) {
+  func cut(_ name: LogLayer, _ layer: WholeLayer, durable: LSN, ledger: RecordLedger, _ verdicts: inout ViolationLog) {
     let (after, through) = (name.after.lsn, name.through.lsn)
     verdicts.require(through <= durable, .i23, "a log file ends at \(through), but VDL is \(durable)")
     for commit in layer.commits where ledger.entry(commit.lsn)?.isConsistencyPoint != true {
@@ -42,7 +42,7 @@ struct ArchiveChecker {
   ///
   /// The target is `time`, which is at or just after `offer`, or the LSN of `offer` if `time` is nil.
   func resolved(
-    _ time: UInt64?, near offer: Offer, to found: [ArchivedCommit], among offers: [Offer], _ verdicts: inout Verdicts
+    _ time: UInt64?, near offer: Offer, to found: [ArchivedCommit], among offers: [Offer], _ verdicts: inout ViolationLog
   ) {
     // A time after the last commit before a backup gap or the end of the backup is rejected.
     if let time, time > offer.time, found.isEmpty { return }
@@ -57,7 +57,7 @@ struct ArchiveChecker {
   /// `bytes` is nil for an absent page.
   func shows(
     _ index: Int, _ bytes: [UInt8]?, as who: @autoclosure () -> String, _ view: Oracle.View, shown oracle: Oracle,
-    _ invariant: Invariant, _ verdicts: inout Verdicts
+    _ invariant: Invariant, _ verdicts: inout ViolationLog
   ) {
     let (bytes, right) = (bytes ?? [UInt8](repeating: 0, count: oracle.pageSize), oracle.version(index, view))
     guard bytes != right.bytes else { return }
@@ -66,7 +66,7 @@ struct ArchiveChecker {
   }
 
   /// Checks that garbage collection kept every commit at or after the time `start` (I20).
-  func collected(before: [Offer], after: [Offer], since start: UInt64, _ verdicts: inout Verdicts) {
+  func collected(before: [Offer], after: [Offer], since start: UInt64, _ verdicts: inout ViolationLog) {
     let left = Set(after.map(\.position.lsn))
     guard let lost = before.first(where: { $0.time >= start && !left.contains($0.position.lsn) }) else { return }
     verdicts.report(.i20, "\(lost.position.lsn) is in the restorable window, but files that it needs were deleted")

@@ -19,8 +19,8 @@ struct DurabilityChecker {
   /// `configurations` are the writer's. A write quorum of the current rule must already hold the records, because a
   /// recovery reads by that rule. `QuorumChecker` requires the same of the pending rule when it takes effect.
   mutating func advanced(
-    epoch: VolumeEpoch, to vdl: LSN, configurations: [GroupConfiguration], ledger: RecordLedger, fleet: FleetTruth,
-    _ verdicts: inout Verdicts
+    epoch: VolumeEpoch, to vdl: LSN, configurations: [GroupConfiguration], ledger: RecordLedger, fleet: FleetHistory,
+    _ verdicts: inout ViolationLog
   ) {
     if let i = durable.firstIndex(where: { $0.epoch == epoch }) {
       durable[i].vdl = max(durable[i].vdl, vdl)
@@ -44,7 +44,7 @@ struct DurabilityChecker {
   }
 
   /// Checks that a completed recovery kept everything that was announced as durable.
-  mutating func opened(_ volume: OpenedVolume, oracle: Oracle, fleet: FleetTruth, _ verdicts: inout Verdicts) {
+  mutating func opened(_ volume: OpenedVolume, oracle: Oracle, fleet: FleetHistory, _ verdicts: inout ViolationLog) {
     for promise in durable where promise.epoch < volume.epoch {
       verdicts.require(
         promise.vdl <= volume.vdl, .i1,
@@ -72,7 +72,7 @@ struct DurabilityChecker {
   }
 
   /// Checks that a commit is durable and not void when it is acknowledged.
-  func acknowledged(_ transaction: Oracle.Transaction, vdl: LSN, _ verdicts: inout Verdicts) {
+  func acknowledged(_ transaction: Oracle.Transaction, vdl: LSN, _ verdicts: inout ViolationLog) {
     verdicts.require(
       transaction.lsn <= vdl, .i1, "the waiter for \(transaction.lsn) was woken at VDL \(vdl)")
     verdicts.require(

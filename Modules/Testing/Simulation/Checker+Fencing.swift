@@ -5,13 +5,13 @@ import BorealisWire
 /// I6: after Prepare(e') on a read quorum no append of an older epoch reaches a write quorum.
 struct FencingChecker {
   /// Checks an append that a node has queued for its log or acknowledged, after it promised the epoch `promised`.
-  func took(_ epoch: VolumeEpoch, promised: VolumeEpoch, by node: NodeID, _ verdicts: inout Verdicts) {
+  func took(_ epoch: VolumeEpoch, promised: VolumeEpoch, by node: NodeID, _ verdicts: inout ViolationLog) {
     verdicts.require(
       epoch >= promised, .i6, "\(node) promised epoch \(promised) but accepted an append of epoch \(epoch)")
   }
 
   /// Checks that a read quorum of each group has promised the epoch of a completed recovery.
-  func opened(_ volume: OpenedVolume, fleet: FleetTruth, _ verdicts: inout Verdicts) {
+  func opened(_ volume: OpenedVolume, fleet: FleetHistory, _ verdicts: inout ViolationLog) {
     guard !volume.isNew else { return }
     for group in volume.groups {
       let promised = fleet.promised(group.configuration, volume.epoch)

@@ -10,7 +10,7 @@ struct AllocationLimitChecker {
   /// Checks the highest LSN that a writer has issued.
   ///
   /// `firstLSN` is the first LSN after the writer's recovery.
-  func issued(_ lsn: LSN, vdl: LSN, firstLSN: LSN, epoch: VolumeEpoch, _ verdicts: inout Verdicts) {
+  func issued(_ lsn: LSN, vdl: LSN, firstLSN: LSN, epoch: VolumeEpoch, _ verdicts: inout ViolationLog) {
     let base = max(vdl, LSN(firstLSN.value == 0 ? 0 : firstLSN.value - 1))
     verdicts.require(
       lsn <= base.advanced(by: allocationLimit), .i5,
@@ -22,7 +22,7 @@ struct AllocationLimitChecker {
 struct FreshLSNChecker {
   private var epochs: [(epoch: VolumeEpoch, low: LSN, high: LSN)] = []
 
-  mutating func issued(first: LSN, last: LSN, epoch: VolumeEpoch, _ verdicts: inout Verdicts) {
+  mutating func issued(first: LSN, last: LSN, epoch: VolumeEpoch, _ verdicts: inout ViolationLog) {
     for other in epochs where other.epoch != epoch {
       let fine = other.epoch < epoch ? first > other.high : last < other.low
       verdicts.require(
@@ -42,7 +42,7 @@ struct FreshLSNChecker {
 struct SingleWriterChecker {
   private var owners: [(epoch: VolumeEpoch, peer: PeerID)] = []
 
-  mutating func sent(by peer: PeerID, epoch: VolumeEpoch, _ verdicts: inout Verdicts) {
+  mutating func sent(by peer: PeerID, epoch: VolumeEpoch, _ verdicts: inout ViolationLog) {
     if let owner = owners.last, owner.epoch == epoch, owner.peer == peer { return }
     if let owner = owners.first(where: { $0.epoch == epoch }) {
       verdicts.require(owner.peer == peer, .i17, "both \(owner.peer) and \(peer) write at epoch \(epoch)")

@@ -11,7 +11,7 @@ struct MonotonyChecker {
   private var writers: [Writer] = []
 
   mutating func writer(
-    epoch: VolumeEpoch, vdl: LSN, vcl: LSN, base: LSN, ledger: RecordLedger, _ verdicts: inout Verdicts
+    epoch: VolumeEpoch, vdl: LSN, vcl: LSN, base: LSN, ledger: RecordLedger, _ verdicts: inout ViolationLog
   ) {
     guard let i = writers.firstIndex(where: { $0.epoch == epoch }) else {
       return writers.append(Writer(epoch: epoch, vdl: vdl, vcl: vcl))
@@ -33,8 +33,8 @@ struct MonotonyChecker {
   /// `wasReleased` returns whether the node was removed from the group. If so, the node may have dropped its segment
   /// and created a new one.
   func segment(
-    _ node: NodeID, _ group: ProtectionGroupID, _ status: SegmentStatus, fleet: FleetTruth,
-    wasReleased: () -> Bool, _ verdicts: inout Verdicts
+    _ node: NodeID, _ group: ProtectionGroupID, _ status: SegmentStatus, fleet: FleetHistory,
+    wasReleased: () -> Bool, _ verdicts: inout ViolationLog
   ) {
     let hasRot = fleet[node].hasRot
     fleet.update(node, group) { segment in
@@ -43,7 +43,7 @@ struct MonotonyChecker {
       if !segment.exists || (hasSameList && status.scl < segment.scl && wasReleased()) {
         // Bit rot lowers SCL too, and does not undo the acknowledgements that the node has sent.
         let (ever, acknowledged) = (segment.highestEver, segment.exists && hasRot ? segment.highest : .zero)
-        segment = SegmentTruth()
+        segment = SegmentHistory()
         (segment.highestEver, segment.highest) = (ever, acknowledged)
       }
       if status.truncationEpoch < segment.truncationEpoch {
@@ -68,22 +68,22 @@ struct MonotonyChecker {
   ///
   /// A segment may disappear only if the node was removed from the group, or crashed before it reported any SCL.
   func absent(
-    _ node: NodeID, _ group: ProtectionGroupID, wasReleased: () -> Bool, fleet: FleetTruth, _ verdicts: inout Verdicts
+    _ node: NodeID, _ group: ProtectionGroupID, wasReleased: () -> Bool, fleet: FleetHistory, _ verdicts: inout ViolationLog
   ) {
     let segment = fleet[node][group]
     guard segment.exists else { return }
     verdicts.require(
-      segment.told == .zero || wasReleased(), .i2,
+      segment.reportedSCL == .zero || wasReleased(), .i2,
       "\(node) has dropped its segment of \(group), of which it is a member")
     // Earlier acknowledgements continue to count until the node creates a new segment.
     fleet.update(node, group) { $0.exists = false }
   }
 
   /// Checks the epoch of a node's message, and records the state that the message reports as durable.
-  func told(
-    _ envelope: Envelope, _ bytes: [UInt8], by node: NodeID, fleet: FleetTruth, _ verdicts: inout Verdicts
+  func reported(
+    _ envelope: Envelope, _ bytes: [UInt8], by node: NodeID, fleet: FleetHistory, _ verdicts: inout ViolationLog
   ) {
-    let before = fleet[node].epochTold
+    let before = fleet[node].reportedEpoch
     verdicts.require(
       envelope.volumeEpoch >= before, .i2,
       "\(node) answered at volume epoch \(before) earlier and now uses epoch \(envelope.volumeEpoch)")
@@ -91,28 +91,28 @@ struct MonotonyChecker {
     case MessageKind.appendAck, MessageKind.prepared, MessageKind.truncated: break
     default: return
     }
-    if envelope.volumeEpoch > before { fleet.update(node) { $0.epochTold = envelope.volumeEpoch } }
+    if envelope.volumeEpoch > before { fleet.update(node) { $0.reportedEpoch = envelope.volumeEpoch } }
     let scl = Envelope.lsn(bytes, at: 0)
     let list = envelope.kind == MessageKind.appendAck ? .zero : VolumeEpoch(Envelope.number(bytes, at: 32))
     fleet.update(node, envelope.group) { segment in
-      if segment.toldEpoch != segment.truncationEpoch { segment.told = .zero }
-      segment.toldEpoch = segment.truncationEpoch
-      segment.told = max(segment.told, scl)
-      segment.truncationTold = max(segment.truncationTold, list)
+      if segment.reportedSCLEpoch != segment.truncationEpoch { segment.reportedSCL = .zero }
+      segment.reportedSCLEpoch = segment.truncationEpoch
+      segment.reportedSCL = max(segment.reportedSCL, scl)
+      segment.reportedTruncationEpoch = max(segment.reportedTruncationEpoch, list)
     }
   }
 
   /// Checks that a restarted node still has all state that it reported as durable.
   func restarted(
-    _ node: NodeID, _ group: ProtectionGroupID, _ status: SegmentStatus, fleet: FleetTruth,
-    _ verdicts: inout Verdicts
+    _ node: NodeID, _ group: ProtectionGroupID, _ status: SegmentStatus, fleet: FleetHistory,
+    _ verdicts: inout ViolationLog
   ) {
     let truth = fleet[node]
     if !truth[group].exists {
       // The node dropped its earlier segment, which `absent` has checked, and crashed while creating a new one.
       fleet.update(node, group) { segment in
         let ever = segment.highestEver
-        segment = SegmentTruth()
+        segment = SegmentHistory()
         segment.highestEver = ever
       }
     }
@@ -121,12 +121,12 @@ struct MonotonyChecker {
     let truncation = status.truncationEpoch
     if !truth.hasRot {
       verdicts.require(
-        truncation >= before.truncationTold, .i2,
-        "\(node) \(group) forgot the truncation list of epoch \(before.truncationTold) in a restart (now \(truncation))"
+        truncation >= before.reportedTruncationEpoch, .i2,
+        "\(node) \(group) forgot the truncation list of epoch \(before.reportedTruncationEpoch) in a restart (now \(truncation))"
       )
-      if truncation == before.toldEpoch {
+      if truncation == before.reportedSCLEpoch {
         verdicts.require(
-          scl >= before.told, .i2, "\(node) \(group) reported SCL \(before.told) but has \(scl) after a restart")
+          scl >= before.reportedSCL, .i2, "\(node) \(group) reported SCL \(before.reportedSCL) but has \(scl) after a restart")
       }
     }
     fleet.update(node, group) { segment in

@@ -4,7 +4,7 @@ import BorealisWire
 /// I15: commits continue while the metadata store is unavailable.
 struct ControlPlaneChecker {
   /// Checks that all commits attempted on a healthy volume during the outage completed.
-  func tried(_ tried: Int, completed: Int, _ verdicts: inout Verdicts) {
+  func tried(_ tried: Int, completed: Int, _ verdicts: inout ViolationLog) {
     verdicts.require(
       completed >= tried, .i15,
       "only \(completed) of \(tried) commits completed while the metadata store was unavailable")
@@ -23,7 +23,7 @@ struct MaintenanceChecker {
     return true
   }
   /// Records and checks the start of maintenance on `node`.
-  mutating func began(_ node: NodeID, configurations: [GroupConfiguration], _ verdicts: inout Verdicts) {
+  mutating func began(_ node: NodeID, configurations: [GroupConfiguration], _ verdicts: inout ViolationLog) {
     for other in down {
       for c in configurations where c.index(of: node) != nil && c.index(of: other) != nil {
         verdicts.report(.i18, "\(node) is taken down for maintenance while \(other) of \(c.group) is also down")

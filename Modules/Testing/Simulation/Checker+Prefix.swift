@@ -10,7 +10,7 @@ struct PrefixChecker {
   /// snapshot began. `shown` is the result of an earlier read of the same snapshot.
   func completed(
     _ pages: [[UInt8]], at point: LSN, by instance: PeerID, floor: Int, shown: Int?, durable: LSN, model: DatabaseModel,
-    oracle: Oracle, _ verdicts: inout Verdicts
+    oracle: Oracle, _ verdicts: inout ViolationLog
   ) -> Int? {
     let number: Int
     switch model.judge(pages) {
@@ -35,7 +35,7 @@ struct PrefixChecker {
 
   /// Checks that a page read at the start of a transaction shows the state after the transaction `head`.
   func readsHead(
-    _ page: Int, _ bytes: [UInt8], by instance: PeerID, head: Int, model: DatabaseModel, _ verdicts: inout Verdicts
+    _ page: Int, _ bytes: [UInt8], by instance: PeerID, head: Int, model: DatabaseModel, _ verdicts: inout ViolationLog
   ) {
     guard let fault = model.judge(page, bytes, after: head) else { return }
     verdicts.report(.prefix, "\(instance) reads its head after transaction \(head): \(fault)")
@@ -46,7 +46,7 @@ struct PrefixChecker {
   /// Only transactions older than `epoch` count, because a writer can finish its recovery after a successor fenced it.
   func opened(
     by instance: PeerID, epoch: VolumeEpoch, head: Int, model: DatabaseModel, oracle: Oracle,
-    _ verdicts: inout Verdicts
+    _ verdicts: inout ViolationLog
   ) {
     for (number, transaction) in model.transactions.enumerated() where number > 0 {
       let known = oracle.transactions[transaction.oracleNumber]

@@ -14,7 +14,7 @@ struct QuorumChecker {
   ///
   /// `tail` is the last record of the group that any writer has announced as durable.
   mutating func seen(
-    _ configuration: GroupConfiguration, tail: LSN, fleet: FleetTruth, _ verdicts: inout Verdicts
+    _ configuration: GroupConfiguration, tail: LSN, fleet: FleetHistory, _ verdicts: inout ViolationLog
   ) {
     // Most calls repeat a recent configuration.
     for other in known.reversed() where other == configuration { return }
@@ -50,7 +50,7 @@ struct QuorumChecker {
   }
 
   /// Checks that every write quorum of `a` intersects every write quorum and read quorum of `b`.
-  private func check(_ a: GroupConfiguration, _ b: GroupConfiguration, _ verdicts: inout Verdicts) {
+  private func check(_ a: GroupConfiguration, _ b: GroupConfiguration, _ verdicts: inout ViolationLog) {
     let nodes = (a.members + b.members).map(\.node).sorted()
     var union: [NodeID] = []
     for node in nodes where union.last != node { union.append(node) }
@@ -80,7 +80,7 @@ struct QuorumChecker {
   ///
   /// This normally happens at a handover. Only the members' current segments count.
   private func checkHydration(
-    from old: GroupConfiguration, to new: GroupConfiguration, tail: LSN, fleet: FleetTruth, _ verdicts: inout Verdicts
+    from old: GroupConfiguration, to new: GroupConfiguration, tail: LSN, fleet: FleetHistory, _ verdicts: inout ViolationLog
   ) {
     guard let pending = old.pending, old.hydrationTarget < .max,
       new.pending == nil ? new.rule != old.rule || new.members != old.members : new.hydrationTarget == .max

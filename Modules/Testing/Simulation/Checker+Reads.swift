@@ -28,7 +28,7 @@ struct SegmentReadChecker {
   /// `status` is the segment's status at the time of the response.
   func served(
     _ request: Request, lsn: LSN, image: [UInt8], status: SegmentStatus?, oracle: Oracle, ledger: RecordLedger,
-    _ verdicts: inout Verdicts
+    _ verdicts: inout ViolationLog
   ) {
     let tail = ledger.tail(request.group, at: request.readPoint)
     if let status {
@@ -56,7 +56,7 @@ extension SegmentReadChecker {
   /// Checks how many records a node applied to read one page at a recent read point (I19).
   ///
   /// The node must have had time for its background work.
-  func worked(_ node: NodeID, records: UInt64, changesPerVersion: Int, _ verdicts: inout Verdicts) {
+  func worked(_ node: NodeID, records: UInt64, changesPerVersion: Int, _ verdicts: inout ViolationLog) {
     verdicts.require(
       records <= UInt64(4 * changesPerVersion), .i19,
       "\(node) applies \(records) records to read one page; it should store a version every \(changesPerVersion) records"
@@ -67,12 +67,12 @@ extension SegmentReadChecker {
 /// I10: the page versions at an open read point remain available and never change.
 struct ReadPointChecker {
   /// Reports that a page version at an open read point was removed.
-  func tooOld(_ page: PageID, at point: LSN, by instance: PeerID, _ verdicts: inout Verdicts) {
+  func tooOld(_ page: PageID, at point: LSN, by instance: PeerID, _ verdicts: inout ViolationLog) {
     verdicts.report(.i10, "\(instance) holds read point \(point) but the version of page \(page) was removed")
   }
   /// Checks the result of a read at an open read point.
   func completed(
-    _ page: Int, at point: LSN, by instance: PeerID, _ bytes: [UInt8], oracle: Oracle, _ verdicts: inout Verdicts
+    _ page: Int, at point: LSN, by instance: PeerID, _ bytes: [UInt8], oracle: Oracle, _ verdicts: inout ViolationLog
   ) {
     bytes.withUnsafeBytes { raw in
       verdicts.require(
@@ -90,7 +90,7 @@ struct HeadReadChecker {
   /// Checks a read at the head of the writer of `epoch`, whose recovery ended at the VDL `base`.
   func completed(
     _ page: Int, base: LSN, epoch: VolumeEpoch, _ bytes: UnsafeRawBufferPointer, how: String, oracle: Oracle,
-    _ verdicts: inout Verdicts
+    _ verdicts: inout ViolationLog
   ) {
     completed(
       page, base: base, epoch: epoch, taken: oracle.transactions.count, bytes, how: how, oracle: oracle, &verdicts)
@@ -98,7 +98,7 @@ struct HeadReadChecker {
   /// Checks an asynchronous read at the head that began when the oracle had `taken` mini-transactions.
   func completed(
     _ page: Int, base: LSN, epoch: VolumeEpoch, taken: Int, _ bytes: UnsafeRawBufferPointer, how: String,
-    oracle: Oracle, _ verdicts: inout Verdicts
+    oracle: Oracle, _ verdicts: inout ViolationLog
   ) {
     verdicts.require(
       oracle.matchesHead(page, base: base, epoch: epoch, taken: taken, bytes), .i11,
@@ -110,13 +110,13 @@ struct HeadReadChecker {
 /// I8: a reader shows whole mini-transactions at or below VDL only.
 struct ReaderViewChecker {
   /// Checks that a reader's position is at most `durable`, the highest VDL of any writer.
-  func applied(_ vdl: LSN, by reader: PeerID, durable: LSN, ledger: RecordLedger, _ verdicts: inout Verdicts) {
+  func applied(_ vdl: LSN, by reader: PeerID, durable: LSN, ledger: RecordLedger, _ verdicts: inout ViolationLog) {
     verdicts.require(vdl <= durable, .i8, "reader \(reader) exposes \(vdl), but VDL is \(durable)")
   }
   /// Checks a page that a reader returns at `point`.
   func shows(
     _ page: Int, lsn: LSN, at point: LSN, by reader: PeerID, how: String, _ bytes: UnsafeRawBufferPointer,
-    oracle: Oracle, _ verdicts: inout Verdicts
+    oracle: Oracle, _ verdicts: inout ViolationLog
   ) {
     verdicts.require(
       lsn <= point, .i8, "reader \(reader) returns page \(oracle.page(page)) with LSN \(lsn) at \(point) (\(how))")
@@ -128,7 +128,7 @@ struct ReaderViewChecker {
   /// Checks that a reader's page matches the oracle at some LSN in `low...high`.
   func shows(
     _ page: Int, lsn: LSN, from low: LSN, through high: LSN, by reader: PeerID, _ bytes: UnsafeRawBufferPointer,
-    oracle: Oracle, _ verdicts: inout Verdicts
+    oracle: Oracle, _ verdicts: inout ViolationLog
   ) {
     verdicts.require(
       lsn <= high, .i8, "reader \(reader) returns page \(oracle.page(page)) with LSN \(lsn) at \(high) (read)")

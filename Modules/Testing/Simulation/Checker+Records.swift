@@ -11,8 +11,8 @@ struct RecordIdentityChecker {
   ///
   /// Consecutive copies of one message, as sent to several members, are checked once.
   mutating func sent(
-    _ batch: RecordBatch, messageSum: UInt64, ledger: RecordLedger, _ verdicts: inout Verdicts,
-    fresh: (RecordHeader, inout Verdicts) -> Void
+    _ batch: RecordBatch, messageSum: UInt64, ledger: RecordLedger, _ verdicts: inout ViolationLog,
+    fresh: (RecordHeader, inout ViolationLog) -> Void
   ) {
     guard messageSum != lastBatch else { return }
     lastBatch = messageSum
@@ -37,7 +37,7 @@ struct RecordIdentityChecker {
 
   /// Checks that the records that a node sends to a peer match the originals.
   func handedOver(
-    _ batch: RecordBatch, by node: NodeID, hasRot: Bool, ledger: RecordLedger, _ verdicts: inout Verdicts
+    _ batch: RecordBatch, by node: NodeID, hasRot: Bool, ledger: RecordLedger, _ verdicts: inout ViolationLog
   ) {
     do throws(DecodeError) {
       try batch.forEach(verifying: true) { header, bytes in
@@ -59,13 +59,13 @@ struct VoidRecordChecker {
   /// Checks the SCL of a node that has the truncation list of `epoch`.
   func counted(
     _ scl: LSN, by node: NodeID, _ group: ProtectionGroupID, holding epoch: VolumeEpoch, ledger: RecordLedger,
-    _ verdicts: inout Verdicts
+    _ verdicts: inout ViolationLog
   ) {
     guard epoch >= ledger.void.epoch, ledger.isVoid(scl) else { return }
     verdicts.report(.i4, "\(node) \(group) counts the void record \(scl) in its SCL (list of epoch \(epoch))")
   }
   /// Checks the records that a node with the truncation list `list` reports to a recovery.
-  func listed(_ links: [RecordLink], under list: TruncationList, by node: NodeID, _ verdicts: inout Verdicts) {
+  func listed(_ links: [RecordLink], under list: TruncationList, by node: NodeID, _ verdicts: inout ViolationLog) {
     for link in links where list.isVoid(link.lsn) {
       verdicts.report(.i4, "\(node) reports the void record \(link.lsn) to a recovery (list of epoch \(list.epoch))")
     }
@@ -73,7 +73,7 @@ struct VoidRecordChecker {
   /// Checks the records that a node with the truncation list of `epoch` sends to a peer.
   func handedOver(
     _ batch: RecordBatch, by node: NodeID, holding epoch: VolumeEpoch, ledger: RecordLedger,
-    _ verdicts: inout Verdicts
+    _ verdicts: inout ViolationLog
   ) {
     guard epoch >= ledger.void.epoch, !ledger.void.ranges.isEmpty else { return }
     let headers = (try? batch.headers()) ?? []
@@ -82,7 +82,7 @@ struct VoidRecordChecker {
     }
   }
   /// Checks that `lsn`, the last change of a served page, is not void.
-  func served(_ lsn: LSN, of page: PageID, by node: NodeID, ledger: RecordLedger, _ verdicts: inout Verdicts) {
+  func served(_ lsn: LSN, of page: PageID, by node: NodeID, ledger: RecordLedger, _ verdicts: inout ViolationLog) {
     guard ledger.isVoid(lsn) else { return }
     verdicts.report(.i4, "\(node) serves page \(page) with the void record \(lsn)")
   }

@@ -20,7 +20,7 @@ struct TailChecker {
   }
 
   /// Checks the records that the job has discarded.
-  func check(_ node: borrowing StorageNode, fleet: FleetTruth, _ verdicts: inout Verdicts) {
+  func check(_ node: borrowing StorageNode, fleet: FleetHistory, _ verdicts: inout ViolationLog) {
     for (group, before) in tails {
       // A segment that adopts a peer's baseline never had the records below it.
       guard let point = node.status(of: group.group)?.gcPoint, point > before,

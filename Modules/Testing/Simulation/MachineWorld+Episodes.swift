@@ -27,7 +27,7 @@ struct Episode {
   /// The time at which the last fault ended.
   var healedAt: Instant?
   /// The current stable period, in which one writer runs under an assignment that every host knows.
-  var rest: (since: Instant, appointment: WriterAssignment, writer: PeerID)?
+  var rest: (since: Instant, assignment: WriterAssignment, writer: PeerID)?
 }
 
 // Schedules the episodes and checks failover behavior. The volume's checkers verify the acknowledged commits.
@@ -50,7 +50,7 @@ extension MachineWorld {
     case .storm:
       let time = chance.within(2000...10_000)
       fault("any fault may strike", for: time)
-      for _ in 0..<chance.within(3...14) { after(chance.below(time)) { self.strike() } }
+      for _ in 0..<chance.within(3...14) { after(chance.below(time)) { self.injectFault() } }
     case .writerMachineLost: lose(writer, for: expectReplacement(within: 3000))
     case .writerKilled: killHost(on: writer, for: expectReplacement(within: 3000))
     case .writerPaused: pause(writer.host, "the writer's host", for: expectReplacement(within: 3000))
@@ -59,7 +59,7 @@ extension MachineWorld {
       cut(peers(of: writer), oneWay: chance.chance(1, in: 2), "\(writer.name) is cut off", for: time)
     case .writerWithoutNodes:
       let time = expectReplacement(within: 6500)
-      if chance.chance(1, in: 2) { deafen(writer, for: time) } else { cutFromNodes(writer, for: time) }
+      if chance.chance(1, in: 2) { dropIncoming(writer, for: time) } else { cutFromNodes(writer, for: time) }
     case .otherMachineLost: lose(other, for: expectNoMove())
     case .otherMachineCutOff:
       let side = peers(of: other)
@@ -113,14 +113,14 @@ extension MachineWorld {
     }
   }
 
-  private func beginHandover(from writer: SimulatedMachine, to heir: SimulatedMachine) {
+  private func beginHandover(from writer: SimulatedMachine, to target: SimulatedMachine) {
     guard let host = writer.host else { return }
-    handOver(from: host, to: heir)
+    handOver(from: host, to: target)
     switch episode.kind {
-    case .deafHeir: deafen(heir, for: expectReplacement(within: 6000, moves: 2))
+    case .deafHeir: dropIncoming(target, for: expectReplacement(within: 6000, moves: 2))
     case .heirWithoutStore:
       let time = expectReplacement(within: 8000, moves: 2)
-      cut([heir.hostPeer], from: [Self.storePeer], "\(heir.name) is cut off from the store", for: time)
+      cut([target.hostPeer], from: [Self.storePeer], "\(target.name) is cut off from the store", for: time)
     default: _ = expectReplacement(within: 3000)
     }
   }
@@ -133,8 +133,8 @@ extension MachineWorld {
     guard openFaults == 0 else { return }
     let healedAt = episode.healedAt ?? now
     episode.healedAt = healedAt
-    let writer = restingWriter
-    if let rest = episode.rest, let writer, rest.appointment == stored, rest.writer == writer.host?.writer?.peer {
+    let writer = stableWriter
+    if let rest = episode.rest, let writer, rest.assignment == stored, rest.writer == writer.host?.writer?.peer {
       guard !isOver, now >= rest.since.advanced(byMilliseconds: Self.resting), episode.replacement == nil else {
         return
       }
@@ -151,7 +151,7 @@ extension MachineWorld {
   }
 
   /// The machine of the only writer, provided that all hosts are running and know the stored writer assignment.
-  private var restingWriter: SimulatedMachine? {
+  private var stableWriter: SimulatedMachine? {
     guard simulation.writers.count == 1, let stored else { return nil }
     let agree = machines.allSatisfy { machine in
       machine.host?.state.appointment == stored

@@ -3,14 +3,14 @@ import BorealisLeadership
 
 // The faults of machines, processes, links and the store. Each ends by itself after `time` milliseconds.
 extension MachineWorld {
-  /// Counts a fault as open until `mend` has run.
-  func fault(_ text: String, for time: UInt64, mend: @escaping () -> Void = {}) {
+  /// Counts a fault as open until `undo` has run.
+  func fault(_ text: String, for time: UInt64, undo: @escaping () -> Void = {}) {
     note("\(text), for \(time) ms")
     simulation.counts.faults += 1
     openFaults += 1
     after(time) { [self] in
       note("over: \(text)")
-      mend()
+      undo()
       openFaults -= 1
     }
   }
@@ -73,9 +73,9 @@ extension MachineWorld {
   /// With `oneWay`, only the messages that `side` sends are lost.
   func cut(_ side: [PeerID], from others: [PeerID]? = nil, oneWay: Bool = false, _ text: String, for time: UInt64) {
     let cut = simulation.network.cut(side, from: others, oneWay: oneWay)
-    fault(text + (oneWay ? " (one way)" : ""), for: time) { self.simulation.network.mend(cut) }
+    fault(text + (oneWay ? " (one way)" : ""), for: time) { self.simulation.network.endPartition(cut) }
   }
-  func deafen(_ machine: SimulatedMachine, for time: UInt64) {
+  func dropIncoming(_ machine: SimulatedMachine, for time: UInt64) {
     let host = [machine.hostPeer]
     cut(peers(beside: host), from: host, oneWay: true, "the host of \(machine.name) hears nothing", for: time)
   }
@@ -98,15 +98,15 @@ extension MachineWorld {
     default: putStoreBack(to: backups[chance.index(backups.count)], for: time)
     }
   }
-  private func putStoreBack(to state: (appointment: WriterAssignment?, epoch: VolumeEpoch), for time: UInt64) {
-    fault("the store goes back to term \(state.appointment?.term ?? 0) and epoch \(state.epoch)", for: time)
-    stored = state.appointment
+  private func putStoreBack(to state: (assignment: WriterAssignment?, epoch: VolumeEpoch), for time: UInt64) {
+    fault("the store goes back to term \(state.assignment?.term ?? 0) and epoch \(state.epoch)", for: time)
+    stored = state.assignment
     let epoch = simulation.metadata.epoch
     simulation.metadata.forget(epoch.value - min(epoch.value, state.epoch.value))
   }
 
   /// Injects a random fault, at least half of the time on the machine that has the writer assignment.
-  func strike() {
+  func injectFault() {
     let any = machines[chance.index(machines.count)]
     let machine = chance.chance(1, in: 2) ? machines.first { $0.name == stored?.host } ?? any : any
     let time = chance.chance(1, in: 2) ? chance.within(20...1500) : chance.within(1500...7000)
@@ -128,7 +128,7 @@ extension MachineWorld {
       let side = peers(beside: []).filter { _ in chance.chance(1, in: 2) }
       cut(side, oneWay: oneWay, "\(side) are cut off", for: time)
     case 8: cutFromNodes(machine, for: time)
-    case 9: deafen(machine, for: time)
+    case 9: dropIncoming(machine, for: time)
     case 10: cut([machine.controlPeer], oneWay: oneWay, "the control of \(machine.name) is cut off", for: time)
     case 11, 12: injectStoreFault(for: time)
     default:

@@ -83,17 +83,17 @@ extension MachineWorld {
         }
       }
       if let control = machine.control {
-        send(from: host, to: control) { [self, state] in control.arbiter.roll.hear(state, now: now) }
+        send(from: host, to: control) { [self, state] in control.policy.roll.hear(state, now: now) }
       }
     }
   }
 
   private func reachesQuorum(_ host: SimulatedHost) -> Bool {
-    let heard = host.answers.map { $0.map { now.nanoseconds(since: $0) < FailureDetector.silence } ?? false }
-    guard heard.contains(false) else { return true }
+    let isReachable = host.answers.map { $0.map { now.nanoseconds(since: $0) < FailureDetector.silence } ?? false }
+    guard isReachable.contains(false) else { return true }
     return simulation.latestConfigurations.allSatisfy { group in
       var set = MemberSet()
-      for (k, member) in group.members.enumerated() where heard[Int(member.node.value) - 1] {
+      for (k, member) in group.members.enumerated() where isReachable[Int(member.node.value) - 1] {
         set.insert(MemberSet(member: k))
       }
       return group.isCommitQuorum(set)
@@ -151,10 +151,10 @@ extension MachineWorld {
   }
 
   /// Starts a planned failover, in which the writer's host assigns the writer to another host.
-  func handOver(from host: SimulatedHost, to heir: SimulatedMachine) {
+  func handOver(from host: SimulatedHost, to target: SimulatedMachine) {
     after(0, in: host) { [self] in
       guard let current = host.roll.appointment, host.state.duty == .writes else { return }
-      let next = WriterAssignment(term: current.term + 1, host: heir.name, predecessor: host.state.name)
+      let next = WriterAssignment(term: current.term + 1, host: target.name, predecessor: host.state.name)
       askStore(from: host, { self.swap(current, for: next, isNew: true, why: "it is handed over") }) { [self] in
         if $0 == true { host.roll.learn(next, now: now) }
         step(host)

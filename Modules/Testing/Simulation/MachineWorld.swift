@@ -23,7 +23,7 @@ final class MachineWorld {
   /// `Simulation.metadata` holds the store's volume epoch and availability.
   var stored: WriterAssignment?
   /// The state of the store before each compare-and-swap.
-  var backups: [(appointment: WriterAssignment?, epoch: VolumeEpoch)] = []
+  var backups: [(assignment: WriterAssignment?, epoch: VolumeEpoch)] = []
   var isStoreSlow = false
 
   /// The current fault scenario.
@@ -130,12 +130,12 @@ final class MachineWorld {
   }
 
   /// Replaces the stored assignment if it equals `expected`, and returns whether it did.
-  func swap(_ expected: WriterAssignment?, for appointment: WriterAssignment, isNew: Bool, why: String) -> Bool {
+  func swap(_ expected: WriterAssignment?, for assignment: WriterAssignment, isNew: Bool, why: String) -> Bool {
     guard stored == expected else { return false }
     backups.append((stored, simulation.metadata.epoch))
-    stored = appointment
+    stored = assignment
     if isNew { moves += 1 }
-    note("term \(appointment.term) is \(appointment.host)'s: \(why)")
+    note("term \(assignment.term) is \(assignment.host)'s: \(why)")
     return true
   }
 
@@ -144,22 +144,22 @@ final class MachineWorld {
   func startControl(on machine: SimulatedMachine) {
     guard machine.control == nil, !machine.isLost else { return }
     let control = SimulatedController(on: machine, now: now)
-    control.arbiter.roll.plantedBug = bug
+    control.policy.roll.plantedBug = bug
     machine.control = control
     tick(control, of: machine.name)
   }
 
   private func tick(_ control: SimulatedController, of name: String) {
     after(50, in: control) { self.tick(control, of: name) }
-    for ended in refusals(to: control) { control.arbiter.roll.noteEnd(of: ended) }
-    let proposal = control.arbiter.decide(now: now)
+    for ended in refusals(to: control) { control.policy.roll.noteEnd(of: ended) }
+    let proposal = control.policy.decide(now: now)
     guard !control.isAsking else { return }
     if let proposal { return propose(proposal, by: control, of: name) }
     guard now >= control.readsAt else { return }
     (control.isAsking, control.readsAt) = (true, now.advanced(byMilliseconds: 1000))
     askStore(from: control, { self.stored }) { [self] found in
       control.isAsking = false
-      if let found { control.arbiter.read(found, now: now) } else { control.arbiter.loseStore() }
+      if let found { control.policy.read(found, now: now) } else { control.policy.loseStore() }
     }
   }
 
@@ -173,9 +173,9 @@ final class MachineWorld {
       control.isAsking = false
       guard isSwapped == true else {
         control.readsAt = now
-        return control.arbiter.loseStore()
+        return control.policy.loseStore()
       }
-      control.arbiter.read(proposal.appointment, now: now)
+      control.policy.read(proposal.appointment, now: now)
       for host in hosts {
         send(from: control, to: host) { [self] in
           host.roll.learn(proposal.appointment, now: now)

@@ -7,7 +7,7 @@ import BorealisWire
 // The checkers, which rely on the contents of the volumes and on the acknowledgements sent to clients.
 extension RegionWorld {
   /// The observed history of one primary's term.
-  struct TermTruth {
+  struct TermHistory {
     let term: Term
     /// The primary's volume, which retains the pages at each position.
     let volume: SimulatedRegionVolume
@@ -25,11 +25,11 @@ extension RegionWorld {
     region.volume.ignoresOtherReaders = hostBug == .keepOpeningForOtherHosts
     region.volume.onCommit = { [unowned self, unowned region] transaction, isWhole in
       if let transaction { checkSize(of: transaction, region) }
-      judge(region, isSaidWhole: isWhole)
+      judge(region, isDeclaredWhole: isWhole)
     }
     region.volume.onViolation = { [unowned self, unowned region] in fail("\($0), in \(region.name)") }
   }
-  private func judge(_ region: SimulatedRegion, isSaidWhole: Bool) {
+  private func judge(_ region: SimulatedRegion, isDeclaredWhole: Bool) {
     let (before, pages) = (region.stored, region.volume.durable.pages)
     guard let state = region.volume.stored else { return fail("error: \(region.name) has no state") }
     defer { (region.stored, region.pages) = (state, pages) }
@@ -44,7 +44,7 @@ extension RegionWorld {
       return
     }
     guard let position = state.position else {
-      if isSaidWhole, pages != region.pages {
+      if isDeclaredWhole, pages != region.pages {
         fail("incomplete: a backup of \(region.name) may restore a part of its first copy")
       }
       return
@@ -60,7 +60,7 @@ extension RegionWorld {
       return checkLog(of: region, against: terms[i].volume, after: LSN(last.lsn))
     }
     if before?.unapplied == 0 { spoolBegins(in: region) }
-    if pages != region.pages, isSaidWhole || region.volume.hasReaders || region.volume.hasOtherReaders {
+    if pages != region.pages, isDeclaredWhole || region.volume.hasReaders || region.volume.hasOtherReaders {
       fail("incomplete: the pages of \(region.name) are read while its spool is applied")
     }
   }
@@ -106,7 +106,7 @@ extension RegionWorld {
     let term = state.record.term
     note("\(region.name) begins \(name(term))")
     guard truth(of: term) == nil else { return fail("two writers: \(region.name) writes in \(name(term)), too") }
-    terms.append(TermTruth(term: term, volume: region.volume))
+    terms.append(TermHistory(term: term, volume: region.volume))
     guard let before else { return }
     guard let position = before.position, let i = truth(of: position.term) else {
       return fail("wrong initial state: \(region.name) has never had all pages")
@@ -133,7 +133,7 @@ extension RegionWorld {
     terms[i].acknowledged.append((lsn.value, now, isBounded))
     checkLoss(in: terms[i], above: terms[i].replicated)
   }
-  private func checkLoss(in truth: TermTruth, above lsn: UInt64) {
+  private func checkLoss(in truth: TermHistory, above lsn: UInt64) {
     let lost = truth.acknowledged.reversed().prefix { $0.lsn > lsn }
     guard let recoveryPoint, let earliest = lost.last, let latest = lost.first(where: \.isBounded) else { return }
     let span = latest.at.nanoseconds(since: earliest.at)

@@ -5,7 +5,7 @@ import BorealisGlobal
 extension RegionWorld {
   private static let episodes = 6
   /// The time within which the Regions must converge after all faults have ended, in milliseconds.
-  private static let patience: UInt64 = 15_000
+  private static let convergenceTimeout: UInt64 = 15_000
 
   /// Runs the episodes, each of which begins and ends with Regions that are equal.
   func run() {
@@ -78,7 +78,7 @@ extension RegionWorld {
     }
     // Packets that were delayed arrive before this instant.
     let start = now.advanced(byMilliseconds: 700)
-    let isFollowed = pass(milliseconds: Self.patience) {
+    let isFollowed = pass(milliseconds: Self.convergenceTimeout) {
       if needsFailover { order(.failover, mostAdvanced) }
       guard let primary, let term = primary.stored?.record.term, let i = truth(of: term) else { return false }
       guard let first = terms[i].acknowledged.reversed().prefix(while: { $0.at > start }).last else { return false }
@@ -103,7 +103,7 @@ extension RegionWorld {
   }
   private func rest() {
     isLoaded = false
-    let isAtRest = pass(milliseconds: Self.patience) {
+    let isAtRest = pass(milliseconds: Self.convergenceTimeout) {
       guard let primary, primary.waiters.isEmpty, areAll(at: primary.volume.head.lsn, of: primary) else { return false }
       // All volumes end at the same LSN, and nothing waits for a gap.
       return regions.allSatisfy { $0.volume.vdl == primary.volume.vdl && $0.volume.waitingWrite == nil }
@@ -131,7 +131,7 @@ extension RegionWorld {
     }
     region.volume.callsLeft = nil
     rest()
-    guard isRoomy, primary.volume.counts.breaks == breaks else { return }
+    guard hasAmpleLimits, primary.volume.counts.breaks == breaks else { return }
     guard counts.comparisons == comparisons else {
       return fail("log lost: \(region.name) has had to compare its pages")
     }
@@ -144,7 +144,7 @@ extension RegionWorld {
     order(.failover, new)
     pass(milliseconds: chance.within(50...400))
     isLoaded = false
-    pass(milliseconds: Self.patience) { [old, new].allSatisfy { $0.volume.vdl == $0.volume.head.lsn } }
+    pass(milliseconds: Self.convergenceTimeout) { [old, new].allSatisfy { $0.volume.vdl == $0.volume.head.lsn } }
     cuts = []
     // A switchover that was requested earlier may have moved the role on, and the pages would come from that Region.
     guard new.isPrimary else { return rest() }
@@ -165,7 +165,7 @@ extension RegionWorld {
     pass(milliseconds: 2000) { !old.isPrimary }
     guard !old.isPrimary else { return }
     new.volume.callsLeft = chance.index(8)
-    for region in [old, new] where chance.chance(1, in: 3) { strike(region.holder, in: region, milliseconds: 10_000) }
+    for region in [old, new] where chance.chance(1, in: 3) { injectFault(region.holder, in: region, milliseconds: 10_000) }
     if !pass(milliseconds: 5000, until: { new.isPrimary }) {
       fail("no progress: the new primary \(new.name) does not start")
     }
@@ -190,7 +190,7 @@ extension RegionWorld {
     (breaksSpools, breaksSessions) = (chance.chance(1, in: 2), chance.chance(1, in: 3))
     defer { (breaksSpools, breaksSessions) = (false, false) }
     for _ in 0..<chance.within(4...16) {
-      strike(regions[chance.index(regions.count)])
+      injectFault(regions[chance.index(regions.count)])
       pass(milliseconds: chance.below(pause)) {
         for region in regions
         where breaksSpools && region.machine == nil && region.order == nil && region.stored?.unapplied ?? 0 > 0 {
@@ -204,7 +204,7 @@ extension RegionWorld {
     counts.spools += 1
     if breaksSpools, chance.chance(1, in: 2) { region.volume.callsLeft = chance.index(12) }
   }
-  private func strike(_ region: SimulatedRegion) {
+  private func injectFault(_ region: SimulatedRegion) {
     let other = regions.filter { $0 !== region }[chance.index(regions.count - 1)]
     switch chance.below(28) {
     case 0..<2: isolate(region)
@@ -227,7 +227,7 @@ extension RegionWorld {
     case 22: for each in [region, other] { order(.failover, each) }
     case 23..<27:
       let host = chance.chance(2, in: 3) ? region.holder : region.hosts[chance.index(region.hosts.count)]
-      strike(host, in: region, milliseconds: chance.below(4000))
+      injectFault(host, in: region, milliseconds: chance.below(4000))
     default: order(.detach, region)
     }
   }

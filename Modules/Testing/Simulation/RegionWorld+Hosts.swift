@@ -18,7 +18,7 @@ extension RegionWorld {
     guard let holder = region.holder, now >= holder.cutOffUntil else { return region.inbox = [] }
     do throws(VolumeError) {
       var machine = if let opened = region.machine.take() { opened } else { try open(region) }
-      try obey(region, &machine)
+      try runCommand(region, &machine)
       try replicate(region, &machine)
       if machine.isPrimary { try lead(region, &machine) }
       if let state = machine.state {
@@ -26,7 +26,7 @@ extension RegionWorld {
         if region.hosts.count > 1, state.isWhole, !state.isPrimary, state.position?.term == state.record.term {
           region.volume.hasOtherReaders = true
         }
-        if now.nanoseconds % 100_000_000 == 0 { tellOthers(.record(state.record), from: region) }
+        if now.nanoseconds % 100_000_000 == 0 { broadcast(.record(state.record), from: region) }
       }
       // As in production, a new state machine is created whenever the volume is reopened.
       region.machine = exchange(&region.volume.hasReopened, with: false) ? nil : machine
@@ -37,7 +37,7 @@ extension RegionWorld {
       if chance.chance(1, in: 2) { close(region) } else { crash(region, milliseconds: chance.below(100)) }
     }
   }
-  private func tellOthers(_ packet: SimulatedRegion.Packet, from region: SimulatedRegion) {
+  private func broadcast(_ packet: SimulatedRegion.Packet, from region: SimulatedRegion) {
     for other in regions where other !== region { send(packet, from: region.name, to: other.name) }
   }
 
@@ -59,7 +59,7 @@ extension RegionWorld {
       )
     }
     // The notification is only a hint, so it is sometimes omitted.
-    if machine.isPrimary, chance.chance(1, in: 2) { tellOthers(.reopened, from: region) }
+    if machine.isPrimary, chance.chance(1, in: 2) { broadcast(.reopened, from: region) }
     return machine
   }
   /// Stops the engine and closes the volume, while the process keeps running and retains its received messages.
@@ -77,8 +77,8 @@ extension RegionWorld {
 
   // MARK: Roles
 
-  private func obey(_ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
-    if region.holder?.role.state == .holding, let later = region.later.take() { try hear(later, region, &machine) }
+  private func runCommand(_ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
+    if region.holder?.role.state == .holding, let later = region.later.take() { try adopt(later, region, &machine) }
     guard let order = region.order.take(), machine.state?.position != nil else { return }
     switch order {
     case .switchover(let target):
@@ -91,7 +91,7 @@ extension RegionWorld {
     case .detach: if !machine.isPrimary, canSpare(region) { try machine.found(at: region.name) }
     }
   }
-  private func hear(_ record: GlobalRecord, _ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
+  private func adopt(_ record: GlobalRecord, _ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
     if let own = machine.state?.record {
       guard record.supersedes(own) else { return }
       if machine.isPrimary, record.term > own.term, region.holder?.role.state != .holding {
@@ -135,7 +135,7 @@ extension RegionWorld {
       while !machine.isFull, !region.inbox.isEmpty {
         let (sender, packet) = region.inbox.removeFirst()
         switch packet {
-        case .record(let record): try hear(record, region, &machine)
+        case .record(let record): try adopt(record, region, &machine)
         case .reopened: if sender == machine.state?.record.primary { machine.beginSessionAnew() }
         case .message(let identity, let bytes):
           guard let message = RegionMessage(bytes) else { return fail("error: a message of \(sender) cannot be read") }

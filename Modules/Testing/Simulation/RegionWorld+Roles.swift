@@ -62,7 +62,7 @@ extension RegionWorld {
   }
 
   /// Kills a host of a Region that has several, or cuts it off from the others.
-  func strike(_ host: SimulatedRegionHost?, in region: SimulatedRegion, milliseconds: UInt64) {
+  func injectFault(_ host: SimulatedRegionHost?, in region: SimulatedRegion, milliseconds: UInt64) {
     guard let host, region.hosts.count > 1 else { return }
     let end = now.advanced(byMilliseconds: milliseconds)
     guard chance.chance(1, in: 2) else {
@@ -77,7 +77,7 @@ extension RegionWorld {
   /// Fails the host that holds a Region's volume, and checks that another host takes over automatically.
   func loseHolder(of region: SimulatedRegion) {
     guard let lost = region.holder, region.hosts.count > 1 else { return }
-    strike(lost, in: region, milliseconds: 10_000)
+    injectFault(lost, in: region, milliseconds: 10_000)
     let isReplaced = pass(milliseconds: 3000) { region.holder.map { $0 !== lost && $0.role.duty == .writes } ?? false }
     if !isReplaced { fail("no failover: no other host of \(region.name) takes over within 3 s") }
     pass(milliseconds: chance.below(300))

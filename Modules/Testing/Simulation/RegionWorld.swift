@@ -12,7 +12,7 @@ final class RegionWorld {
   private(set) var now = Instant.zero
   var chance: DeterministicGenerator
   var digest: TraceDigest
-  var story: Story
+  var story: EventTrace
   var counts = RegionCampaign.Counts()
   /// The first invariant violation.
   private(set) var violation: String?
@@ -21,7 +21,7 @@ final class RegionWorld {
   let hostBug: LeadershipBug?
   let pageSize: Int
   /// Whether LSN gaps are wide enough for two restarts of a secondary, and mini-transactions have no size limit.
-  let isRoomy: Bool
+  let hasAmpleLimits: Bool
   let recoveryPoint: UInt64?
   /// The number of log records that a volume always retains, and the maximum that it retains on request.
   let (logKept, logHeld): (Int, Int)
@@ -29,7 +29,7 @@ final class RegionWorld {
   /// The identity of the global database, which a detached Region no longer shares.
   var identity: UInt64 = 0
   /// What the checkers know of each term that has had a writer.
-  var terms: [TermTruth] = []
+  var terms: [TermHistory] = []
   /// Whether the engines commit.
   var isLoaded = true
   /// Whether volume operations fail while a spool is applied, and a role change is requested as the Region restarts.
@@ -52,14 +52,14 @@ final class RegionWorld {
     limits.transactionBytes = 2048 << chance.index(6)
     (limits.listPages, limits.lists) = (4 << chance.index(4), 1 + UInt32(chance.below(3)))
     (limits.heartbeat, limits.silence, limits.plantedBug) = (25_000_000, 300_000_000, bug)
-    isRoomy = chance.chance(3, in: 4)
-    (limits.gap, limits.gapRecords) = (isRoomy ? 96 : 24, 8)
+    hasAmpleLimits = chance.chance(3, in: 4)
+    (limits.gap, limits.gapRecords) = (hasAmpleLimits ? 96 : 24, 8)
     self.limits = limits
     pageSize = 64 << chance.index(3)
     recoveryPoint = [nil, 0, 30_000_000, 100_000_000, 200_000_000][chance.index(5)]
     (logKept, logHeld) = (10 << chance.index(5), 300 << chance.index(3))
     latency = chance.within(1_000_000...40_000_000)
-    (self.chance, digest, story) = (chance, TraceDigest(seed: seed), Story(capacity: 40, isVerbose: isVerbose))
+    (self.chance, digest, story) = (chance, TraceDigest(seed: seed), EventTrace(capacity: 40, isVerbose: isVerbose))
     for name in ["a", "b", "c"].prefix(2 + self.chance.index(2)) {
       let region = SimulatedRegion(name, on: makeVolume(), hosts: self.chance.chance(1, in: 2) ? 3 : 1)
       for host in region.hosts { restart(host) }
@@ -68,7 +68,7 @@ final class RegionWorld {
     }
   }
   func makeVolume() -> SimulatedRegionVolume {
-    SimulatedRegionVolume(pageSize: pageSize, limits, transactionBytesMax: isRoomy ? .max : 1024, seed: chance.next())
+    SimulatedRegionVolume(pageSize: pageSize, limits, transactionBytesMax: hasAmpleLimits ? .max : 1024, seed: chance.next())
   }
   /// A one-line summary of the settings derived from the seed.
   var summary: String {

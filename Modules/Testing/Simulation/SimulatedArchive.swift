@@ -12,7 +12,7 @@ final class SimulatedSink {
   let history: UInt64
   let pageSize: Int
   let plantedBug: PlantedBug?
-  var underWay: [Put] = []
+  var pendingPuts: [Put] = []
   /// The epoch of the newest writer that has begun to archive, which is the only one that may collect garbage.
   var collectingEpoch = VolumeEpoch.zero
   /// The list of each base backup, by its name.
@@ -115,7 +115,7 @@ final class SimulatedArchiver {
   /// A value of 1 forces the archiver to pull its whole first log file from the nodes.
   var batchesPerLoss: UInt64 = 30
   /// Whether the run's initial commit has been made, which ensures that the run gets a log file.
-  var isNoted = false
+  var hasInitialCommit = false
   /// The garbage collection in progress, the start of its retention period, and the objects that it listed.
   var collection: (machine: ArchiveCollection, start: UInt64, listed: ArchiveMap)?
   /// `SimulatedSink.changes` when that collection began.

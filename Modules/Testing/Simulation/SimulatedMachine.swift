@@ -73,10 +73,10 @@ final class SimulatedHost: SimulatedProcess {
 
 /// A failover controller process.
 final class SimulatedController: SimulatedProcess {
-  var arbiter: FailoverPolicy
+  var policy: FailoverPolicy
 
   init(on machine: SimulatedMachine, now: Instant) {
-    arbiter = FailoverPolicy(now: now)
+    policy = FailoverPolicy(now: now)
     super.init(peer: machine.controlPeer)
   }
 }

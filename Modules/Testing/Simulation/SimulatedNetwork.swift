@@ -80,7 +80,7 @@ struct SimulatedNetwork {
     return nextCut
   }
   /// Ends one partition.
-  mutating func mend(_ id: Int) { cuts.removeAll { $0.id == id } }
+  mutating func endPartition(_ id: Int) { cuts.removeAll { $0.id == id } }
   /// Ends all partitions.
   mutating func endAllPartitions() { cuts.removeAll() }
 

@@ -11,17 +11,17 @@ final class SimulatedPast {
   /// The files of the current restore plan; formatting their names for each read would dominate a run.
   private var files: [(name: String, upTo: LSN)]?
   /// The inheritance that was active at this position, if any.
-  private(set) var heritage: (inheritance: Inheritance, origin: VolumeOrigin)?
+  private(set) var activeInheritance: (inheritance: Inheritance, origin: VolumeOrigin)?
   private var inherited: SimulatedPast?
   private let sinks: SimulatedSinks
 
   init(_ sink: SimulatedSink, at position: ArchivePosition, _ sinks: SimulatedSinks) throws(VolumeError) {
     (self.sink, self.position, self.sinks) = (sink, position, sinks)
-    heritage = try own(Inheritance.headerPage).flatMap(Self.heritage)
-    heritage?.inheritance.plantedBug = sink.plantedBug
+    activeInheritance = try own(Inheritance.headerPage).flatMap(Self.activeInheritance)
+    activeInheritance?.inheritance.plantedBug = sink.plantedBug
   }
   /// Decodes an inheritance header page, and returns nil if the volume inherits nothing.
-  static func heritage(_ header: [UInt8]) throws(VolumeError) -> (inheritance: Inheritance, origin: VolumeOrigin)? {
+  static func activeInheritance(_ header: [UInt8]) throws(VolumeError) -> (inheritance: Inheritance, origin: VolumeOrigin)? {
     guard let inheritance = try Inheritance(header: header) else { return nil }
     guard let origin = try? VolumeOrigin(decoding: inheritance.origin) else {
       throw VolumeError(.damaged, operation: "read", detail: "the origin cannot be read")
@@ -63,7 +63,7 @@ final class SimulatedPast {
   }
   /// Returns a page as clients saw it, which may be inherited, or nil if it is absent.
   func page(_ page: PageID) throws(VolumeError) -> [UInt8]? {
-    guard let (inheritance, origin) = heritage else { return try own(page) }
+    guard let (inheritance, origin) = activeInheritance else { return try own(page) }
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: sink.pageSize, alignment: 16)
     defer { scratch.deallocate() }
     let isOwn = try inheritance.isOwn(page, scratch: scratch) { map, buffer throws(VolumeError) in
@@ -75,7 +75,7 @@ final class SimulatedPast {
   /// Returns whether this backup or an inherited one has an entry for the page.
   func mayHave(_ page: PageID) throws(VolumeError) -> Bool {
     if try layers().contains(where: { $0.layer.index.entry(of: page) != nil }) { return true }
-    guard let origin = heritage?.origin else { return false }
+    guard let origin = activeInheritance?.origin else { return false }
     return try source(origin).mayHave(page)
   }
 }

@@ -54,10 +54,10 @@ final class SimulatedWriter {
   var recoveryStart = (time: Instant.zero, nodeCount: 0)
   var writer: WriterProcess?
   var archiver: SimulatedArchiver?
-  /// The address reserved for the first archiver, if `strandArchiver` has partitioned it in advance.
+  /// The address reserved for the first archiver, if `isolateArchiver` has partitioned it in advance.
   var archiverPeer: PeerID?
   /// What the volume inherits, or has inherited during this writer's time.
-  var heir: InheritedState?
+  var inheritedState: InheritedState?
   /// The clone or backtrack target that the writer must establish before clients may commit.
   var destination: Destination?
   /// The lowest read point that an engine could hold.

@@ -24,7 +24,7 @@ extension Simulation {
       guard head.lsn <= writer.vdl else { return writer.archiver = nil }
       if !isAfterGap { (start, time) = (head, map.steps(backFrom: head).first { _ in true }?.layer.lastTime ?? 0) }
     }
-    let isStranded = writer.archiverPeer != nil
+    let isIsolated = writer.archiverPeer != nil
     let (run, peer) = (nextInstance, writer.archiverPeer.take() ?? .instance(nextInstance))
     nextInstance += 1
     var machine = LogArchiver(
@@ -33,12 +33,12 @@ extension Simulation {
     machine.plantedBug = options.plantedBug
     writer.archiver = SimulatedArchiver(
       peer: peer, run: run, machine: machine, archived: start, isRestorable: map.plan(to: start) != nil)
-    if isStranded || !options.faults.isEmpty && archiveChance.chance(1, in: 4) { writer.archiver?.batchesPerLoss = 1 }
+    if isIsolated || !options.faults.isEmpty && archiveChance.chance(1, in: 4) { writer.archiver?.batchesPerLoss = 1 }
     story.note(now, "\(peer) archives for \(writer.peer) after \(start.lsn)")
   }
 
   /// Occasionally makes a node miss a writer's recovery and be the only node that the writer's archiver can reach.
-  func strandArchiver(of writer: SimulatedWriter) {
+  func isolateArchiver(of writer: SimulatedWriter) {
     let groups = latestConfigurations
     guard phase == .safety, options.faults.contains(.partition), !groups.isEmpty, archiveChance.chance(1, in: 4) else {
       return
@@ -49,14 +49,14 @@ extension Simulation {
     // Older writers stay connected to the node, so that it receives records that the recovery voids.
     let side = [.node(node), peer] + writers.filter { $0 !== writer }.map(\.peer)
     let cut = network.cut(side, oneWay: false)
-    queue.push(.heal(.mend(cut: cut)), at: now.advanced(byMilliseconds: archiveChance.within(100...300)))
+    queue.push(.heal(.endPartition(cut: cut)), at: now.advanced(byMilliseconds: archiveChance.within(100...300)))
     story.note(now, "partition \(cut) isolates \(side.map(\.description).joined(separator: " "))")
   }
 
   /// Completes the uploads that are due, steps each archiver, and occasionally restores a commit.
   func tickArchive() {
-    for put in sink.underWay where put.due <= now { store(put.name, put.bytes) }
-    sink.underWay.removeAll { $0.due <= now }
+    for put in sink.pendingPuts where put.due <= now { store(put.name, put.bytes) }
+    sink.pendingPuts.removeAll { $0.due <= now }
     for writer in writers {
       tickInheritance(of: writer)
       if let archiver = writer.archiver { note(archiver, on: writer) }
@@ -100,10 +100,10 @@ extension Simulation {
 
   /// Makes the commit with which a run begins.
   private func note(_ archiver: SimulatedArchiver, on writer: SimulatedWriter) {
-    guard !archiver.isNoted, writer.isOpen, !isQuiet, let page = oracle.index(of: VolumeLineage.page) else { return }
+    guard !archiver.hasInitialCommit, writer.isOpen, !isQuiet, let page = oracle.index(of: VolumeLineage.page) else { return }
     var lineage = VolumeLineage(history: sink.history)
     lineage.runs = [archiver.run]
-    archiver.isNoted = commitRaw([Oracle.Write(page: page, offset: 0, bytes: lineage.encoded)], on: writer)
+    archiver.hasInitialCommit = commitRaw([Oracle.Write(page: page, offset: 0, bytes: lineage.encoded)], on: writer)
   }
 
   private func follow(_ archiver: SimulatedArchiver, of writer: SimulatedWriter, _ process: WriterProcess) {
@@ -128,7 +128,7 @@ extension Simulation {
     }
     let isAway = phase == .safety && !options.faults.isEmpty && archiveChance.chance(1, in: 40)
     let delay = archiveChance.within(1_000_000...(isAway ? 1_500_000_000 : 30_000_000))
-    sink.underWay.append(.init(due: now.advanced(byNanoseconds: delay), name: cut.layer.name, bytes: bytes))
+    sink.pendingPuts.append(.init(due: now.advanced(byNanoseconds: delay), name: cut.layer.name, bytes: bytes))
     archiver.storing = cut.layer
     archiver.nextLayer = now.advanced(byNanoseconds: archiveChance.within(0...40_000_000))
     digest.event(now.nanoseconds, 120, archiver.peer.value, cut.layer.through.lsn.value)
@@ -183,14 +183,14 @@ extension Simulation {
     let before = archives.offers(in: sink, sink.map, upTo: archiver.archived).filter {
       $0.position.run == archiver.run || listed.plan(to: $0.position) != nil
     }
-    let goesOn = step(&machine, of: archiver)
+    let continues = step(&machine, of: archiver)
     let after = archives.offers(in: sink, sink.map, upTo: archiver.archived)
     // A collection cannot know of objects that have vanished or returned since its listing.
     if archiver.changesAtCollection == sink.changes {
       archives.collected(before: before, after: after, since: start, &verdicts)
     }
-    archiver.collection = goesOn ? (machine, start, listed) : nil
-    if !goesOn { join(in: archiver.run) }
+    archiver.collection = continues ? (machine, start, listed) : nil
+    if !continues { join(in: archiver.run) }
   }
   /// Performs one step or several deletions, and returns false once the collection has finished.
   private func step(_ collection: inout ArchiveCollection, of archiver: SimulatedArchiver) -> Bool {

@@ -15,7 +15,7 @@ extension Simulation {
       options.transactions * 2 / 3, now.nanoseconds + options.safetyTime / 2
     )
     let clone = Simulation(smaller, sinks: travel.sinks)
-    (clone.now, clone.travel.depth, clone.travel.birth) = (now, travel.depth + 1, destination)
+    (clone.now, clone.travel.depth, clone.travel.cloneTarget) = (now, travel.depth + 1, destination)
     clone.begin()
     story.note(now, "\(destination.origin.commit.lsn) is cloned, with backup \(clone.sink.history)")
     travel.clones.append(clone)
@@ -30,14 +30,14 @@ extension Simulation {
       clone.loop(until: time)
       guard clone.phase == .ended || !clone.verdicts.isEmpty else { continue }
       travel.clones = travel.clones.filter { $0 !== clone } + clone.travel.clones
-      if let hold = clone.travel.birth?.origin.hold { travel.sinks.release(hold) }
+      if let hold = clone.travel.cloneTarget?.origin.hold { travel.sinks.release(hold) }
       digest.mix(clone.digest.value)
       counts.addBackupCounts(of: clone.counts)
       guard !clone.verdicts.isEmpty else { continue }
       let name = "clone \(clone.sink.history)"
       for violation in clone.verdicts.violations { verdicts.report(violation.invariant, "\(name): \(violation.text)") }
       clone.traceFinalState()
-      travel.storyOfClone = clone.story.lines.map { "\(name): \($0)" } + clone.travel.storyOfClone
+      travel.traceOfClone = clone.story.lines.map { "\(name): \($0)" } + clone.travel.traceOfClone
       return
     }
   }

@@ -24,7 +24,7 @@ extension Simulation {
       case .refused: return
       case .noneLeft: guard options.isBackedUp else { return }
       }
-      guard let heir = writer.activeHeir, !heir.owned.contains(object) else {
+      guard let inheritedState = writer.activeInheritedState, !inheritedState.owned.contains(object) else {
         // This write models a file system recording that the object is deleted.
         let pages = shown.indices.filter { shown.page($0).object == object }
         let note = drawWrite(pages[0], bytes: 16)
@@ -33,7 +33,7 @@ extension Simulation {
         _ = commitRaw(raw, showing: gone + [note], on: writer)
         return
       }
-      guard ownAll(of: object, showing: [mark], as: heir, on: writer) else { return }
+      guard ownAll(of: object, showing: [mark], as: inheritedState, on: writer) else { return }
     }
   }
   /// Whether an object is being deleted.

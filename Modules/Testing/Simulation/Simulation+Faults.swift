@@ -12,23 +12,23 @@ extension Simulation {
     let pause = faultChance.within(options.faultInterval / 4...options.faultInterval * 7 / 4)
     queue.push(.fault, at: now.advanced(byNanoseconds: pause))
     var kinds: [FaultClass] = []
-    let striking: [FaultClass] = [
+    let scheduledKinds: [FaultClass] = [
       .partition, .nodeCrash, .nodeCrash, .zoneOutage, .writerCrash, .twoWriters, .readerCrash, .slowDisk, .fullDisk,
       .bitRot, .lostDisk, .membership, .metadata, .maintenance,
     ]
-    for kind in striking where options.faults.contains(kind) { kinds.append(kind) }
+    for kind in scheduledKinds where options.faults.contains(kind) { kinds.append(kind) }
     guard !kinds.isEmpty else { return }
     let kind = kinds[faultChance.index(kinds.count)]
-    if strike(kind) {
+    if injectFault(kind) {
       counts.faults += 1
       digest.event(now.nanoseconds, 140, UInt64(kind.rawValue))
     }
   }
 
-  private func strike(_ kind: FaultClass) -> Bool {
+  private func injectFault(_ kind: FaultClass) -> Bool {
     switch kind {
     case .partition: beginPartition()
-    case .nodeCrash: strikeNode()
+    case .nodeCrash: crashRandomNode()
     case .zoneOutage: beginZoneOutage()
     case .writerCrash: crashWriter()
     case .twoWriters: startSecondWriter()
@@ -70,7 +70,7 @@ extension Simulation {
     }
     let oneWay = faultChance.chance(1, in: 4)
     let cut = network.cut(side, oneWay: oneWay)
-    queue.push(.heal(.mend(cut: cut)), at: now.advanced(byNanoseconds: duration()))
+    queue.push(.heal(.endPartition(cut: cut)), at: now.advanced(byNanoseconds: duration()))
     story.note(
       now, "partition \(cut)\(oneWay ? " (outbound)" : "") isolates \(side.map(\.description).joined(separator: " "))")
     return true
@@ -86,7 +86,7 @@ extension Simulation {
 
   // MARK: nodes
 
-  private func strikeNode() -> Bool {
+  private func crashRandomNode() -> Bool {
     let up = nodes.indices.filter { nodes[$0].isUp }
     guard !up.isEmpty else { return false }
     let i = up[faultChance.index(up.count)]
@@ -234,9 +234,9 @@ extension Simulation {
 
   func heal(_ healing: Healing) {
     switch healing {
-    case .mend(let cut):
+    case .endPartition(let cut):
       story.note(now, "partition \(cut) ends")
-      network.mend(cut)
+      network.endPartition(cut)
     case .disk(let i):
       nodes[i].slowness = 1
       nodes[i].disk.setFull(false)

@@ -98,7 +98,7 @@ extension Simulation {
       let past = reading("hold \(hold.name)") { () throws(VolumeError) in
         try SimulatedPast(sink, at: position, travel.sinks)
       }
-      guard let inherited = past?.heritage?.origin else {
+      guard let inherited = past?.activeInheritance?.origin else {
         if past != nil { use(hold) }
         return false
       }

@@ -10,18 +10,18 @@ extension Simulation {
   func beginBackupAndInheritance(on writer: SimulatedWriter) {
     _ = shown.open(epoch: writer.epoch, vdl: writer.base) { _ in false }
     loadInheritedState(of: writer)
-    let isBorn = travel.births.contains {
+    let isCloneEstablished = travel.cloneCommits.contains {
       oracle.transactions[$0].lsn <= writer.base && !oracle.transactions[$0].isRemoved
     }
-    if let birth = travel.birth, !isBorn { return writer.destination = birth }
+    if let cloneTarget = travel.cloneTarget, !isCloneEstablished { return writer.destination = cloneTarget }
     writer.destination = travel.backtrack.take()
     beginRun(on: writer)
   }
   private func loadInheritedState(of writer: SimulatedWriter) {
-    writer.heir =
+    writer.inheritedState =
       reading("what \(writer.peer) inherits") { () throws(VolumeError) -> InheritedState? in
         let header = try Inheritance.whole(Inheritance.headerPage, size: options.pageSize, rawRead(writer.view))
-        guard let (found, origin) = try SimulatedPast.heritage(header.bytes) else { return nil }
+        guard let (found, origin) = try SimulatedPast.activeInheritance(header.bytes) else { return nil }
         var inheritance = found
         inheritance.plantedBug = options.plantedBug
         let pages = try SimulatedPast(travel.sinks[origin.history], at: origin.position, travel.sinks)
@@ -32,14 +32,14 @@ extension Simulation {
   /// Performs the writer's background work for inherited pages, and occasionally checks the pages that clients see.
   func tickInheritance(of writer: SimulatedWriter) {
     guard writer.isOpen, !isQuiet else { return }
-    if let destination = writer.destination { return goOn(to: destination, on: writer) }
-    if let heir = writer.heir, heir.origin.isCopied, archiveChance.chance(1, in: 2) { copy(as: heir, on: writer) }
+    if let destination = writer.destination { return advance(to: destination, on: writer) }
+    if let inheritedState = writer.inheritedState, inheritedState.origin.isCopied, archiveChance.chance(1, in: 2) { copy(as: inheritedState, on: writer) }
     for object in (1...UInt64(options.objects)).map({ ObjectID($0) }) where isBeingDeleted(object, writer.view) {
       delete(object, steps: 8, on: writer)
     }
-    guard let heir = writer.heir, archiveChance.chance(1, in: 3) else { return }
+    guard let inheritedState = writer.inheritedState, archiveChance.chance(1, in: 3) else { return }
     // A simulated read point can outlive the retention period, and with it the hold on its inherited pages.
-    let first = heir.retiredAt.map(isInWindow) == false ? heir.end ?? .max : writer.servesFrom
+    let first = inheritedState.retiredAt.map(isInWindow) == false ? inheritedState.end ?? .max : writer.servesFrom
     let points = writer.points.filter { $0 >= first }
     let isOld = !points.isEmpty && archiveChance.chance(1, in: 2)
     compare(on: writer, at: isOld ? points[archiveChance.index(points.count)] : nil, .i21)
@@ -47,10 +47,10 @@ extension Simulation {
   /// Whether the liveness phase is in a stage that needs VDL to stand still.
   var isQuiet: Bool { phase == .liveness && [.agreeing, .probing, .reading].contains(liveness.stage) }
   /// Returns whether all holds and page copying have finished, and if so checks every page.
-  func hasArrived() -> Bool {
+  func hasFinishedHoldsAndCopy() -> Bool {
     guard let writer = newestWriter else { return false }
-    liveness.waitingFor = "\(travel.pendingHolds.count) holds, and pages to copy: \(writer.heir?.toCopy ?? [])"
-    let isCopying = writer.heir.map { $0.origin.isCopied && $0.retiredAt == nil } ?? false
+    liveness.waitingFor = "\(travel.pendingHolds.count) holds, and pages to copy: \(writer.inheritedState?.toCopy ?? [])"
+    let isCopying = writer.inheritedState.map { $0.origin.isCopied && $0.retiredAt == nil } ?? false
     guard travel.pendingHolds.isEmpty, !isCopying else { return false }
     compare(on: writer, at: nil, .i21)
     return true
@@ -58,7 +58,7 @@ extension Simulation {
 
   // MARK: Starting an inheritance
 
-  private func goOn(to destination: Destination, on writer: SimulatedWriter) {
+  private func advance(to destination: Destination, on writer: SimulatedWriter) {
     guard let (lsn, former) = destination.committed else { return inherit(destination, on: writer) }
     guard writer.vdl >= lsn else { return }
     (writer.destination, writer.servesFrom) = (nil, lsn)
@@ -88,8 +88,8 @@ extension Simulation {
     transaction.write(Inheritance.headerPage, at: 0, inheritance.header)
     _ = commitRaw(writes(of: transaction), showing: destination.pages, on: writer) { number, lsn in
       story.note(now, "\(writer.peer) inherits \(origin.commit.lsn) of backup \(origin.history) from \(lsn) on")
-      writer.destination?.committed = (lsn, writer.heir?.origin)
-      if !destination.isBacktrack { travel.births.append(number) }
+      writer.destination?.committed = (lsn, writer.inheritedState?.origin)
+      if !destination.isBacktrack { travel.cloneCommits.append(number) }
     }
   }
 
@@ -98,65 +98,65 @@ extension Simulation {
   /// Translates a client's writes into those that the nodes store, or returns nil if clients are not served yet.
   func owning(_ client: [Oracle.Write], on writer: SimulatedWriter) -> [Oracle.Write]? {
     guard writer.destination == nil else { return nil }
-    guard let heir = writer.activeHeir else { return client }
+    guard let inheritedState = writer.activeInheritedState else { return client }
     fill(with: client)
     return reading("a commit of \(writer.peer)") { [mtr] () throws(VolumeError) in
-      try heir.inheritance.owning(mtr, rawRead(writer.view), inherited: heir.pages.page).map { writes(of: $0) }
+      try inheritedState.inheritance.owning(mtr, rawRead(writer.view), inherited: inheritedState.pages.page).map { writes(of: $0) }
         ?? client
     }
   }
   /// Hides all inherited pages of an object, and returns whether the writer accepted the commit.
-  func ownAll(of object: ObjectID, showing: [Oracle.Write], as heir: InheritedState, on writer: SimulatedWriter) -> Bool
+  func ownAll(of object: ObjectID, showing: [Oracle.Write], as inheritedState: InheritedState, on writer: SimulatedWriter) -> Bool
   {
     var transaction = MiniTransaction(pageSize: options.pageSize)
     let made: Void? = reading("a discard of \(writer.peer)") { () throws(VolumeError) in
-      try heir.inheritance.ownAll(of: object, into: &transaction, rawRead(writer.view))
+      try inheritedState.inheritance.ownAll(of: object, into: &transaction, rawRead(writer.view))
     }
     guard made != nil, commitRaw(writes(of: transaction), showing: showing, on: writer) else { return false }
-    heir.owned.insert(object)
+    inheritedState.owned.insert(object)
     return true
   }
 
   /// Copies a few inherited pages.
   ///
   /// After the last page, it ends the inheritance, discards the ownership maps and retires the hold.
-  private func copy(as heir: InheritedState, on writer: SimulatedWriter) {
-    if let end = heir.end {
-      guard writer.vdl >= end, heir.retiredAt == nil else { return }
+  private func copy(as inheritedState: InheritedState, on writer: SimulatedWriter) {
+    if let end = inheritedState.end {
+      guard writer.vdl >= end, inheritedState.retiredAt == nil else { return }
       for map in shown.reserved where discardExtent(of: map.object, showing: [], on: writer) != .noneLeft { return }
-      heir.retiredAt = wallClock
-      return retire(heir.origin)
+      inheritedState.retiredAt = wallClock
+      return retire(inheritedState.origin)
     }
     var transaction = MiniTransaction(pageSize: options.pageSize)
     let rest: [PageID]?? = reading("the copy of \(writer.peer)") { () throws(VolumeError) -> [PageID]? in
-      if heir.toCopy == nil { heir.toCopy = try differing(from: heir, on: writer) }
-      let left = heir.toCopy ?? []
+      if inheritedState.toCopy == nil { inheritedState.toCopy = try differing(from: inheritedState, on: writer) }
+      let left = inheritedState.toCopy ?? []
       guard !left.isEmpty else {
-        heir.inheritance.end(into: &transaction)
+        inheritedState.inheritance.end(into: &transaction)
         return nil
       }
       let some = left.prefix(1 + archiveChance.index(6))
       let (rest, beyond) = (Array(left[some.count...]), PageID(object: Inheritance.firstReserved, index: 0))
       var pages: [(page: PageID, bytes: [UInt8]?)] = []
-      for page in some { pages.append((page, try heir.pages.page(page))) }
-      try heir.inheritance.copy(pages, goingOnAt: rest.first ?? beyond, into: &transaction, rawRead(writer.view))
+      for page in some { pages.append((page, try inheritedState.pages.page(page))) }
+      try inheritedState.inheritance.copy(pages, goingOnAt: rest.first ?? beyond, into: &transaction, rawRead(writer.view))
       return rest
     }
     guard let rest else { return }
     _ = commitRaw(writes(of: transaction), on: writer) { _, lsn in
-      if let rest { heir.toCopy = rest } else { heir.end = lsn }
+      if let rest { inheritedState.toCopy = rest } else { inheritedState.end = lsn }
     }
   }
   /// The pages from the cursor on in which the nodes may differ from what the volume inherits.
-  private func differing(from heir: InheritedState, on writer: SimulatedWriter) throws(VolumeError) -> [PageID] {
-    let cursor = try heir.inheritance.cursor(rawRead(writer.view))
+  private func differing(from inheritedState: InheritedState, on writer: SimulatedWriter) throws(VolumeError) -> [PageID] {
+    let cursor = try inheritedState.inheritance.cursor(rawRead(writer.view))
     let pages = (0..<oracle.pageCount).map(oracle.page).filter { $0 >= cursor }
-    guard let left = heir.origin.left else {
+    guard let left = inheritedState.origin.left else {
       var found: [PageID] = []
-      for page in pages where try heir.pages.mayHave(page) { found.append(page) }
+      for page in pages where try inheritedState.pages.mayHave(page) { found.append(page) }
       return found
     }
-    guard heir.pages.heritage == nil, let steps = sink.map.steps(backFrom: left, to: heir.origin.commit.lsn) else {
+    guard inheritedState.pages.activeInheritance == nil, let steps = sink.map.steps(backFrom: left, to: inheritedState.origin.commit.lsn) else {
       return pages
     }
     return pages.filter { page in steps.contains { sink.layer($0.layer.name)?.index.entry(of: page) != nil } }
@@ -177,11 +177,11 @@ extension Simulation {
   }
   private func read(_ index: Int, on writer: SimulatedWriter, at point: LSN?) throws(VolumeError) -> [UInt8]? {
     let (view, page) = (point.map { .at($0) } ?? writer.view, oracle.page(index))
-    if let heir = writer.heir, heir.inheritance.isActive(at: point, end: heir.end) {
+    if let inheritedState = writer.inheritedState, inheritedState.inheritance.isActive(at: point, end: inheritedState.end) {
       let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: options.pageSize, alignment: 16)
       defer { scratch.deallocate() }
-      let source = try heir.inheritance.source(of: page, since: heir.since, scratch: scratch, rawRead(view))
-      if case .inherited = source { return try heir.pages.page(page) }
+      let source = try inheritedState.inheritance.source(of: page, since: inheritedState.since, scratch: scratch, rawRead(view))
+      if case .inherited = source { return try inheritedState.pages.page(page) }
     }
     return oracle.version(index, view).bytes
   }

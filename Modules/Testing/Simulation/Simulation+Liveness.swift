@@ -122,13 +122,13 @@ extension Simulation {
         enter(.agreeing)
       }
     case .agreeing:
-      if copiesAgree(), nodesHaveRested() {
+      if copiesAgree(), nodesHaveStoredVersions() {
         beginProbes()
         enter(.probing)
       }
     case .probing: if probesDone() { enter(.reading) }
     case .reading: if readsDone() { enter(options.isBackedUp ? .archiving : .done) }
-    case .archiving: if hasArrived(), isArchived() { enter(.done) }
+    case .archiving: if hasFinishedHoldsAndCopy(), isArchived() { enter(.done) }
     case .done:
       for node in nodes {
         guard let process = node.process else { continue }
@@ -236,7 +236,7 @@ extension Simulation {
   ///
   /// I19 applies only after that. A node that has fetched a long log or has restarted needs time in proportion to its
   /// log. The wait is limited, so that a node that never finishes fails the check.
-  private func nodesHaveRested() -> Bool {
+  private func nodesHaveStoredVersions() -> Bool {
     guard options.hotChanges > 0 else { return true }
     guard let since = liveness.agreedSince else {
       liveness.agreedSince = now

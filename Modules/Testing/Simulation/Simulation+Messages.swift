@@ -139,7 +139,7 @@ extension Simulation {
         request, lsn: lsn, image: image, status: status, oracle: oracle, ledger: ledger, &verdicts)
     default: break
     }
-    monotony.told(envelope, bytes, by: node, fleet: fleet, &verdicts)
+    monotony.reported(envelope, bytes, by: node, fleet: fleet, &verdicts)
   }
 
   private func message(_ bytes: [UInt8]) -> Message? {

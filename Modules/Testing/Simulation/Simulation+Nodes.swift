@@ -138,7 +138,7 @@ extension Simulation {
   func deliver(_ bytes: [UInt8], _ envelope: Envelope, toNode i: Int) {
     guard i < nodes.count, let process = nodes[i].process else { return }
     let node = nodes[i]
-    let promised = fleet[node.id].epochTold
+    let promised = fleet[node.id].reportedEpoch
     let isStale = envelope.kind == MessageKind.append && envelope.volumeEpoch < promised
     let hadLogWork = isStale && process.machine.hasLogWork
     watchingWork(of: node, for: envelope) { process.machine.receive(bytes, now: now, into: &outgoing) }

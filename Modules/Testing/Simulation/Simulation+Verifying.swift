@@ -41,7 +41,7 @@ extension Simulation {
       archiver.verified = (report, head, begin)
       verdicts.require(report.lost.isEmpty || losesObjects, .i20, "\(report.lost) are reported lost, but nothing was")
       if losesObjects {
-        if archiver.isRestorable, report.plan == nil { archiver.isNoted = false }
+        if archiver.isRestorable, report.plan == nil { archiver.hasInitialCommit = false }
         archiver.isRestorable = report.plan != nil
       }
     } else if now >= archiver.verified?.begin.advanced(byNanoseconds: Self.verificationInterval) ?? now {

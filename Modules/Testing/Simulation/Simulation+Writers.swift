@@ -31,7 +31,7 @@ extension Simulation {
     if let host { machines?.adopt(writer, on: host) }
     digest.event(now.nanoseconds, 110, writer.peer.value)
     story.note(now, "\(writer.peer) in zone \(writer.zone) wants to open the volume")
-    if options.isBackedUp { strandArchiver(of: writer) }
+    if options.isBackedUp { isolateArchiver(of: writer) }
     askMetadata(writer)
     queue.push(.instanceTick(writer.peer), at: now.advanced(byNanoseconds: instanceTickInterval))
   }

@@ -19,8 +19,8 @@ public final class Simulation {
   var now = Instant.zero
   var queue = EventQueue<SimulationEvent>()
   var digest: TraceDigest
-  var story: Story
-  var verdicts: Verdicts
+  var story: EventTrace
+  var verdicts: ViolationLog
   var counts = SimulationReport.Counts()
 
   // The random generators are independent, so that an additional draw in one part does not affect the others.
@@ -54,7 +54,7 @@ public final class Simulation {
   let oracle: Oracle
   /// The pages that clients must see, including inherited ones, whereas `oracle` has the pages that the nodes store.
   let shown: Oracle
-  let fleet = FleetTruth()
+  let fleet = FleetHistory()
   var durability = DurabilityChecker()
   var monotony = MonotonyChecker()
   var records = RecordIdentityChecker()
@@ -97,8 +97,8 @@ public final class Simulation {
     travel.sinks = sinks
     sink = sinks.add(pageSize: options.pageSize, plantedBug: options.plantedBug)
     digest = TraceDigest(seed: options.seed)
-    story = Story(capacity: 200, isVerbose: options.isVerbose)
-    verdicts = Verdicts(ignored: options.ignoredInvariants)
+    story = EventTrace(capacity: 200, isVerbose: options.isVerbose)
+    verdicts = ViolationLog(ignored: options.ignoredInvariants)
     var root = DeterministicGenerator(seed: options.seed)
     networkChance = root.fork()
     diskChance = root.fork()
@@ -195,7 +195,7 @@ public final class Simulation {
     report.counts = counts
     report.virtualNanoseconds = now.nanoseconds
     report.violations = verdicts.violations
-    report.story = story.lines + travel.storyOfClone
+    report.story = story.lines + travel.traceOfClone
     return report
   }
 

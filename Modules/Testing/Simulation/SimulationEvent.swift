@@ -48,7 +48,7 @@ enum SimulationEvent {
 
 /// The end of a fault.
 enum Healing {
-  case mend(cut: Int)
+  case endPartition(cut: Int)
   case disk(Int)
   /// A node whose files were deleted is detected and stopped.
   case vanished(Int)

@@ -20,7 +20,7 @@ final class SteppedFleet {
   private var nodes: [SimulatedNode] = []
   private var network = EventQueue<Outgoing>()
   /// For each node, the time until which it is down, and the time until which it receives no messages.
-  private var (downUntil, deafUntil) = ([Instant](repeating: .zero, count: 6), [Instant](repeating: .zero, count: 6))
+  private var (downUntil, dropsIncomingUntil) = ([Instant](repeating: .zero, count: 6), [Instant](repeating: .zero, count: 6))
   /// The rate of both packet loss and packet delay, per thousand packets.
   private let faultRate: UInt64
 
@@ -43,14 +43,14 @@ final class SteppedFleet {
   /// Advances virtual time by one millisecond.
   func step() {
     now = now.advanced(byMilliseconds: 1)
-    if hasFaults, chance.chance(1, in: 150) { strike(chance.index(nodes.count)) }
+    if hasFaults, chance.chance(1, in: 150) { injectFault(chance.index(nodes.count)) }
     var out: [Outgoing] = []
     while network.nextTime.map({ $0 <= now }) == true, let message = network.pop()?.payload {
       guard let i = message.to.node.map({ Int($0.value) - 1 }) else {
         inbox.append(message)
         continue
       }
-      if now >= deafUntil[i] || !hasFaults { nodes[i].process?.machine.receive(message.bytes, now: now, into: &out) }
+      if now >= dropsIncomingUntil[i] || !hasFaults { nodes[i].process?.machine.receive(message.bytes, now: now, into: &out) }
     }
     for i in nodes.indices {
       if !nodes[i].isUp, now >= downUntil[i] || !hasFaults { start(nodes[i]) }
@@ -59,9 +59,9 @@ final class SteppedFleet {
     send(out)
   }
 
-  private func strike(_ i: Int) {
+  private func injectFault(_ i: Int) {
     let end = now.advanced(byMilliseconds: chance.below(10 << chance.below(7)))
-    guard chance.chance(1, in: 2) else { return deafUntil[i] = end }
+    guard chance.chance(1, in: 2) else { return dropsIncomingUntil[i] = end }
     (nodes[i].process, nodes[i].lanes, downUntil[i]) = (nil, [SimulatedNode.Lane(), SimulatedNode.Lane()], end)
     _ = nodes[i].disk.crash(powerLoss: chance.chance(1, in: 2))
   }

@@ -17,14 +17,14 @@ struct TimeTravel {
   var undone: [ClosedRange<LSN>] = []
   /// A clone's initial state.
   ///
-  /// `births` has the oracle's numbers of the commits that attempted to establish it.
-  var birth: Destination?
-  var births: [Int] = []
+  /// `cloneCommits` has the oracle's numbers of the commits that attempted to establish it.
+  var cloneTarget: Destination?
+  var cloneCommits: [Int] = []
   /// The clones that run, and how many there have been.
   var clones: [Simulation] = []
   var clonesBegun = 0
   /// The trace of a clone that has failed.
-  var storyOfClone: [String] = []
+  var traceOfClone: [String] = []
 }
 
 /// The target state of a clone or a backtrack.
@@ -86,5 +86,5 @@ final class InheritedState {
 
 extension SimulatedWriter {
   /// The inheritance state, if the writer's latest state can still contain inherited pages.
-  var activeHeir: InheritedState? { heir.flatMap { $0.inheritance.isActive(at: nil, end: $0.end) ? $0 : nil } }
+  var activeInheritedState: InheritedState? { inheritedState.flatMap { $0.inheritance.isActive(at: nil, end: $0.end) ? $0 : nil } }
 }

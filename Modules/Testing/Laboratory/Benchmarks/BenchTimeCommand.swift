@@ -139,7 +139,7 @@ private enum TimeBenchmarks {
     while restored?.recentEvents.contains(where: { if case .backup(.copied) = $0.kind { true } else { false } })
       == false
     {
-      if let trouble = await restored?.status().backup?.trouble { throw BenchError(trouble) }
+      if let problem = await restored?.status().backup?.trouble { throw BenchError(problem) }
       try await Task.sleep(for: .milliseconds(20))
     }
     let rate = Double(megabytes) / (ContinuousClock.now - begin).seconds

@@ -11,7 +11,7 @@ import Foundation
 ///
 /// It prints each step before starting it, and waits without a timeout. The parent process detects stalls.
 struct AccidentChild: ParsableCommand, Sendable {
-  enum Life: String, ExpressibleByArgument, Sendable {
+  enum Phase: String, ExpressibleByArgument, Sendable {
     /// Creates the cluster, injects the fault, and continues the load until it is killed.
     case first
     /// Restarts the cluster on a full disk, and runs until the cluster reports a problem.
@@ -22,7 +22,7 @@ struct AccidentChild: ParsableCommand, Sendable {
 
   @Argument var directory: String
   @Argument var accident: Accident
-  @Argument var life: Life
+  @Argument var life: Phase
   @Option var changes: Int
   @Option var lie: String?
 
@@ -30,10 +30,10 @@ struct AccidentChild: ParsableCommand, Sendable {
   static let changesPerVersion = 64
 
   func run() throws {
-    do { try wait { try await live() } } catch { say("failed: \(error)") }
+    do { try wait { try await runPhase() } } catch { say("failed: \(error)") }
   }
 
-  private func live() async throws {
+  private func runPhase() async throws {
     say("step startup")
     let cluster: Cluster
     do { cluster = try await Cluster.start(try configuration()) } catch {
@@ -148,8 +148,8 @@ struct AccidentChild: ParsableCommand, Sendable {
     say("step commits exhaust the reserved space, and the status reports it")
     while true {
       for node in await cluster.status().nodes {
-        if let trouble = node.trouble {
-          return try await awaitKill(saying: "hindered at \(node.identifier): \(trouble)")
+        if let problem = node.trouble {
+          return try await awaitKill(saying: "hindered at \(node.identifier): \(problem)")
         }
       }
       try await Task.sleep(for: .milliseconds(50))

@@ -32,9 +32,9 @@ struct AccidentRun {
     if accident == .fullDisk { try mountSmallDisk() }
     do {
       defer { if accident == .fullDisk { unmountSmallDisk() } }
-      try live(.first, until: "survived")
+      try runPhase(.first, until: "survived")
       if accident == .fullDisk, problems.isEmpty { try startOnFullDisk() }
-      if problems.isEmpty { try live(.last, until: "stopped") }
+      if problems.isEmpty { try runPhase(.last, until: "stopped") }
     }
     report(seconds: (ContinuousClock.now - start).seconds)
     if problems.isEmpty { try? FileManager.default.removeItem(atPath: work) }
@@ -42,7 +42,7 @@ struct AccidentRun {
   }
 
   /// Runs a child until it prints a line that begins with `word`, then kills it and returns that line.
-  @discardableResult private mutating func live(_ life: AccidentChild.Life, until word: String) throws -> String? {
+  @discardableResult private mutating func runPhase(_ life: AccidentChild.Phase, until word: String) throws -> String? {
     let child = try ChildOfTool(["accident-child", work, accident.rawValue, life.rawValue] + options)
     defer {
       child.kill()
@@ -85,7 +85,7 @@ struct AccidentRun {
     let ballast = work + "/ballast"
     for _ in 0..<2 where problems.isEmpty {
       try fill(ballast)
-      guard let line = try live(.cramped, until: "hindered") else { break }
+      guard let line = try runPhase(.cramped, until: "hindered") else { break }
       if !isJSON { print("  \(line)") }
       let isNamed = ["no space left", "disk is full"].contains { line.lowercased().contains($0) }
       if !isNamed { problems.append("the cluster did not report the full disk: \(line)") }

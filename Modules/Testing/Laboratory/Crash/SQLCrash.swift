@@ -48,7 +48,7 @@ struct SQLCrash {
         fflush(nil)
       }
     }
-    try tell(seconds: (ContinuousClock.now - start).seconds)
+    try report(seconds: (ContinuousClock.now - start).seconds)
   }
 
   /// Deletes a node's directory, so that the spare in its zone replaces it in the following rounds.
@@ -142,7 +142,7 @@ struct SQLCrash {
     return false
   }
 
-  private func tell(seconds: Double) throws {
+  private func report(seconds: Double) throws {
     for problem in problems.prefix(20) { print("PROBLEM \(problem)") }
     if isJSON {
       print(

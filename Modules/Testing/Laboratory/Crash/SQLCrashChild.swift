@@ -71,7 +71,7 @@ struct SQLCrashChild: ParsableCommand {
       let chance = seeds.fork()
       func numbers(_ sql: String) throws -> [Int64] { try known.query(sql).map { try $0.get(0) } }
       let last = try numbers("SELECT coalesce(max(number), 0) FROM ledger WHERE client = \(id)")[0]
-      let folded = try numbers("SELECT folded FROM clients WHERE id = \(id)")[0]
+      let compactedThrough = try numbers("SELECT folded FROM clients WHERE id = \(id)")[0]
       let batches = try numbers("SELECT number FROM batches WHERE client = \(id)")
       let tables = try numbers(
         "SELECT number FROM ledger WHERE client = \(id) AND kind = 5 AND 'extra_' || client || '_' || number IN "
@@ -85,8 +85,8 @@ struct SQLCrashChild: ParsableCommand {
               ? try PlainConnection("/main.db", vfs: vfs) : try SQLCrashChild.session(vfs, hasOther: hasOther)
             if id == SQLCrashChild.plain { try connection.run(SQLCrashChild.preparation(hasOther: true)) }
             var client = SQLCrashClient(
-              id: id, connection: connection, hasOther: hasOther, lie: lie, say: say, chance: chance,
-              next: max(last, folded) + 1, folded: folded, batches: batches, tables: tables)
+              id: id, connection: connection, hasOther: hasOther, bug: lie, say: say, chance: chance,
+              next: max(last, compactedThrough) + 1, compactedThrough: compactedThrough, batches: batches, tables: tables)
             try client.work()
           } catch { say("failed client \(id): \(error)") }
         })

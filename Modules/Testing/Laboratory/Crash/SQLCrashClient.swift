@@ -45,11 +45,11 @@ struct SQLCrashClient {
   let id: Int
   let connection: any SQLCrashConnection
   let hasOther: Bool
-  let lie: SQLCrashBug?
+  let bug: SQLCrashBug?
   let say: @Sendable (String) -> Void
   var chance: DeterministicGenerator
   var next: Int64
-  var folded: Int64
+  var compactedThrough: Int64
   /// The batches that this client has created and not deleted.
   var batches: [Int64]
   var tables: [Int64]
@@ -70,7 +70,7 @@ struct SQLCrashClient {
           guard error.isRetryable else { throw error }
         }
       }
-      if lie != .early { say("acked \(id) \(transaction.number)") }
+      if bug != .early { say("acked \(id) \(transaction.number)") }
       note(transaction)
     }
   }
@@ -78,10 +78,10 @@ struct SQLCrashClient {
     // A deferred transaction reads first, and so may conflict with another writer later.
     try connection.run(transaction.number % 3 == 0 ? "BEGIN" : "BEGIN IMMEDIATE")
     for (i, statement) in statements.enumerated() {
-      if i == 1, lie == .half, transaction.number % 4 == 0 { try connection.run("COMMIT; BEGIN IMMEDIATE") }
+      if i == 1, bug == .half, transaction.number % 4 == 0 { try connection.run("COMMIT; BEGIN IMMEDIATE") }
       try connection.run(statement)
     }
-    if lie == .early { say("acked \(id) \(transaction.number)") }
+    if bug == .early { say("acked \(id) \(transaction.number)") }
     try connection.run("COMMIT")
   }
   /// Runs a maintenance statement, which can rewrite many pages but changes no row.
@@ -96,8 +96,8 @@ struct SQLCrashClient {
     func old(_ numbers: [Int64], _ chance: inout DeterministicGenerator) -> Int64 {
       numbers[chance.index(numbers.count)]
     }
-    if next - folded > 60 || batches.count > 12 {
-      t.kind = .fold
+    if next - compactedThrough > 60 || batches.count > 12 {
+      t.kind = .compact
       t.a = next - 1
       return t
     }
@@ -125,7 +125,7 @@ struct SQLCrashClient {
     case .dropBatch: batches.removeAll { $0 == t.a }
     case .createTable: tables.append(t.number)
     case .dropTable: tables.removeAll { $0 == t.a }
-    case .fold: (batches, tables, folded) = ([], [], t.a)
+    case .compact: (batches, tables, compactedThrough) = ([], [], t.a)
     case .transfer, .transferAcross, .rewriteBatch: break
     }
   }

@@ -23,7 +23,7 @@ struct SQLCrashTransaction: Equatable {
     /// Drops the table that transaction `a` made.
     case dropTable = 6
     /// Adds the effects of the client's transactions up to `a` to the base balances, and deletes their other data.
-    case fold = 7
+    case compact = 7
     /// Rewrites all items of batch `a`.
     case rewriteBatch = 8
   }
@@ -105,7 +105,7 @@ struct SQLCrashTransaction: Equatable {
   }
   /// Returns the statements between BEGIN and COMMIT.
   ///
-  /// `tables` lists the client's existing tables, which a `fold` transaction drops.
+  /// `tables` lists the client's existing tables, which a `compact` transaction drops.
   func statements(tables: [Int64], hasOther: Bool) -> [String] {
     switch kind {
     case .transfer:
@@ -136,7 +136,7 @@ struct SQLCrashTransaction: Equatable {
         "UPDATE items SET generation = generation + 1 WHERE \(mine)",
         "UPDATE items SET body = \(SQLCrashTransaction.bodySQL) WHERE \(mine)", head,
       ]
-    case .fold:
+    case .compact:
       let old = "client = \(client) AND number <= \(a)"
       var all = [
         """

@@ -27,7 +27,7 @@ struct HostLossBenchmark {
         try machines.start(writer)
         _ = try machines.waitUntilHealthy()
       }
-      _ = try machines.wait(for: "every client commits") { [now = ledger.mark()] in ledger.back(since: now) }
+      _ = try machines.wait(for: "every client commits") { [now = ledger.mark()] in ledger.recovery(since: now) }
       let length = PostgreSQLBenchmarks.loadMilliseconds(before: run, of: runs, longest: loadMilliseconds)
       let end = SystemClock.now.advanced(byMilliseconds: length)
       while SystemClock.now < end, !interruption.isRaised { usleep(10_000) }
@@ -35,10 +35,10 @@ struct HostLossBenchmark {
       let lostAt = SystemClock.now
       machines.freeze(writer)
       // A reply that was already in flight does not count as recovery.
-      let back = try machines.wait(for: "the clients of the other hosts commit") { [now = ledger.mark()] in
-        ledger.back(since: now, without: writer)
+      let recovery = try machines.wait(for: "the clients of the other hosts commit") { [now = ledger.mark()] in
+        ledger.recovery(since: now, without: writer)
       }
-      outages.append(back.nanoseconds(since: lostAt))
+      outages.append(recovery.nanoseconds(since: lostAt))
       tell("failure \(run + 1) of \(runs), machine \(writer + 1): \(outages[run] / 1_000_000) ms")
       machines.kill(writer)
     }
@@ -160,13 +160,13 @@ private final class ThreeMachines {
 private final class Ledger: Sendable {
   private struct ClientHistory: Sendable {
     /// The latest mark after which a statement began and was acknowledged, and the first such acknowledgement's time.
-    var back: (mark: Int, at: Instant)?
+    var recovery: (mark: Int, at: Instant)?
     var acknowledged: [Int64] = []
     /// The rows that were reported as not committed.
     var refused: [Int64] = []
   }
   private struct State: Sendable {
-    var books = [ClientHistory](repeating: ClientHistory(), count: 3 * Ledger.clientsOfHost)
+    var histories = [ClientHistory](repeating: ClientHistory(), count: 3 * Ledger.clientsOfHost)
     var mark = 0
     var lastRow: Int64 = 0
     var threads: [WorkerThread] = []
@@ -201,8 +201,8 @@ private final class Ledger: Sendable {
     }
   }
   /// Returns the time by which every client had committed a statement begun after the mark, or nil if one has not.
-  func back(since mark: Int, without host: Int? = nil) -> Instant? {
-    let times = state.withLock { $0.books.map(\.back) }.enumerated().filter { $0.offset / Self.clientsOfHost != host }
+  func recovery(since mark: Int, without host: Int? = nil) -> Instant? {
+    let times = state.withLock { $0.histories.map(\.recovery) }.enumerated().filter { $0.offset / Self.clientsOfHost != host }
     return times.allSatisfy { $0.element?.mark == mark } ? times.compactMap { $0.element?.at }.max() : nil
   }
 
@@ -222,10 +222,10 @@ private final class Ledger: Sendable {
         if case .error(_, _, let isOutcomeUnknown, _) = $0 { isRefused = !isOutcomeUnknown }
       }
       state.withLock { [isRefused] state in
-        if isRefused { state.books[number].refused.append(row) }
+        if isRefused { state.histories[number].refused.append(row) }
         guard answer != nil else { return }
-        state.books[number].acknowledged.append(row)
-        if state.books[number].back?.mark != mark { state.books[number].back = (mark, SystemClock.now) }
+        state.histories[number].acknowledged.append(row)
+        if state.histories[number].recovery?.mark != mark { state.histories[number].recovery = (mark, SystemClock.now) }
       }
       guard answer == nil else { continue }
       client = nil
@@ -240,10 +240,10 @@ private final class Ledger: Sendable {
       guard case .rows(let rows) = reply else { return }
       for case .integer(let id) in rows.joined() { found.insert(id) }
     }
-    let books = state.withLock { $0.books }
-    let acknowledged = books.flatMap(\.acknowledged)
+    let histories = state.withLock { $0.histories }
+    let acknowledged = histories.flatMap(\.acknowledged)
     let (lost, unwanted) = (
-      acknowledged.filter { !found.contains($0) }, books.flatMap(\.refused).filter(found.contains)
+      acknowledged.filter { !found.contains($0) }, histories.flatMap(\.refused).filter(found.contains)
     )
     guard lost.isEmpty, unwanted.isEmpty else {
       throw BenchError(

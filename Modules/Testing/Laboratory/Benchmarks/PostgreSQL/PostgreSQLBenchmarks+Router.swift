@@ -55,7 +55,7 @@ import Foundation
       } catch { refusal = "\(error)" }
       let addresses: [(NetworkPath, EngineAddress)] = [
         (.kernel, forwarding?.routes[0].address), (.direct, bench.clients.address), (.relay, relay), (.proxy, proxy),
-      ].compactMap { way, address in address.map { (way, $0) } }
+      ].compactMap { path, address in address.map { (path, $0) } }
       // Short runs in rotating order make changes in machine speed, and the preceding run, affect all paths equally.
       let seconds = options.effort(3)
       let rounds = options.effort(max(4, options.seconds / seconds))
@@ -63,8 +63,8 @@ import Foundation
       do {
         for round in 0..<rounds {
           let turned = addresses[(round / 2 % addresses.count)...] + addresses[..<(round / 2 % addresses.count)]
-          for (way, address) in round % 2 == 0 ? Array(turned) : turned.reversed() {
-            sums[way, default: 0] +=
+          for (path, address) in round % 2 == 0 ? Array(turned) : turned.reversed() {
+            sums[path, default: 0] +=
               try await bench.clients.on(address).run(.select, clients: 8, .seconds(seconds)).tps / Double(rounds)
           }
         }
@@ -73,8 +73,8 @@ import Foundation
       await forwarding?.stop()
       try result.get()
       let direct = sums[.direct] ?? 1
-      func line(_ name: String, _ way: NetworkPath, _ target: String?, _ note: String) -> Measurement? {
-        guard options.wants(name), let value = sums[way] else { return nil }
+      func line(_ name: String, _ path: NetworkPath, _ target: String?, _ note: String) -> Measurement? {
+        guard options.wants(name), let value = sums[path] else { return nil }
         return Measurement(
           name: name, value: value, unit: "tps", peer: direct, ratio: value / direct, target: target,
           note: "peer: a direct connection to the writer; \(note)")

@@ -1,7 +1,7 @@
 import BorealisCore
 
 /// A readable trace of the most recent notable events, or of all events and messages in a verbose run.
-struct Story {
+struct EventTrace {
   /// Whether details are recorded and the capacity is ignored.
   let isVerbose: Bool
   private let capacity: Int

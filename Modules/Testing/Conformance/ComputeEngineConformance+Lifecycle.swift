@@ -20,7 +20,7 @@ extension ComputeEngineConformance {
   /// Stops an instance during a transaction, and checks that the transaction commits.
   private static func stopDuringTransaction(_ trial: EngineTrial, firstRow: Int, isFirst: Bool) async throws {
     let instance = isFirst ? try await trial.startWithTable().instance : try await trial.startWriter().instance
-    let (began, isStopping) = (Gate(patience: trial.patience), Gate(patience: 500))
+    let (began, isStopping) = (Gate(timeout: trial.timeout), Gate(timeout: 500))
     try await trial.success(of: "a transaction in progress during stop") {
       try await withThrowingTaskGroup(of: Void.self) { group in
         let connection = try await instance.connect()
@@ -51,7 +51,7 @@ extension ComputeEngineConformance {
     try demand(there.contains(firstRow) && there.contains(firstRow + 1), "what was committed during stop is not there")
   }
 
-  static let lives: [Check] = [
+  static let lifecycle: [Check] = [
     Check(name: "5 a health check reports the engine's own health within the timeout") { trial in
       let writer = try await trial.startWithTable()
       let reader = try await trial.startReader(of: writer)
@@ -114,7 +114,7 @@ extension ComputeEngineConformance {
                   break
                 }
                 try demand(try await connection.ids().contains(id), "row \(id) is not there")
-                try await instance.checkHealth(timeoutMilliseconds: trial.patience)
+                try await instance.checkHealth(timeoutMilliseconds: trial.timeout)
                 connection.close()
               }
             }
@@ -129,7 +129,7 @@ extension ComputeEngineConformance {
       let writer = try await trial.startWithTable()
       let instance = writer.instance
       // More transactions than the pool has threads on most machines, each of which waits for a task.
-      let gate = Gate(patience: trial.patience / 2)
+      let gate = Gate(timeout: trial.timeout / 2)
       try await trial.success(of: "transactions that wait for a task") {
         try await withThrowingTaskGroup(of: Void.self) { group in
           for _ in 0..<64 {
@@ -153,8 +153,8 @@ private final class Gate: Sendable {
   private let count = Atomic(0)
   private let opened = Atomic(false)
   private let isTooLate = Atomic(false)
-  private let patience: UInt64
-  init(patience: UInt64) { self.patience = patience }
+  private let timeout: UInt64
+  init(timeout: UInt64) { self.timeout = timeout }
   var inside: Int { count.load(ordering: .acquiring) }
   var gaveUp: Bool { isTooLate.load(ordering: .acquiring) }
   var isOpen: Bool { opened.load(ordering: .acquiring) }
@@ -165,7 +165,7 @@ private final class Gate: Sendable {
   /// A timeout releases all waiting threads.
   func enter() {
     count.wrappingAdd(1, ordering: .acquiringAndReleasing)
-    let deadline = SystemClock.now.advanced(byMilliseconds: patience)
+    let deadline = SystemClock.now.advanced(byMilliseconds: timeout)
     let pause = ThreadSignal()
     while !isOpen, !gaveUp {
       if SystemClock.now >= deadline { isTooLate.store(true, ordering: .releasing) }

@@ -1,7 +1,7 @@
 import BorealisCore
 
 /// Collects invariant violations, which end the run after the current event.
-struct Verdicts {
+struct ViolationLog {
   /// Violations beyond this many are not kept.
   static let violationsMax = 16
   private(set) var violations: [Violation] = []
