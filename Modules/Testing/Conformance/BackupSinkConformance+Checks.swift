@@ -112,7 +112,7 @@ extension SinkTrial {
 
   // MARK: Listing
 
-  /// Ascending by bytes, which is not the order of a walk through sorted folders: '-' and '.' come before '/'.
+  /// Object names in byte order, which differs from a sorted directory traversal because '-' and '.' precede '/'.
   private static let tree = [
     "0", "a-b", "a.b/c", "a.c", "a/b-c/d", "a/b.c", "a/b/c/d", "a/b/d", "a/b0", "a/c", "a0", "aa/a", "b/10", "b/9", "z",
   ]

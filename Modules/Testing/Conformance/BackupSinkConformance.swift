@@ -1,7 +1,9 @@
 public import BorealisBackupSink
 import BorealisSystem
 
-/// The checks that every `BackupSink` has to pass; the numbers are those of the protocol's contract.
+/// The checks that every `BackupSink` has to pass.
+///
+/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
 ///
 ///     @Test(arguments: BackupSinkConformance.checks)
 ///     func conforms(check: BackupSinkConformance.Check) async throws {
@@ -21,7 +23,7 @@ public enum BackupSinkConformance {
     ///
     /// - Parameters:
     ///   - patience: how long cancelled calls may take to end.
-    ///   - open: makes a sink on that store, as a new process would. The sink before it is not used again.
+    ///   - open: creates a sink on that store, as a new process would. Earlier sinks are not used again.
     /// - Throws: a description of the violation.
     public func run(
       patience: Duration = .seconds(30), _ open: @escaping @Sendable () async throws -> any BackupSink
@@ -64,10 +66,10 @@ struct SinkTrial: Sendable {
   let reopen: @Sendable () async throws -> any BackupSink
   let timeout: Duration
 
-  /// The same trial with a new sink on the same store.
+  /// Returns a copy of this value with a newly opened sink on the same store.
   func reopened() async throws -> SinkTrial { SinkTrial(sink: try await reopen(), reopen: reopen, timeout: timeout) }
 
-  /// Bytes that depend on the name, with a period that is a prime, so that a shifted range differs.
+  /// Returns pseudorandom bytes for `name`, which repeat with a prime period so that a read at a wrong offset differs.
   func bytes(_ name: String, _ count: Int) -> [UInt8] {
     var state = name.utf8.reduce(UInt64(1)) { $0 &* 1_000_003 &+ UInt64($1) }
     var bytes = (0..<min(count, 4093)).map { _ in

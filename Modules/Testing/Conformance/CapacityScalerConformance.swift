@@ -2,7 +2,9 @@ public import BorealisCapacityScaler
 import BorealisClusterModel
 import BorealisCore
 
-/// The checks that every `CapacityScaler` has to pass; the numbers are those of the protocol's contract.
+/// The checks that every `CapacityScaler` has to pass.
+///
+/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
 ///
 ///     @Test(arguments: CapacityScalerConformance.checks)
 ///     func conforms(check: CapacityScalerConformance.Check) throws { try check.run(MyScaler()) }
@@ -55,7 +57,7 @@ struct LoadGenerator {
     if !quiet, instances.count % 4 == 0 { load.history = Self.history(repeating: load) }
     return load
   }
-  /// A history that expects `load`, because it recorded that load exactly one day earlier.
+  /// Returns a `LoadHistory` that predicts `load`, because it recorded that load exactly one day earlier.
   private static func history(repeating load: ClusterLoad) -> LoadHistory {
     var (history, load) = (LoadHistory(), load)
     for time: UInt64 in [0, 86_400] {

@@ -1,7 +1,9 @@
 public import BorealisMetadataStore
 import Synchronization
 
-/// The checks that every `ClusterStore` has to pass; the numbers are those of the protocol's contract.
+/// The checks that every `ClusterStore` has to pass.
+///
+/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
 ///
 ///     @Test(arguments: ClusterStoreConformance.checks)
 ///     func conforms(check: ClusterStoreConformance.Check) throws { try check.run { MyStore(at: emptyPlace) } }
@@ -84,7 +86,7 @@ private func comparesValues(_ open: ClusterStoreConformance.Open) throws {
   try demandRefusals(of: ["", "new"], at: nil)
   try store.demandSwap("key", from: nil, to: "caf\u{E9}")
   try demandRefusals(of: [nil, "", "caf", "caf\u{E9}\n", "Caf\u{E9}", "cafe\u{301}"], at: "caf\u{E9}")
-  // The comparison must depend only on the value, regardless of its writer or revision.
+  // Another client rewrites the same value. The next swap must still succeed, because only values are compared.
   try open().demandSwap("key", from: "caf\u{E9}", to: "caf\u{E9}")
   try store.demandSwap("key", from: "caf\u{E9}", to: "tea")
 }

@@ -128,7 +128,8 @@ extension ComputeEngineConformance {
     Check(name: "7 no call blocks a thread of the task pool") { trial in
       let writer = try await trial.startWithTable()
       let instance = writer.instance
-      // More transactions than the pool has threads on most machines, each of which waits for a task.
+      // The 64 transactions block until another task opens the gate. If they occupied the threads of Swift's
+      // cooperative pool, which is smaller on most machines, that task could never run.
       let gate = Gate(timeout: trial.timeout / 2)
       try await trial.success(of: "transactions that wait for a task") {
         try await withThrowingTaskGroup(of: Void.self) { group in

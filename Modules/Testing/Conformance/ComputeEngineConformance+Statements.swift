@@ -32,7 +32,7 @@ extension ComputeEngineConformance {
       let connection = try await writer.connect()
       defer { connection.close() }
       let task = Task {
-        // MySQL limits the depth of a recursive query, so the rows come from a join.
+        // The query must run until it is cancelled. It uses a huge join, because MySQL limits recursive queries.
         let (digits, names) = ((0...9).map { "SELECT \($0)" }, (1...12).map { "t\($0)" })
         _ = try await connection.rows(
           "WITH d(i) AS (\(digits.joined(separator: " UNION ALL "))) SELECT max(\(names.map { $0 + ".i" }.joined(separator: " + "))) "

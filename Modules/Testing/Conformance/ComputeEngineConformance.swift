@@ -1,6 +1,8 @@
 public import BorealisComputeEngine
 
-/// The checks that every `ComputeEngine` has to pass; the numbers are those of the protocol's contract.
+/// The checks that every `ComputeEngine` has to pass.
+///
+/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
 ///
 ///     @Test(arguments: ComputeEngineConformance.checks)
 ///     func conforms(check: ComputeEngineConformance.Check) async throws { try await check.run(MyEngine()) }
@@ -17,8 +19,7 @@ public enum ComputeEngineConformance {
     ///
     /// - Parameters:
     ///   - engine: the engine to check.
-    ///   - patienceMilliseconds: how long anything may take before it counts as never; what works takes a fraction of
-    ///     it.
+    ///   - patienceMilliseconds: the timeout of each operation, which should be far above its normal duration.
     /// - Throws: a description of the violation.
     public func run(
       _ engine: any ComputeEngine, patienceMilliseconds: UInt64 = 20_000

@@ -2,7 +2,9 @@ import BorealisClusterModel
 import BorealisCore
 public import BorealisEndpointResolver
 
-/// The checks that every `EndpointResolver` has to pass; the numbers are those of the protocol's contract.
+/// The checks that every `EndpointResolver` has to pass.
+///
+/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
 ///
 ///     @Test(arguments: EndpointResolverConformance.checks)
 ///     func conforms(check: EndpointResolverConformance.Check) throws { try check.run(MyResolver()) }
@@ -33,7 +35,7 @@ public enum EndpointResolverConformance {
   ]
 }
 
-/// Returns up to eight members with random zones, roles and connection counts.
+/// Returns up to eight instances of an endpoint (its members), with random zones, roles and connection counts.
 private func someMembers(_ random: inout DeterministicGenerator) -> [EndpointMember] {
   (0..<random.index(9)).map { i in
     EndpointMember(
@@ -71,7 +73,7 @@ private func ask(
 private func answerIsAMember(_ resolver: any EndpointResolver) throws {
   var random = DeterministicGenerator(seed: 1)
   for _ in 0..<500 {
-    // Use a fresh copy each time, because item 3 of the contract covers state kept across membership changes.
+    // Use a fresh copy each time, because other checks cover a resolver whose list of instances changes.
     var resolver = resolver
     let members = someMembers(&random)
     let zone = someZone(&random)

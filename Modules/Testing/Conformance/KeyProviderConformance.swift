@@ -1,6 +1,8 @@
 public import BorealisKeyProvider
 
-/// The checks that every `KeyProvider` has to pass; the numbers are those of the protocol's contract.
+/// The checks that every `KeyProvider` has to pass.
+///
+/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
 ///
 ///     @Test(arguments: KeyProviderConformance.checks)
 ///     func conforms(check: KeyProviderConformance.Check) throws {
@@ -13,7 +15,7 @@ public enum KeyProviderConformance {
     public let name: String
     let body: @Sendable (_ open: () throws -> any KeyProvider, _ other: any KeyProvider) throws -> Void
 
-    /// Runs the check; blocks.
+    /// Runs the check, and blocks the calling thread until it has finished.
     ///
     /// - Parameters:
     ///   - open: Creates a provider of the same key each time, as a new process would.

@@ -2,7 +2,9 @@ public import BorealisMetadataStore
 import BorealisCore
 import Synchronization
 
-/// The checks that every `MetadataStore` has to pass; the numbers are those of the protocol's contract.
+/// The checks that every `MetadataStore` has to pass.
+///
+/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
 ///
 ///     @Test(arguments: MetadataStoreConformance.checks)
 ///     func conforms(check: MetadataStoreConformance.Check) throws { try check.run { MyStore(at: emptyPlace) } }

@@ -1,7 +1,9 @@
 public import BorealisModelEndpoint
 import BorealisSystem
 
-/// The checks that every `ModelEndpoint` has to pass; the numbers are those of the protocol's contract.
+/// The checks that every `ModelEndpoint` has to pass.
+///
+/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
 ///
 ///     @Test(arguments: ModelEndpointConformance.checks)
 ///     func conforms(check: ModelEndpointConformance.Check) async throws { try await check.run(MyModel()) }
@@ -14,7 +16,7 @@ public enum ModelEndpointConformance {
     public let name: String
     let body: @Sendable (any ModelEndpoint, ModelTask) async throws -> Void
 
-    /// Runs the check for each task.
+    /// Runs the check for each kind of `ModelTask` to which it applies.
     ///
     /// - Throws: A description of the violation.
     public func run(_ endpoint: any ModelEndpoint) async throws(ConformanceFailure) {
@@ -27,7 +29,7 @@ public enum ModelEndpointConformance {
     /// The name.
     public var description: String { name }
   }
-  /// A result of any task; the numbers of a model may vary slightly with the batch.
+  /// The result for one input, whose numbers are compared with a tolerance because batching can change them slightly.
   private struct Answer: Equatable {
     var text = ""
     var numbers: [Double] = []
@@ -51,7 +53,7 @@ public enum ModelEndpointConformance {
     try expect(answers.count == texts.count, "\(texts.count) inputs have \(answers.count) results")
     return answers
   }
-  /// Expects that a batch has the results that its inputs have alone.
+  /// Checks that inputs that are sent together get the same results as when each is sent alone.
   private static func compare(_ endpoint: any ModelEndpoint, _ task: ModelTask, _ texts: [String], count: Int)
     async throws
   {

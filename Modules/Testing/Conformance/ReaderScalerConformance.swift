@@ -2,7 +2,9 @@ public import BorealisCapacityScaler
 import BorealisClusterModel
 import BorealisCore
 
-/// The checks that every `ReaderScaler` has to pass; the numbers are those of the protocol's contract.
+/// The checks that every `ReaderScaler` has to pass.
+///
+/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
 ///
 ///     @Test(arguments: ReaderScalerConformance.checks)
 ///     func conforms(check: ReaderScalerConformance.Check) throws { try check.run(MyScaler()) }

@@ -2,7 +2,9 @@ import BorealisCore
 public import BorealisReplicationPolicy
 import BorealisWire
 
-/// The checks that every `ReplicationPolicy` has to pass; the numbers are those of the protocol's contract.
+/// The checks that every `ReplicationPolicy` has to pass.
+///
+/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
 ///
 ///     @Test(arguments: ReplicationPolicyConformance.checks)
 ///     func conforms(check: ReplicationPolicyConformance.Check) throws { try check.run(MyPolicy()) }
@@ -87,7 +89,7 @@ private func ruleIsAFunction(_ policy: any ReplicationPolicy) throws {
 private func ruleFollowsMembers(_ policy: any ReplicationPolicy) throws {
   let members = members(of: policy)
   let plain = policy.rule(members: members)
-  // Place the same members after two inactive ones.
+  // Shift the members by two positions, behind two members that the quorum rule must ignore.
   let shift = 2
   let extra = (0..<shift).map { SegmentMember(node: NodeID(200 + UInt32($0)), zone: ZoneID(0)) }
   let active = MemberSet(rawValue: MemberSet.first(members.count).rawValue << UInt16(shift))

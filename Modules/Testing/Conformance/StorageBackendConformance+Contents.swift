@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 
 extension StorageBackendConformance {
-  /// Contracts 1 and 12: what reads return.
+  /// Checks items 1 and 12 of the `StorageBackend` contract: the bytes that reads return.
   static let contents: [Check] = [
     Check(name: "1 a new place is empty", needs: [], body: newPlaceIsEmpty),
     Check(name: "1 reads return what was written last", needs: [], body: readsReturnLastWrite),
@@ -40,7 +40,7 @@ private func readsReturnLastWrite(_ trial: StorageTrial) throws {
   try trial.expect(backend, .pages, at: 0, is: model, "after all writes")
 }
 
-/// A backend that never has anything ready passes.
+/// Checks that the nonblocking `readIfReady` returns the same bytes as `read`; a backend may always decline it.
 private func readyReads(_ trial: StorageTrial) throws {
   let backend = try trial.place.open()
   var generator = DeterministicGenerator(seed: 19)
@@ -48,7 +48,7 @@ private func readyReads(_ trial: StorageTrial) throws {
     let file = generator.chance(1, in: 2) ? StorageFile.log : .pages
     try backend.put(file, at: UInt64(generator.index(60) * 512), generator.bytes((1 + generator.index(16)) * 512))
     if round % 10 == 9 { try backend.sync(file) }
-    // Some of these reach beyond the end.
+    // Some of these reads extend beyond the end of the file.
     let offset = UInt64(generator.index(45_000))
     var bytes = [UInt8](repeating: 0xA5, count: 1 + generator.index(9_000))
     guard bytes.withUnsafeMutableBytes({ backend.readIfReady(file, at: offset, into: $0) }) else { continue }
@@ -69,7 +69,7 @@ private func zerosBeyondTheEnd(_ trial: StorageTrial) throws {
   try trial.expect(backend, .log, at: 0, is: bytes + [UInt8](repeating: 0, count: 5_000), "read over the end")
   try trial.expectZeros(backend, .log, at: 700, count: 100, "read from the end")
   try trial.expectZeros(backend, .log, at: 1 << 33, count: 4096, "read far beyond the end")
-  // A gap, and an offset above 4 GiB.
+  // This write leaves a hole in the file, and has an offset that does not fit in 32 bits.
   let far: UInt64 = 5 << 30
   try backend.put(.log, at: far, bytes)
   try trial.expect(try backend.size(of: .log).value == trial.size(far + 700), "size after a gap")

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 
 extension StorageBackendConformance {
-  /// Contract 7 to 9: threads, closing, locking.
+  /// Checks items 7 to 9 of the `StorageBackend` contract: concurrent calls, closing and locking.
   static let lifetime: [Check] = [
     Check(name: "7 four threads on four files", needs: [], body: threadsOnFiles),
     Check(name: "7 four threads on one file", needs: [], body: threadsOnOneFile),
@@ -36,7 +36,7 @@ private func threadsOnFiles(_ trial: StorageTrial) throws {
 
 private func threadsOnOneFile(_ trial: StorageTrial) throws {
   let backend = try trial.place.open()
-  // Neighbouring ranges that share sectors and blocks, but no byte.
+  // The threads write adjacent ranges, which share disk sectors but do not overlap.
   try onThreads(4) { index in
     let bytes = [UInt8](repeating: UInt8(index + 1), count: 250)
     for step in UInt64(0)..<400 {

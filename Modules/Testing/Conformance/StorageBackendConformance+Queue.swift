@@ -5,7 +5,7 @@ import Synchronization
 extension StorageBackendConformance {
   /// Checks item 10 of the contract: asynchronous jobs of the log lane.
   ///
-  /// A backend that queues no jobs passes, because declined jobs are performed synchronously.
+  /// A backend may decline to queue any job, which the caller then performs synchronously. Declining all jobs passes.
   static let queue: [Check] = [
     Check(name: "10 queued jobs end as performed ones do", needs: [], body: queuedJobs),
     Check(name: "10 closing waits for queued jobs", needs: [], body: closingWithQueuedJobs),
@@ -61,8 +61,8 @@ private func queuedJobs(_ trial: StorageTrial) throws {
   var model = [UInt8](repeating: 0, count: 300 << 10)
   var queued: [UInt64] = []
   for id in UInt64(1)...200 {
-    // Most writes are whole sectors, as in the log. Some are unaligned or beyond the reservation, which a queue may
-    // decline.
+    // Most writes are whole sectors, as in the log. Some are unaligned or beyond the preallocated space, and the
+    // backend may decline to queue those.
     let count = generator.chance(7, in: 8) ? (1 + generator.index(40)) * 512 : 1 + generator.index(9000)
     let offset = generator.index((model.count - count) / 512) * 512
     let bytes = generator.bytes(count)

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 
 extension StorageBackendConformance {
-  /// Contract 5 and 6: reservations and full disks.
+  /// Checks items 5 and 6 of the `StorageBackend` contract: reservations, which preallocate space, and full disks.
   static let space: [Check] = [
     Check(name: "5 a reservation keeps contents and extends with zeros", needs: [], body: reservationKeepsContents),
     Check(name: "5 a reservation leaves writes alone that go on beside it", needs: [], body: reservationBesideWrites),

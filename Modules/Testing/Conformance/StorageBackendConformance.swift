@@ -1,7 +1,9 @@
 import BorealisCore
 public import BorealisStorageBackend
 
-/// The checks that every `StorageBackend` has to pass; the numbers are those of the protocol's contract.
+/// The checks that every `StorageBackend` has to pass.
+///
+/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
 ///
 ///     @Test(arguments: StorageBackendConformance.checks)
 ///     func conforms(check: StorageBackendConformance.Check) throws {
@@ -64,7 +66,7 @@ public enum StorageBackendConformance {
 public protocol StorageBackendPlace: AnyObject, Sendable {
   /// The faults that this storage can inject.
   var abilities: [StorageBackendConformance.Ability] { get }
-  /// The number of bytes to a multiple of which the backend rounds sizes up: 1 (the default), 2, 4, 8 or 16.
+  /// The unit to which the backend rounds file sizes up, in bytes: 1 (the default), 2, 4, 8 or 16.
   var sizeUnit: UInt64 { get }
   /// Opens a backend on the storage, which is initially empty.
   func open() throws(StorageBackendError) -> any StorageBackend
@@ -81,7 +83,7 @@ public protocol StorageBackendPlace: AnyObject, Sendable {
 }
 
 extension StorageBackendPlace {
-  /// Sizes are exact.
+  /// By default, file sizes are not rounded.
   public var sizeUnit: UInt64 { 1 }
   /// Throws, because the default implementation does not support this fault.
   public func losePower(seed: UInt64) throws -> any StorageBackend { throw StorageTrial.Violation("no losePower") }

@@ -4,7 +4,9 @@ import BorealisSystem
 import BorealisWire
 import Synchronization
 
-/// The checks that every `Transport` has to pass; the numbers are those of the protocol's contract.
+/// The checks that every `Transport` has to pass.
+///
+/// The number in a check's name refers to the contract, the list of requirements in that protocol's documentation.
 ///
 ///     @Test(arguments: TransportConformance.checks)
 ///     func conforms(check: TransportConformance.Check) throws { try check.run(myEnd, itsOtherEnd) }

@@ -9,7 +9,7 @@ struct ArchiveChecker {
     var time: UInt64
   }
 
-  /// Checks a new log file against I23.
+  /// Checks that a new log file has exactly the durable records of its LSN range that are not void (I23).
   func cut(_ name: LogLayer, _ layer: WholeLayer, durable: LSN, ledger: RecordLedger, _ verdicts: inout ViolationLog) {
     let (after, through) = (name.after.lsn, name.through.lsn)
     verdicts.require(through <= durable, .i23, "a log file ends at \(through), but VDL is \(durable)")
@@ -44,7 +44,7 @@ struct ArchiveChecker {
   func resolved(
     _ time: UInt64?, near offer: Offer, to found: [ArchivedCommit], among offers: [Offer], _ verdicts: inout ViolationLog
   ) {
-    // A time after the last commit before a backup gap or the end of the backup is rejected.
+    // The search may find nothing for a time after the last commit before a backup gap or the end of the backup.
     if let time, time > offer.time, found.isEmpty { return }
     let right = time.map { time in offers.filter { $0.time <= time }.map(\.position.lsn).max() } ?? offer.position.lsn
     verdicts.require(

@@ -16,8 +16,9 @@ struct DurabilityChecker {
 
   /// Checks a VDL that a writer announces.
   ///
-  /// `configurations` are the writer's. A write quorum of the current rule must already hold the records, because a
-  /// recovery reads by that rule. `QuorumChecker` requires the same of the pending rule when it takes effect.
+  /// `configurations` are those that the writer uses. A write quorum of each group's current quorum rule must already
+  /// hold the records, because a recovery forms its read quorum under that rule. `QuorumChecker` requires the same of
+  /// the pending rule when it takes effect.
   mutating func advanced(
     epoch: VolumeEpoch, to vdl: LSN, configurations: [GroupConfiguration], ledger: RecordLedger, fleet: FleetHistory,
     _ verdicts: inout ViolationLog

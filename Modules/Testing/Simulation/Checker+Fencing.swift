@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-/// I6: after Prepare(e') on a read quorum no append of an older epoch reaches a write quorum.
+/// I6: once a read quorum has promised a volume epoch, no append of an older epoch reaches a write quorum.
 struct FencingChecker {
   /// Checks an append that a node has queued for its log or acknowledged, after it promised the epoch `promised`.
   func took(_ epoch: VolumeEpoch, promised: VolumeEpoch, by node: NodeID, _ verdicts: inout ViolationLog) {

@@ -3,7 +3,8 @@ import BorealisWire
 
 /// I5: no LSN above VDL + LAL is issued.
 ///
-/// The void range of the last recovery does not count.
+/// The writer skips the truncation range of its recovery, so the limit starts at the end of that range until VDL has
+/// passed it.
 struct AllocationLimitChecker {
   let allocationLimit: UInt64
 
@@ -18,7 +19,7 @@ struct AllocationLimitChecker {
   }
 }
 
-/// I16: the first LSN after a recovery is above every LSN ever issued; so the LSNs of epochs do not interleave.
+/// I16: the first LSN after a recovery is above every LSN ever issued, so the LSNs of two epochs never interleave.
 struct FreshLSNChecker {
   private var epochs: [(epoch: VolumeEpoch, low: LSN, high: LSN)] = []
 

@@ -39,9 +39,9 @@ struct MonotonyChecker {
     let hasRot = fleet[node].hasRot
     fleet.update(node, group) { segment in
       let hasSameList = status.truncationEpoch == segment.truncationEpoch
-      // A new segment does not contain the records of its predecessor.
+      // The node has created a new segment, so the history of any segment that it dropped no longer applies.
       if !segment.exists || (hasSameList && status.scl < segment.scl && wasReleased()) {
-        // Bit rot lowers SCL too, and does not undo the acknowledgements that the node has sent.
+        // Bit rot may have lowered SCL instead. The node's earlier acknowledgements then still count toward quorums.
         let (ever, acknowledged) = (segment.highestEver, segment.exists && hasRot ? segment.highest : .zero)
         segment = SegmentHistory()
         (segment.highestEver, segment.highest) = (ever, acknowledged)

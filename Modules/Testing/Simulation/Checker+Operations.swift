@@ -12,10 +12,13 @@ struct ControlPlaneChecker {
 }
 
 /// I18: no group has two members down for planned maintenance at the same time.
+///
+/// This checks only the simulator's own fault injection, which calls `allows` before `began`. It does not cover
+/// `RepairPlanner`, which enforces I18 in production.
 struct MaintenanceChecker {
   private var down: [NodeID] = []
 
-  /// Whether no other member of its groups is down for maintenance.
+  /// Returns whether no node that shares a group with `node` is down for maintenance.
   func allows(_ node: NodeID, configurations: [GroupConfiguration]) -> Bool {
     for other in down {
       for c in configurations where c.index(of: node) != nil && c.index(of: other) != nil { return false }

@@ -2,7 +2,9 @@ import BorealisCore
 
 /// Checks that a snapshot of the whole database shows a prefix of the committed transactions.
 ///
-/// It relies on the transaction numbers stored in the pages. Of the log, it uses only each transaction's last LSN.
+/// A snapshot here is the result of reading all pages at one read point. `DatabaseModel` numbers the transactions, and
+/// each page stores the number of the one that last wrote it. The check relies on these numbers, and uses a
+/// transaction's LSN only to decide whether it is durable.
 struct PrefixChecker {
   /// Checks a snapshot, and returns its last transaction, or nil if it is inconsistent.
   ///

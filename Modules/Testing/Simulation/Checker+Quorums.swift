@@ -7,7 +7,7 @@ struct QuorumChecker {
   private var known: [GroupConfiguration] = []
   /// All proposed configurations, in the order in which they were first seen.
   var configurations: [GroupConfiguration] { known }
-  /// One more than the highest group that was seen.
+  /// One more than the highest group ID in any configuration so far.
   private(set) var groups = 0
 
   /// Checks a configuration that is proposed or in use.
@@ -29,7 +29,8 @@ struct QuorumChecker {
           "two configurations of \(other.group) at membership epoch \(other.epoch), both by epoch \(other.proposedBy)")
       }
     }
-    // Among the proposals for one membership epoch, the one that supersedes the others applies.
+    // Several writers may have proposed a configuration for the previous membership epoch. The predecessor is the
+    // proposal that supersedes the others.
     let before = group.filter { $0.epoch.next == configuration.epoch && $0.proposedBy <= configuration.proposedBy }
     if let old = before.max(by: { $1.supersedes($0) }) {
       check(old, configuration, &verdicts)
@@ -85,7 +86,8 @@ struct QuorumChecker {
     guard let pending = old.pending, old.hydrationTarget < .max,
       new.pending == nil ? new.rule != old.rule || new.members != old.members : new.hydrationTarget == .max
     else { return }
-    // A rollback keeps exactly the members of the old rule, and a completed change keeps those of the pending rule.
+    // Only a completed change is checked. Its new rule has the members of the pending rule, whereas a rollback keeps
+    // those of the old rule.
     func named(_ rule: QuorumRule, _ c: GroupConfiguration) -> [NodeID] {
       let set = rule.write.joined().reduce(into: MemberSet()) { $0.formUnion($1.members) }
       return c.members.indices.filter { set.contains(MemberSet(member: $0)) }.map { c.members[$0].node }.sorted()

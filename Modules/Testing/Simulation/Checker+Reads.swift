@@ -53,9 +53,9 @@ struct SegmentReadChecker {
 }
 
 extension SegmentReadChecker {
-  /// Checks how many records a node applied to read one page at a recent read point (I19).
+  /// Checks that a node applied a bounded number of records to read one page at a recent read point (I19).
   ///
-  /// The node must have had time for its background work.
+  /// The bound holds only after the node has had time to store recent page versions in the background.
   func worked(_ node: NodeID, records: UInt64, changesPerVersion: Int, _ verdicts: inout ViolationLog) {
     verdicts.require(
       records <= UInt64(4 * changesPerVersion), .i19,

@@ -3,7 +3,7 @@ import BorealisWire
 
 /// I3: two records with the same LSN are identical.
 ///
-/// This checker also adds new records to the ledger.
+/// This checker also adds new records to `RecordLedger`, the list of all records that writers have sent.
 struct RecordIdentityChecker {
   private var lastBatch: UInt64 = 0
 

@@ -4,7 +4,8 @@ import BorealisWire
 
 /// I1: a tail segment discards only records that two full members have held durably.
 ///
-/// It checks groups that still have their first members, for which it is certain who the full members were.
+/// Only groups in their first membership epoch are checked. After a membership change, a former member may have been
+/// one of the two.
 struct TailChecker {
   private let tails: [(group: GroupConfiguration, gcPoint: LSN)]
   private let copies: UInt64
@@ -22,7 +23,7 @@ struct TailChecker {
   /// Checks the records that the job has discarded.
   func check(_ node: borrowing StorageNode, fleet: FleetHistory, _ verdicts: inout ViolationLog) {
     for (group, before) in tails {
-      // A segment that adopts a peer's baseline never had the records below it.
+      // A finished page copy also raises the GC point, but past records that this segment never had.
       guard let point = node.status(of: group.group)?.gcPoint, point > before,
         node.statistics.baselinesFinished == copies
       else { continue }

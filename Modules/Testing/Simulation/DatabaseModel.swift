@@ -4,8 +4,10 @@ import BorealisCore
 ///
 /// The database consists of the oracle's pages `0..<size`, which stand for an SQLite file and its attached files. Every
 /// page stores the number of the transaction that last wrote it, its page number and a checksum. Page 0 also stores a
-/// change counter and the size. A snapshot can therefore be checked without LSNs: its pages must be the state after one
-/// transaction. Transactions form a tree, because a fenced writer continues until it detects the fencing.
+/// change counter and the size. A snapshot, which here means all pages as of one read point, can therefore be checked
+/// without LSNs: it must be the state after one transaction.
+///
+/// Transactions form a tree, because a fenced writer continues on its own branch until it detects the fencing.
 package final class DatabaseModel {
   /// A transaction that a writer accepted.
   package struct Transaction: Sendable {
@@ -25,7 +27,9 @@ package final class DatabaseModel {
     /// Whether a snapshot has shown this transaction, after which it must never be lost.
     var isSeen = false
   }
-  /// Bytes of a page before its cells.
+  /// The size of a page's header.
+  ///
+  /// The rest of the page is divided into cells, the units that transactions overwrite.
   static let headerBytes = 32
   private static let cellBytes = 16
   private static let changeMax = 11
@@ -86,7 +90,7 @@ package final class DatabaseModel {
     default: return plan(changed, on: size, size: size)
     }
   }
-  /// A transaction that writes these pages, appending those that are not there.
+  /// Plans a transaction that writes `pages`, and extends the database if they lie beyond its end.
   func plan(writing pages: [Int], on head: Int) -> Plan {
     let size = transactions[head].size
     return plan(pages, on: size, size: max(size, (pages.max() ?? 0) + 1, Self.sizeMin))

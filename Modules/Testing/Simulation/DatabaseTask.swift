@@ -2,6 +2,9 @@ import BorealisCore
 import BorealisVolume
 
 /// The page reads of one transaction or snapshot of the simulated database on one instance.
+///
+/// A snapshot here is a read of the whole database at one read point. Transactions are identified by their number in
+/// `DatabaseModel`.
 struct DatabaseTask {
   enum Purpose {
     /// Changes the writer's latest pages while holding the instance's only write lock.
@@ -14,9 +17,9 @@ struct DatabaseTask {
   let purpose: Purpose
   /// The read point, or nil to read the writer's latest state.
   let point: LSN?
-  /// The transaction that a snapshot must contain.
+  /// The last transaction that was acknowledged or seen on this instance before the snapshot, which must contain it.
   let floor: Int
-  /// The pages to read, in ascending order and parallel to `images`.
+  /// The pages to read, in ascending order; `images` has their contents at the same indexes.
   let pages: [Int]
   var images: [[UInt8]?]
   var left: Int

@@ -13,7 +13,7 @@ public struct FaultClass: OptionSet, Sendable, Hashable {
   public static let duplication = FaultClass(rawValue: 1 << 2)
   /// Now and then a bit of a message flips.
   public static let corruption = FaultClass(rawValue: 1 << 3)
-  /// Nodes, zones or instances are cut off for a while, perhaps one way.
+  /// Nodes, zones or instances are temporarily partitioned from the others, sometimes in only one direction.
   public static let partition = FaultClass(rawValue: 1 << 4)
   /// Nodes crash; unsynced sectors are lost or torn.
   public static let nodeCrash = FaultClass(rawValue: 1 << 5)
@@ -21,7 +21,7 @@ public struct FaultClass: OptionSet, Sendable, Hashable {
   public static let zoneOutage = FaultClass(rawValue: 1 << 6)
   /// The writer crashes, possibly during its recovery.
   public static let writerCrash = FaultClass(rawValue: 1 << 7)
-  /// A second writer is started while the first one runs, or hangs.
+  /// A second writer is started while the first one is still running or is suspended.
   public static let twoWriters = FaultClass(rawValue: 1 << 8)
   /// Readers crash.
   public static let readerCrash = FaultClass(rawValue: 1 << 9)
@@ -29,7 +29,7 @@ public struct FaultClass: OptionSet, Sendable, Hashable {
   public static let slowDisk = FaultClass(rawValue: 1 << 10)
   /// Disks are full for a while.
   public static let fullDisk = FaultClass(rawValue: 1 << 11)
-  /// Bits on disks flip, within the budget of `Documentation/Internals/FaultModel.md`.
+  /// Bits flip on the disk of at most one node, while other nodes hold all of its records.
   public static let bitRot = FaultClass(rawValue: 1 << 12)
   /// A disk is lost permanently, and a spare replaces it.
   public static let lostDisk = FaultClass(rawValue: 1 << 13)
@@ -39,7 +39,7 @@ public struct FaultClass: OptionSet, Sendable, Hashable {
   public static let metadata = FaultClass(rawValue: 1 << 15)
   /// Planned maintenance restarts nodes, one per group at a time.
   public static let maintenance = FaultClass(rawValue: 1 << 16)
-  /// The metadata store reverts to an older state, as after a restore, and issues volume epochs again.
+  /// The metadata store reverts to an older state, as after a restore, and so issues some volume epochs a second time.
   public static let metadataAmnesia = FaultClass(rawValue: 1 << 17)
 
   /// Every kind.

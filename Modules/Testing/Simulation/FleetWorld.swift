@@ -7,8 +7,8 @@ import BorealisWire
 
 /// Simulates a writer and any number of storage nodes, with a message latency of 1 ms and no disk latency.
 ///
-/// Like the production drivers, it skips the ticks of idle state machines. It has no checkers, so that it can be very
-/// large.
+/// Like the production drivers, it skips the ticks of idle state machines. It has no checkers, whose cost would limit
+/// the number of nodes and groups.
 final class FleetWorld {
   /// Counters of messages and ticks.
   struct Counts: Sendable, Equatable {
@@ -18,9 +18,9 @@ final class FleetWorld {
     var (nodeTicks, writerTicks) = (0, 0)
   }
   static let (volume, pageSize) = (VolumeID(1), 8192)
-  /// The pages of a group of 10 GiB.
+  /// The number of pages in a protection group of 10 GiB.
   ///
-  /// An extent has the same size here, so one page is enough to fill a group.
+  /// An extent has the same size here, so writing one page allocates a whole group.
   static let groupPages: UInt64 = (10 << 30) / 8192
 
   let topology: [NodePlacement]
@@ -37,7 +37,7 @@ final class FleetWorld {
   var loss: UInt64 = 0
   /// Whether the writer replaces lost nodes; it takes effect with the next writer.
   var repairs = true
-  /// The machines over which the writer balances the segments, and its planted bug; they apply to every writer.
+  /// The machines over which the current writer and its successors balance the segments.
   var machines: [StorageMachine] = [] { didSet { writer?.machine.machines = machines } }
   var plantedBug: PlantedBug?
   /// The nodes that receive at most `slowBytesPerSecond` of the data that they fetch from other nodes.

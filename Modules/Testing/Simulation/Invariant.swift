@@ -22,7 +22,7 @@ public enum Invariant: String, CaseIterable, Sendable, Hashable, CustomStringCon
   case i20 = "I20"
   case i21 = "I21"
   case i23 = "I23"
-  /// A snapshot of the whole database shows a prefix of its transactions.
+  /// A read of the whole database at one read point shows a prefix of its transactions.
   case prefix = "prefix"
   /// An unnumbered invariant from a state machine's `checkInvariants`.
   case machine = "machine"

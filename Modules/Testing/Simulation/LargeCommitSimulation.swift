@@ -23,12 +23,12 @@ package struct LargeCommitSimulation {
   private var options = FileSystemOptions()
   /// The maximum size of a file, in pages.
   ///
-  /// With the higher of the two possible values, a page map spans several pages.
+  /// A few runs use 800, so that the map that locates a file's shadow pages is itself larger than one page.
   private let pagesMax: Int
   private var space: SimulatedPageSpace
   private var files: VolumeFileSystem
   private var open: [OpenFile] = []
-  /// The prefix of the volume that has been checked.
+  /// A copy of the volume with only the mini-transactions that have been checked.
   private var judged = InMemoryPageSpace(pageSize: pageSize)
   /// What the files hold from each LSN on.
   private var history: [(from: LSN, oracle: FileOracle)] = [(.zero, FileOracle())]

@@ -9,9 +9,9 @@ package struct MachineCampaign {
   package private(set) var failed = 0
   /// Hash over the digests of all runs, in order.
   package private(set) var digest: UInt64 = 0
-  /// Runs in which writers of both wire versions have opened the volume.
+  /// The number of runs in which writers used both version 1 and version 2 of the message format.
   package private(set) var mixedRuns = 0
-  /// Nanoseconds from each silent loss of the writer's machine until another host wrote, ascending.
+  /// The nanoseconds from each power loss of the writer's machine until another host wrote, in ascending order.
   private var failovers: [UInt64] = []
   private var (acknowledged, moves, nanoseconds) = (0, 0, UInt64(0))
   private let bug: LeadershipBug?

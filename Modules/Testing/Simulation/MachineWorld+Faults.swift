@@ -1,9 +1,9 @@
 import BorealisCore
 import BorealisLeadership
 
-// The faults of machines, processes, links and the store. Each ends by itself after `time` milliseconds.
+// Injects faults of machines, processes, network links and the cluster store. Each ends after `time` milliseconds.
 extension MachineWorld {
-  /// Counts a fault as open until `undo` has run.
+  /// Counts a fault as active for `time` milliseconds, and then calls `undo` to end it.
   func fault(_ text: String, for time: UInt64, undo: @escaping () -> Void = {}) {
     note("\(text), for \(time) ms")
     simulation.counts.faults += 1
@@ -60,7 +60,8 @@ extension MachineWorld {
 
   func pause(_ process: SimulatedProcess?, _ name: String, for time: UInt64) {
     guard let process else { return }
-    // Requests that have queued up can be answered before the host has processed any report.
+    // A host that resumes may answer waiting clients before it learns that its writer was replaced, so check for stale
+    // reads at that moment.
     fault("\(name) is paused", for: time) { [self] in
       if let host = process as? SimulatedHost, host.isAlive, time > 1000 { checkReads(on: host, tolerating: 0) }
     }

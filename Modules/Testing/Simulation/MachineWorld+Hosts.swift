@@ -3,7 +3,8 @@ import BorealisLeadership
 import BorealisVolume
 import BorealisWire
 
-// A host around the production `RoleController`: it reports its state, and opens and closes its writer.
+// Simulates a host process, which broadcasts its state, and opens and closes its writer as the production
+// `RoleController` decides.
 extension MachineWorld {
   func startHost(on machine: SimulatedMachine) {
     guard machine.host == nil, !machine.isLost else { return }
@@ -100,7 +101,7 @@ extension MachineWorld {
     }
   }
 
-  /// Completes the host's action when its recovery or drain has ended, and detects a fenced writer.
+  /// Reports a finished promotion or demotion to the role controller, and detects a fenced writer.
   private func reconcileWriter(of host: SimulatedHost) {
     if host.role.state == .demoting {
       if let writer = host.writer, let end = host.drainedAt, !writer.isDead {
@@ -112,7 +113,8 @@ extension MachineWorld {
     }
     guard let writer = host.writer else { return }
     if writer.isOpen, !host.hasOpened {
-      // A host that has lost its assignment during recovery closes the volume without a commit.
+      // A host that has lost its assignment during recovery closes the volume without a commit. It cannot make the
+      // previous writer's reads stale, so it is not recorded as a successor.
       if stored?.host == host.state.name { openings.append((writer.epoch, now)) }
       host.hasOpened = true
       host.role.finish(now: now)
@@ -123,7 +125,7 @@ extension MachineWorld {
     host.writer = nil
     if !host.hasOpened { host.role.finish(failing: .other, now: now) }
   }
-  /// Opens the volume, after the store has confirmed the assignment.
+  /// Opens the volume, after the cluster store has confirmed the writer assignment.
   private func promote(_ host: SimulatedHost) {
     askStore(from: host, { self.stored }) { [self, start = now] found in
       defer { step(host) }

@@ -16,7 +16,8 @@ final class MachineWorld {
   var machines: [SimulatedMachine] = []
   /// Whether the store may lose state.
   ///
-  /// Only if it cannot do some hosts use wire version 1, which requires a reliable store.
+  /// If so, no host uses version 1 of the message format. That version has no `OpeningID`, so it cannot distinguish two
+  /// writers to which the store has issued the same volume epoch.
   let storeForgets: Bool
   /// The writer assignment in the store.
   ///
@@ -31,16 +32,16 @@ final class MachineWorld {
   var episodesLeft = 5
   /// Faults that have begun and not ended.
   var openFaults = 0
-  /// Whether the cluster has stabilized after the last episode.
+  /// Whether the cluster has stabilized after the last fault scenario.
   var isOver = false
 
   /// The number of new writer assignments that the store has accepted.
   var moves = 0
-  /// Nanoseconds from each silent loss of the writer's machine until another host wrote.
+  /// The nanoseconds from each power loss of the writer's machine until another host wrote.
   var failovers: [UInt64] = []
   /// The epoch with which the volume was opened each time, and when.
   var openings: [(epoch: VolumeEpoch, at: Instant)] = []
-  /// Which wire versions writers have opened the volume with.
+  /// Whether any writer has opened the volume with version 1, and with version 2, of the message format.
   var versions = (first: false, second: false)
 
   init(_ simulation: Simulation, bug: LeadershipBug?) {
@@ -102,12 +103,12 @@ final class MachineWorld {
   func connects(_ a: PeerID, _ b: PeerID) -> Bool {
     !simulation.network.isCut(a, b) && !simulation.network.isCut(b, a)
   }
-  /// The names of the hosts whose machines refuse the connections of a process.
+  /// Returns the hosts whose process has ended on a reachable machine, so that `process` gets "connection refused".
   func refusals(to process: SimulatedProcess) -> [String] {
     machines.filter { $0.host == nil && !$0.isLost && connects(process.peer, $0.hostPeer) }.map(\.name)
   }
 
-  // MARK: the store
+  // MARK: The cluster store
 
   /// Runs `request` on the store, and passes its result to `answer`, or nil on failure.
   ///

@@ -3,7 +3,7 @@ import BorealisGlobal
 import BorealisVolume
 import BorealisWire
 
-/// Simulates a secondary Region on real storage nodes that crashes repeatedly while it mirrors a primary's log.
+/// Simulates a secondary Region that crashes repeatedly while it mirrors a primary's log to production storage nodes.
 ///
 /// `RegionWorld` tests the Regions' state machines on a model of a volume. This type tests that model's assumption on
 /// the real volume: a recovery need not void any LSNs if the same records are sent again.
@@ -50,7 +50,7 @@ final class MirrorWorld {
           primary = nil
           source.recover()
         }
-        // `RegionWorld` tests page comparisons, so they are rarely interrupted here.
+        // Crashes are rare before mirroring begins, because `RegionWorld` already tests interrupted page comparisons.
         if volume.lifetime == nil, chance.chance(1, in: secondary != nil && volume.isMirroring ? 2 : 20) {
           (volume.lifetime, volume.unreached) = (chance.below(4 << chance.below(5)), chance.next() | chance.next())
         }

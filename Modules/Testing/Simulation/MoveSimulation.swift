@@ -4,10 +4,11 @@ import BorealisStorageNode
 import BorealisVolume
 import BorealisWire
 
-/// Loses a machine while the rebalancer moves segments over a slow link, and checks that commits continue.
+/// Fails a machine while the writer moves segments to a new machine over a slow link, and checks that commits continue.
 ///
 /// Three machines with two nodes each hold the volume, and a fourth one joins the zone of the first. The seed decides
-/// whether the first machine is drained, which machine is lost and when, and whether the writer is lost with it.
+/// whether all segments must leave the first machine, which machine is lost and when, and whether the writer is lost
+/// with it.
 package final class MoveSimulation {
   /// The longest time for which a commit may wait while a write quorum of current copies is running.
   static let waitMax: UInt64 = 5_000_000_000
@@ -115,7 +116,7 @@ package final class MoveSimulation {
     let end = world.now.advanced(byMilliseconds: milliseconds)
     try run(until: "the time has passed") { world.now >= end }
   }
-  /// Commits every 50 ms and checks the bound, until a goal is reached.
+  /// Commits every 50 ms until `isReached` returns true, and checks that commits never stall for longer than `waitMax`.
   private func run(until goal: String, commits: Bool = true, _ isReached: () -> Bool) throws {
     for step in 0..<600_000 {
       if isReached() { return }

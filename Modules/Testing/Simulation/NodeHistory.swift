@@ -5,7 +5,7 @@ import BorealisWire
 struct SegmentHistory {
   /// Whether the node held the segment at the last check.
   var exists = false
-  /// The highest SCL that was ever durable in this segment, which still counts while the node is down.
+  /// The highest SCL that was ever durable in this segment, which counts toward quorums even while the node is down.
   var highest = LSN.zero
   /// The highest durable SCL of any segment of this group on the node, including dropped ones.
   var highestEver = LSN.zero
@@ -22,7 +22,7 @@ struct SegmentHistory {
 /// The observed history of one node, which is kept across its crashes.
 struct NodeHistory {
   var segments: [SegmentHistory] = []
-  /// The highest volume epoch in a response that the node may send only after the epoch is durable.
+  /// The highest volume epoch that the node has confirmed as durable in a response.
   var reportedEpoch = VolumeEpoch.zero
   /// Whether bits in the node's files were flipped, so that its SCL may decrease.
   var hasRot = false

@@ -1,8 +1,11 @@
 import BorealisCore
 
 /// Computes the expected contents of the volume by replaying all mini-transactions from the beginning.
+///
+/// Pages are identified by consecutive numbers. A writer's *head* is its latest state, including changes that are not
+/// durable yet.
 package final class Oracle {
-  /// One write of a mini-transaction; a discard has no bytes and `isDiscard`.
+  /// One write of a mini-transaction; for a discard, `isDiscard` is true and `bytes` is empty.
   package struct Write: Sendable {
     package var page: Int
     package var offset: Int
@@ -34,7 +37,7 @@ package final class Oracle {
   /// The number of objects, whose IDs start at 1.
   let objects: Int
   let pageSize: Int
-  /// Pages that no client uses, in ascending order; their numbers follow those of the others.
+  /// The metadata pages of backups and clones, in ascending order; they are numbered after the clients' pages.
   let reserved: [PageID]
   /// All mini-transactions in the order in which they were committed.
   private(set) var transactions: [Transaction] = []
@@ -63,7 +66,7 @@ package final class Oracle {
     guard index < pageCount else { return reserved[index - pageCount] }
     return PageID(object: ObjectID(UInt64(1 + index / pagesPerObject)), index: UInt64(index % pagesPerObject))
   }
-  /// The number of a page; nil for pages that it does not know.
+  /// Returns the number of a page, or nil if the oracle does not track it.
   func index(of page: PageID) -> Int? {
     guard page.object.value >= 1, page.object.value <= UInt64(objects), page.index < UInt64(pagesPerObject) else {
       return reserved.firstIndex(of: page).map { pageCount + $0 }
@@ -111,7 +114,7 @@ package final class Oracle {
     return lost
   }
 
-  /// Whether page `index` holds `bytes` at `point`, in the volume's one history.
+  /// Whether page `index` holds `bytes` at `point`, ignoring void mini-transactions.
   package func matches(_ index: Int, at point: LSN, _ bytes: UnsafeRawBufferPointer) -> Bool {
     replay(index) { $0.lsn <= point && !$0.isRemoved }
     return equal(bytes)
@@ -144,8 +147,9 @@ package final class Oracle {
     replay(index) { $0.epoch == epoch || ($0.lsn <= base && !$0.isRemoved) }
     return equal(bytes)
   }
-  /// Whether page `index` held `bytes` at the head of the writer of `epoch` at any time since there were `taken`
-  /// mini-transactions: a read shows the head at some moment between its beginning and its end.
+  /// Whether page `index` held `bytes` at the head of the writer of `epoch` at any moment during a read.
+  ///
+  /// `taken` is the number of mini-transactions that the oracle had when the read began.
   func matchesHead(
     _ index: Int, base: LSN, epoch: VolumeEpoch, taken: Int, _ bytes: UnsafeRawBufferPointer
   ) -> Bool {

@@ -6,7 +6,7 @@ public enum PlantedBugCampaign {
   /// The result of the search for one bug.
   package struct Finding: Sendable {
     package var bug: PlantedBug
-    /// The seeds that were needed; nil when it was not found.
+    /// The number of seeds that ran until the bug was detected, or nil if it was not.
     package var seeds: Int?
     /// The first report with a violation.
     package var report: SimulationReport?
@@ -25,21 +25,24 @@ public enum PlantedBugCampaign {
     switch bug {
     case .ackBeforeFlush: [.i2, .i1]
     case .countReceiptNotSCL: [.i1, .i2]
-    // The writer's next message restores the lost epoch, and PGMRPL rises as if the readers were fenced.
+    // I10: the node takes the forgotten epoch in the writer's next message for a new one, and raises PGMRPL as if the
+    // readers were fenced.
     case .forgetEpochOnRestart: [.i2, .i6, .i10]
     case .forgetTruncationOnRestart: [.i2, .i4]
     case .gossipResurrectsVoid: [.i4, .i9, .i2]
-    // The fenced writer's reads are accepted too, at read points that the new writer has released.
+    // I10: the node also accepts the fenced writer's reads, at read points that the new writer has released.
     case .acceptStaleEpoch: [.i6, .i10]
-    // If catalog pages, which the oracle does not track, are affected, a reader treats existing pages as absent.
+    // I8: if the removed versions are of catalog pages, which the oracle does not track, the first symptom is a reader
+    // that treats existing pages as absent.
     case .collectIgnoringReadPoint: [.i10, .i9, .i8]
     case .serveIncompleteRead: [.i9]
     case .coalesceAboveMinReadPoint: [.i9, .i10, .machine]
-    // A node cannot serve records that it counts but does not have.
+    // Liveness: a node cannot serve records that its SCL includes but its disk lacks.
     case .tornTailAccepted: [.i3, .i2, .i9, .machine, .liveness]
     case .trustUnsyncedOnRestart: [.i1, .i2, .liveness]
     case .keepNoVersionsAhead: [.i19]
-    // Slots and records identify themselves, so stale bytes are never served. Intact data is reported as damaged.
+    // Stored pages and records contain their own IDs, so a node never serves bytes from a reused disk location. It
+    // reports damage on a healthy disk instead.
     case .useStaleBytes: [.machine]
     case .freeKeptChunk, .forgetKeptChunks, .installUnsyncedPack, .freeOpenPack: [.machine]
     case .tailDropsUnheldRecords: [.i1]
@@ -49,7 +52,7 @@ public enum PlantedBugCampaign {
     case .lostCommitWakeUp: [.liveness]
     case .evictDirtyPage: [.i11]
     case .keepCacheAboveVDL: [.i11, .machine]
-    // A delta against a stale page leaves bytes out, so that the nodes' page is not the one that was written.
+    // I9: the writer logs only the bytes that differ from its stale cached page, so the nodes build a wrong page.
     case .keepCacheOfOlderWriter: [.i11, .i9]
     case .wakeOnVCLNotVDL: [.i1]
     case .ignoreAllocationLimit: [.i5]
@@ -57,20 +60,20 @@ public enum PlantedBugCampaign {
     case .readerAppliesAboveVDL: [.i8]
     case .partialMiniTransactionVisible: [.i8]
     case .dropPendingMissRecords: [.i8]
-    // A read at an open read point is checked as a version of the volume at that LSN.
+    // I9: a page that a node returns for an open read point is also compared with the oracle at that LSN.
     case .forgetFormerCatalog: [.i9, .i8]
-    // The sampled records may be lost before the repair, so that the surviving members cannot reach them.
+    // Liveness: recovery may count records that are lost before it copies them to a write quorum, and then stalls.
     case .sampleBeforeFencing: [.i1, .i6, .liveness]
     case .skipRepairBeforeOpening: [.i1]
     case .reuseLSNAfterRecovery: [.i16, .i3]
-    // Reads also use the tail that was determined too low.
+    // I9: recovery finds too low a tail for a group, so a segment that lacks records is allowed to serve reads.
     case .recoverWithTwoAnswers: [.i6, .i1, .i9]
-    // A VDL that rests on a member without the records is announced without a write quorum; the writer's own check of
-    // PGCL sees it too.
+    // The writer counts a member that lacks the records, and so announces a VDL without a write quorum (I1). Its
+    // internal check of PGCL detects that too.
     case .countUnhydratedMember: [.i7, .i1, .machine]
     // Segments reject reads of an epoch whose truncation list they lack, so the usual symptom is a stall.
     case .skipTruncation: [.i4, .i9, .i3, .i2, .liveness]
-    // Two writers of one epoch give the same LSNs out.
+    // Two writers with the same epoch issue the same LSNs.
     case .epochWithoutOpening: [.i17, .i16, .i3]
     case .commitsWaitForNewMembers: [.liveness]
     case .handOverUncopiedCommits: [.i7, .i1]

@@ -16,7 +16,7 @@ final class RecordLedger {
       checksum: 0, epoch: .zero, group: ProtectionGroupID(0), isConsistencyPoint: false, isIssued: false,
       page: PageID(object: .catalog, index: 0))
   }
-  /// LSNs are dense enough in a simulation: the array is indexed by them.
+  /// The entries, indexed by LSN; a simulation skips few LSNs, so little space is wasted.
   private var entries: [Entry] = [.none]
   /// LSNs of each group, ascending.
   private var chains: [[LSN]] = []

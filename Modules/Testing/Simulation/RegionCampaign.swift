@@ -8,26 +8,27 @@ package struct RegionCampaign {
   package struct Counts: Equatable, Sendable {
     /// Acknowledged commits, and states of Regions that were compared with their primary's.
     package var (acknowledged, statesCompared) = (0, 0)
-    /// Sessions that resumed from the log, that compared pages, and that ended because the log was unavailable.
+    /// Replication sessions that resumed from the log, that compared pages, and that ended for lack of the log.
     package var (resumptions, comparisons, logsLost) = (0, 0, 0)
-    /// Spools that were applied, and extents that secondaries released.
+    /// Replication spools that secondaries applied, and extents that they freed.
     package var (spools, releases) = (0, 0)
-    /// Steps in which a primary's send window was full, and in which the RPO delayed a commit.
+    /// Steps in which a primary was at its limit of unacknowledged data, and steps in which the RPO delayed a commit.
     package var (fullWindows, gateWaits) = (0, 0)
-    /// Calls of a volume that failed.
+    /// Volume operations that failed because of an injected fault.
     package var failedCalls = 0
     package var (switchovers, failovers, detachments) = (0, 0, 0)
     /// Moves of the volume to another host within a Region.
     package var hostFailovers = 0
-    /// Failovers to the most advanced secondary that lost acknowledged commits under a recovery point.
+    /// Failovers to the most advanced secondary that lost acknowledged commits while an RPO was set.
     package var boundedLosses = 0
-    /// First copies and rejoins whose pages were counted.
+    /// Initial copies to an empty Region and returns of a former primary, each checked to send only differing pages.
     package var (copies, rejoins) = (0, 0)
-    /// Records of secondaries that were compared with the primary's, and restart episodes whose whole log was compared.
+    /// Records of secondaries that were compared with the primary's, and restart scenarios that ended with such a
+    /// check.
     package var (recordsCompared, restarts) = (0, 0)
-    /// Mini-transactions that were issued again, and recoveries that ended inside an LSN gap.
+    /// Mini-transactions that a secondary wrote again after a recovery, and recoveries that ended inside an LSN gap.
     package var (repeats, openingsInGaps) = (0, 0)
-    /// Crashes of a secondary on real storage nodes, and records that those nodes received in two epochs.
+    /// Crashes of the secondary in `MirrorWorld`, and records that its storage nodes received in two volume epochs.
     package var (crashesOnNodes, repeatsOnNodes) = (0, 0)
 
     mutating func add(_ volume: SimulatedRegionVolume.Counts) {
@@ -75,7 +76,7 @@ package struct RegionCampaign {
     return Report(digest: world.digest.value, violation: world.violation, explanation: lines.joined(separator: "\n"))
   }
 
-  /// Runs one seed of a secondary on real storage nodes, and returns the violation, if any.
+  /// Runs one seed of `MirrorWorld`, which uses the production storage nodes, and returns the violation, if any.
   package mutating func runOnNodes(seed: UInt64) -> String? {
     let world = MirrorWorld(seed: seed, bug: bug)
     world.run()

@@ -11,7 +11,7 @@ extension RegionWorld {
     let term: Term
     /// The primary's volume, which retains the pages at each position.
     let volume: SimulatedRegionVolume
-    /// Acknowledged commits in order, with whether a recovery point was in force.
+    /// The acknowledged commits in order; `isBounded` is true if an RPO was set at the time.
     var acknowledged: [(lsn: UInt64, at: Instant, isBounded: Bool)] = []
     /// The highest LSN that a secondary has ever had.
     var replicated: UInt64 = 0

@@ -7,7 +7,7 @@ extension RegionWorld {
   /// The time within which the Regions must converge after all faults have ended, in milliseconds.
   private static let convergenceTimeout: UInt64 = 15_000
 
-  /// Runs the episodes, each of which begins and ends with Regions that are equal.
+  /// Runs several random fault scenarios, before and after each of which all Regions must have the same pages.
   func run() {
     pass(milliseconds: chance.below(1000))
     settle()
@@ -22,7 +22,7 @@ extension RegionWorld {
       case 4, 5: restart(secondary, following: primary)
       case 6: loseHolder(of: secondary)
       case 7:
-        // The next host must not acknowledge more than the recovery point allows.
+        // With the primary partitioned, this tests that the host that takes over still enforces the RPO.
         if chance.chance(1, in: 2) { isolate(primary) }
         pass(milliseconds: chance.below(300))
         loseHolder(of: primary)
@@ -33,7 +33,7 @@ extension RegionWorld {
   }
   private var attached: [SimulatedRegion] { regions.filter { !isDetached($0) } }
   func isDetached(_ region: SimulatedRegion) -> Bool { region.stored.map { $0.record.identity != identity } == true }
-  /// Whether the database outlives the loss of this Region's volume.
+  /// Returns whether another Region has a copy of the database, so that this Region's volume may be lost.
   func canSpare(_ region: SimulatedRegion) -> Bool { attached.contains { $0 !== region && $0.stored?.position != nil } }
   private var latestRecord: GlobalRecord? { attached.compactMap(\.stored?.record).max { $1.supersedes($0) } }
   /// The Region that writes in the latest term.
@@ -88,7 +88,7 @@ extension RegionWorld {
     rest()
     isLoaded = true
   }
-  /// Whether the latest record names a primary that can neither start nor continue.
+  /// Whether no Region writes, and the one that the latest `GlobalRecord` names as primary cannot start by itself.
   private var needsFailover: Bool {
     guard primary == nil, let record = latestRecord else { return false }
     guard let position = attached.first(where: { $0.name == record.primary })?.stored?.position else { return true }
@@ -105,7 +105,7 @@ extension RegionWorld {
     isLoaded = false
     let isAtRest = pass(milliseconds: Self.convergenceTimeout) {
       guard let primary, primary.waiters.isEmpty, areAll(at: primary.volume.head.lsn, of: primary) else { return false }
-      // All volumes end at the same LSN, and nothing waits for a gap.
+      // All volumes must end at the same LSN, and no secondary may have a write of its own that waits for an LSN gap.
       return regions.allSatisfy { $0.volume.vdl == primary.volume.vdl && $0.volume.waitingWrite == nil }
     }
     guard isAtRest, let primary else { return fail("no progress: the Regions do not converge") }
@@ -146,7 +146,7 @@ extension RegionWorld {
     isLoaded = false
     pass(milliseconds: Self.convergenceTimeout) { [old, new].allSatisfy { $0.volume.vdl == $0.volume.head.lsn } }
     cuts = []
-    // A switchover that was requested earlier may have moved the role on, and the pages would come from that Region.
+    // An earlier switchover request may have made another Region the primary, so `new` would not send the pages.
     guard new.isPrimary else { return rest() }
     expectOnlyDifferences(for: old, from: new)
     counts.rejoins += 1

@@ -4,7 +4,8 @@ import BorealisLeadership
 import BorealisVolume
 import BorealisWire
 
-// Simulates the process of a Region, which drives its state machine, its engine and its `RecoveryGate`.
+// Simulates the process of a Region, which drives its replication state machine, its engine, and the `RecoveryGate`
+// that delays commits to enforce the RPO.
 extension RegionWorld {
   private typealias Machine = RegionMachine<SimulatedRegionVolume>
   /// The maximum number of unacknowledged commits of an engine.
@@ -58,7 +59,7 @@ extension RegionWorld {
         machine.isPrimary ? machine.state?.record.term : nil
       )
     }
-    // The notification is only a hint, so it is sometimes omitted.
+    // Secondaries must also recover without the notice that the primary has reopened, so it is sometimes omitted.
     if machine.isPrimary, chance.chance(1, in: 2) { broadcast(.reopened, from: region) }
     return machine
   }
@@ -106,7 +107,7 @@ extension RegionWorld {
   }
   private func lead(_ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
     if machine.state?.record.identity == identity {
-      // Detached Regions are removed, and all others are added.
+      // Remove the Regions that have left the global database from its member list, and add all others.
       try machine.change { record in
         record.members.removeAll { member in regions.contains { $0.name == member.name && isDetached($0) } }
         for other in regions where !isDetached(other) && !record.members.contains(where: { $0.name == other.name }) {

@@ -45,7 +45,7 @@ extension RegionWorld {
     } else if !holds {
       return host.role.finish(now: now)
     }
-    // A switchover continues from the demotion until the same host reopens the volume.
+    // A switchover stops the writer and reopens the volume. It must survive that, unless another host is assigned.
     let switchover = host.assignment?.host == host.name ? region.switchover : nil
     if region.isOpen { close(region) }
     (region.holder, region.switchover) = (action == .open || action == .promote ? host : nil, switchover)

@@ -23,7 +23,7 @@ final class RegionWorld {
   /// Whether LSN gaps are wide enough for two restarts of a secondary, and mini-transactions have no size limit.
   let hasAmpleLimits: Bool
   let recoveryPoint: UInt64?
-  /// The number of log records that a volume always retains, and the maximum that it retains on request.
+  /// The number of log records that a volume always retains, and the most that it retains for a lagging secondary.
   let (logKept, logHeld): (Int, Int)
   private(set) var regions: [SimulatedRegion] = []
   /// The identity of the global database, which a detached Region no longer shares.
@@ -32,9 +32,11 @@ final class RegionWorld {
   var terms: [TermHistory] = []
   /// Whether the engines commit.
   var isLoaded = true
-  /// Whether volume operations fail while a spool is applied, and a role change is requested as the Region restarts.
+  /// Whether to interrupt a Region that applies its replication spool, and to request a role change as it restarts.
   var breaksSpools = false
-  /// Whether a primary reopens its volume right after it has answered a `hello`, which is then delivered again.
+  /// Whether a primary reopens its volume right after it has answered a secondary's request to start replication.
+  ///
+  /// That request, a `hello` message, is then delivered a second time.
   var breaksSessions = false
 
   private let latency: UInt64

@@ -6,8 +6,8 @@ import BorealisWire
 
 /// Runs a volume of many protection groups on many nodes, and measures what idle groups cost.
 ///
-/// The state machines and their intervals are those of production. Each group holds one page, so the run shows the
-/// cost of the groups and not of their data. Every step checks that the copies converge and then fall silent.
+/// The state machines and their intervals are those of production. Each group holds one page, so the run shows the cost
+/// of the groups and not of their data. After each load or fault, the copies must converge and gossip must subside.
 package final class ScaleSimulation {
   /// The activity per second of simulated time.
   package struct Rates: Sendable, Equatable {
@@ -15,7 +15,7 @@ package final class ScaleSimulation {
     package let bytes: Int
     package let nodeTicks: Int
     package let writerTicks: Int
-    /// The messages that were not about the busy group.
+    /// The messages about groups other than the one to which `measureOneBusyGroup` commits.
     package let otherMessages: Int
   }
   /// A check that has failed.
@@ -29,7 +29,9 @@ package final class ScaleSimulation {
   private var values: [UInt8]
   private var lastRead: ReadID = 0
 
-  /// Creates a volume of at least two groups, and writes a page into each of them but the last, which growth adds.
+  /// Creates a volume of at least two groups, and writes one page into each of them except the last.
+  ///
+  /// The writer adds that last group by itself, when the others are fully allocated.
   package init(
     groups: Int, nodes: Int, policy: any ReplicationPolicy = AuroraPolicy(), repairs: Bool = true, seed: UInt64 = 1
   ) throws {
@@ -134,7 +136,7 @@ package final class ScaleSimulation {
     transaction.write(page(of: group), at: 0, Array(repeating: values[group], count: bytes))
     try world.stepWriter { _ = try $0.commit(transaction, timestamp: 1, now: world.now, into: &$1) }
   }
-  /// Runs until the copies agree, the writer has no active group, and each node sends one gossip per second at most.
+  /// Runs until the copies agree, all groups are idle, and nodes average at most one gossip message per second.
   private func settle() throws {
     try run(until: "all copies agree and all groups are idle", step: 100) {
       world.writer?.machine.activeGroupCount == 0 && copiesAgree()
@@ -156,7 +158,7 @@ package final class ScaleSimulation {
       }
     }
   }
-  /// Returns the simulated milliseconds that it took.
+  /// Runs until `isReached` returns true, and returns the elapsed simulated milliseconds.
   @discardableResult
   private func run(until goal: String, step: Int = 1, limit: Int = 60_000, _ isReached: () -> Bool) throws -> Int {
     for time in stride(from: 0, through: limit, by: step) {

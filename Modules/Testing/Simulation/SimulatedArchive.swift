@@ -15,9 +15,9 @@ final class SimulatedSink {
   var pendingPuts: [Put] = []
   /// The epoch of the newest writer that has begun to archive, which is the only one that may collect garbage.
   var collectingEpoch = VolumeEpoch.zero
-  /// The list of each base backup, by its name.
+  /// The part list of each base backup, by the name of the base backup.
   var lists: [String: BaseList] = [:]
-  /// The time of the last loss, and the number of times that objects have vanished or returned.
+  /// The time at which objects were last lost; `changes` counts the losses and the objects that have reappeared.
   var lostAt: Instant?
   private(set) var changes = 0
   private var returning: [(due: Instant, name: String, size: Int, layer: WholeLayer?)] = []
@@ -45,7 +45,7 @@ final class SimulatedSink {
   func incompleteBases(in map: ArchiveMap) -> Set<String> {
     lostAt == nil ? [] : Set(map.allBases.filter { map.sizes[$0.partName(0)] == nil }.map(\.name))
   }
-  /// Loses objects, which return at `end` unless that is nil.
+  /// Removes objects as an injected fault; they reappear at `end` unless that is nil.
   func lose(_ names: [String], at now: Instant, until end: Instant?) {
     (lostAt, changes) = (now, changes + 1)
     for name in names {
@@ -84,7 +84,7 @@ final class SimulatedSinks {
     sinks.append(SimulatedSink(history: UInt64(sinks.count), pageSize: pageSize, plantedBug: plantedBug))
     return sinks[sinks.count - 1]
   }
-  /// Removes a snapshot or a hold, including its holds in other histories.
+  /// Removes a snapshot or a hold, together with the holds that protect its inherited pages in other histories.
   func release(_ name: String) {
     for sink in sinks {
       for (object, pin) in sink.pins where pin.owner == name { sink.delete(object) }
@@ -120,12 +120,12 @@ final class SimulatedArchiver {
   var collection: (machine: ArchiveCollection, start: UInt64, listed: ArchiveMap)?
   /// `SimulatedSink.changes` when that collection began.
   var changesAtCollection = 0
-  /// The LSN at which its last base backup began.
+  /// The LSN at which the archiver's last base backup began.
   var lastBaseBegin: LSN?
   var verifier = ArchiveVerifier()
-  /// The listing in progress, with the end of the log when it began.
+  /// The verifier's unfinished listing of the sink, with the end of the archived log when that listing began.
   var listing: (head: ArchivePosition?, begin: Instant)?
-  /// The result of the last verification, which the status would show.
+  /// The result of the last verification, from which production would report the restorable window.
   var verified: (report: ArchiveVerifier.Report, head: ArchivePosition?, begin: Instant)?
 
   init(peer: PeerID, run: UInt32, machine: LogArchiver, archived: ArchivePosition, isRestorable: Bool) {

@@ -14,7 +14,7 @@ final class SimulatedMachine {
   /// Nil while the process is down.
   var host: SimulatedHost?
   var control: SimulatedController?
-  /// Whether it is without power, and so does not even refuse connections.
+  /// Whether the machine is without power, so that connections to it time out instead of being refused.
   var isLost = false
 
   init(number: UInt32, tier: Int) {
@@ -31,9 +31,9 @@ class SimulatedProcess {
   var isAlive = true
   /// The end of the current pause, until which the process handles no timers, messages or new clients.
   var stoppedUntil = Instant.zero
-  /// Whether a periodic read or a compare-and-swap is waiting for the store's response.
+  /// Whether a periodic read or a compare-and-swap is waiting for the cluster store's response.
   var isAsking = false
-  /// When it reads the store next.
+  /// The time at which the process next reads the writer assignment from the cluster store.
   var readsAt = Instant.zero
 
   init(peer: PeerID) { self.peer = peer }
@@ -46,7 +46,7 @@ final class SimulatedHost: SimulatedProcess {
   var role: RoleController
   /// The state that the host last broadcast.
   var state: HostState
-  /// Whether the process uses wire version 1, whose message headers have no `OpeningID`.
+  /// Whether the process uses version 1 of the message format, which identifies a writer only by its volume epoch.
   let speaksFirstVersion: Bool
   /// The time of each storage node's last response.
   var answers: [Instant?]

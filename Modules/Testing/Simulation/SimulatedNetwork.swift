@@ -6,7 +6,7 @@ import BorealisCore
 public struct NetworkQuality: Sendable, Hashable {
   /// Shortest delay.
   public var delayMin: UInt64
-  /// Longest delay of ordinary messages; the difference makes messages overtake each other.
+  /// The longest delay of an ordinary message; delays vary from `delayMin` to this value, which reorders messages.
   public var delayMax: UInt64
   /// The longest delay of a slow message.
   public var delayTail: UInt64

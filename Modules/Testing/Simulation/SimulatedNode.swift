@@ -33,7 +33,7 @@ final class SimulatedNode {
   var isLost = false
   /// Whether the node must stay down until its maintenance or its machine's outage ends.
   var isHeldDown = false
-  /// Whether the node stays down during the first part of the liveness phase.
+  /// Whether the node stays down while the liveness phase tests the volume on a minimal set of nodes.
   var isKeptDown = false
   /// The number of failed starts.
   var startFailures = 0

@@ -4,13 +4,13 @@ import BorealisVolume
 
 /// A volume as it was at one archived position, read from the objects that its sink has at each read.
 ///
-/// It does for the simulator what `PastPages` and `PastVolume` do.
+/// It replaces `PastPages` and `PastVolume`, which read pages from a backup in production.
 final class SimulatedPast {
   private let sink: SimulatedSink
   private let position: ArchivePosition
-  /// The files of the current restore plan; formatting their names for each read would dominate a run.
+  /// The backup objects needed to restore `position`, which are cached because formatting their names is slow.
   private var files: [(name: String, upTo: LSN)]?
-  /// The inheritance that was active at this position, if any.
+  /// The origin from which the volume inherited pages at this position, if any.
   private(set) var activeInheritance: (inheritance: Inheritance, origin: VolumeOrigin)?
   private var inherited: SimulatedPast?
   private let sinks: SimulatedSinks
@@ -38,7 +38,8 @@ final class SimulatedPast {
       return found.count == names.count ? found : nil
     }
     if let found = files.flatMap(layers) { return found }
-    // A real reader waits for a garbage collection that has announced objects for deletion and then keeps them.
+    // A garbage collection may announce objects for deletion and then keep them. Production waits for that decision,
+    // whereas the simulator falls back to all objects that still exist.
     let plan = sink.map.plan(to: position) ?? sink.all.plan(to: position)
     files = plan.map { plan in plan.steps.map { ($0.layer.name, $0.upTo) } + [(plan.base.partName(0), .max)] }
     if let found = files.flatMap(layers) { return found }

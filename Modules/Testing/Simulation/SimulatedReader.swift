@@ -18,7 +18,7 @@ final class SimulatedReader {
     /// Applied VDL when the read began.
     var from: LSN
     var begun: Instant
-    /// The database task that requested the page.
+    /// The ID of the `DatabaseTask` that requested the page, if any.
     var task: Int?
   }
   let peer: PeerID
@@ -29,10 +29,10 @@ final class SimulatedReader {
   var reads: [PendingRead] = []
   /// The read points that clients hold.
   ///
-  /// One is live as long as the writer also holds it.
+  /// `isLive` is true while the writer includes the read point in PGMRPL, which keeps its page versions available.
   var points: [(lsn: LSN, isLive: Bool)] = []
   var applied = LSN.zero
-  /// The last transaction of the database that was seen here.
+  /// The number of the latest `DatabaseModel` transaction that a client has seen on this reader.
   var seen = 0
   var isDead = false
 

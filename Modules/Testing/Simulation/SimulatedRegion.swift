@@ -6,9 +6,9 @@ import BorealisLeadership
 final class SimulatedRegionHost {
   let name: String
   var role: RoleController
-  /// The last writer assignment that it has learned.
+  /// The last writer assignment that the host has received.
   var assignment: WriterAssignment?
-  /// The end of the host's outage, and the end of its partition from the store and the storage nodes.
+  /// The end of the host's outage, and the end of its partition from the cluster store and the storage nodes.
   var (downUntil, cutOffUntil) = (Instant.zero, Instant.zero)
 
   init(_ name: String) { (self.name, role) = (name, RoleController(host: name)) }
@@ -34,12 +34,12 @@ final class SimulatedRegion {
   let hosts: [SimulatedRegionHost]
   /// The host that has opened the volume last, until it closes it.
   var holder: SimulatedRegionHost?
-  /// The assignment in the Region's store, and its failover controller.
+  /// The writer assignment in the Region's cluster store; `policy` acts as the failover controller that changes it.
   var assignment: WriterAssignment
   var policy = FailoverPolicy(now: .zero)
   /// Whether the volume has been used since its last recovery.
   var isOpen = false
-  /// A record of a later term, which waits until the writer has stopped.
+  /// A received description of the global database in a later term, which is adopted once the writer has stopped.
   var later: GlobalRecord?
   /// Nil while the volume is not open.
   var machine: RegionMachine<SimulatedRegionVolume>?
@@ -55,7 +55,7 @@ final class SimulatedRegion {
   /// The Region's durable state after the last mini-transaction of its state machine.
   var stored: RegionState?
   var pages: [[UInt8]]
-  /// The number of page changes sent to this Region in sessions that compared pages.
+  /// The number of page changes sent to this Region in replication sessions that began with a page comparison.
   var pagesSent = 0
 
   init(_ name: String, on volume: SimulatedRegionVolume, hosts count: Int) {

@@ -5,7 +5,9 @@ import BorealisWire
 
 // Models the log: the LSNs that recoveries void, the records that may remain on nodes, and mirroring.
 extension SimulatedRegionVolume {
-  /// Appends a mini-transaction, and checks it against records that may remain on some nodes (I3, I5, I24).
+  /// Appends a mini-transaction, and checks that no LSN can come to name two different records (I3, I5, I24).
+  ///
+  /// Records from before a recovery may remain on some nodes, so any that are issued again must be identical.
   func append(_ changes: [(lsn: LSN, change: Change)], at time: UInt64, showing shown: Point) -> LSN {
     var (point, previous) = (shown, head.lsn)
     let new = changes.enumerated().map { i, one in

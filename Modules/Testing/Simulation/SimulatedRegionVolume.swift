@@ -6,13 +6,14 @@ import BorealisWire
 
 /// An in-memory model of a Region's volume that retains its shared pages at every consistency point.
 ///
-/// It exercises all behavior that `RegionVolume` permits. Reads return any allowed version, spans reflect changes that
-/// are not durable yet, the log can be delayed or lost, and a call can fail before or after it takes effect.
+/// It exercises all behavior that `RegionVolume` permits. Reads return any allowed version, the reported ranges of
+/// allocated pages include changes that are not durable yet, the log can be delayed or lost, and a call can fail before
+/// or after it takes effect.
 final class SimulatedRegionVolume: RegionVolume {
   /// The volume at a consistency point.
   struct Point {
     var lsn: LSN
-    /// The number of records up to it.
+    /// The number of log records up to this point.
     var records: Int
     /// The page contents, in the order of `sharedPages`.
     var pages: [[UInt8]]
@@ -73,13 +74,13 @@ final class SimulatedRegionVolume: RegionVolume {
   var onCommit: (_ transaction: MiniTransaction?, _ isWhole: Bool) -> Void = { _, _ in }
   /// Called when an invariant of the log is violated.
   var onViolation: (String) -> Void = { _ in }
-  /// Whether instances read it.
+  /// Whether readers on the host that has opened the volume are attached.
   var hasReaders = false
   /// Whether readers on other hosts are attached, which can only be stopped by reopening the volume.
   var hasOtherReaders = false
-  /// Whether the next commit must reopen the volume, and whether it has been reopened for that reason.
+  /// Whether the next commit must reopen the volume to stop readers on other hosts, and whether a commit has done so.
   var (needsOpening, hasReopened) = (false, false)
-  /// The planted bug `keepOpeningForOtherHosts`.
+  /// Whether a planted bug leaves readers on other hosts running when they should be stopped.
   var ignoresOtherReaders = false
   var counts = Counts()
   var chance: DeterministicGenerator
@@ -93,9 +94,9 @@ final class SimulatedRegionVolume: RegionVolume {
   var leftovers: [(point: Point, records: [Record])] = []
   var isMirroring = false
   var waitingWrite: PageWrite?
-  /// Whether each extent has been written since the last call of `leaveGapsAnew`.
+  /// Whether each extent has been written since gaps were last reset; an LSN gap precedes the first such write.
   private var hasRecords: [Bool]
-  /// The first record that the log still has, and the first one that it was asked to keep.
+  /// The index of the first record that the log still has, and of the first one that `holdLog` asked it to keep.
   private var (floor, hold): (Int, Int?) = (0, nil)
 
   init(pageSize: Int, _ limits: ReplicationLimits, transactionBytesMax: Int, seed: UInt64) {
@@ -130,7 +131,7 @@ final class SimulatedRegionVolume: RegionVolume {
   /// Appends a mini-transaction, which is not durable yet, and allocates extents first as the real writer does.
   ///
   /// - Parameters:
-  ///   - gap: the minimum number of LSNs to skip, or nil to skip none inside an LSN gap of the primary.
+  ///   - gap: the minimum number of LSNs to skip first, or nil for a secondary's write in a gap, which skips none.
   ///   - mapsOnly: whether the changes only allocate extents, as writes of zeros to new pages do.
   @discardableResult
   func issue(_ changes: [Change], afterGap gap: UInt64? = 0, mapsOnly: Bool = false) -> LSN {

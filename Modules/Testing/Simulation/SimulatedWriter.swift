@@ -31,7 +31,7 @@ final class SimulatedWriter {
     var point: LSN?
     /// The number of mini-transactions in the oracle when the read began.
     var taken: Int
-    /// The database task that requested the page.
+    /// The ID of the `DatabaseTask` that requested the page, if any.
     var task: Int?
   }
   /// An extent of an object that the records from `first` to `last` discard.
@@ -54,13 +54,13 @@ final class SimulatedWriter {
   var recoveryStart = (time: Instant.zero, nodeCount: 0)
   var writer: WriterProcess?
   var archiver: SimulatedArchiver?
-  /// The address reserved for the first archiver, if `isolateArchiver` has partitioned it in advance.
+  /// The address reserved for this writer's first archiver, if a network partition was set up for it in advance.
   var archiverPeer: PeerID?
-  /// What the volume inherits, or has inherited during this writer's time.
+  /// The state of the volume's inherited pages, or nil if this writer has never had any.
   var inheritedState: InheritedState?
-  /// The clone or backtrack target that the writer must establish before clients may commit.
+  /// The state to which the writer must clone or backtrack the volume before clients may commit.
   var destination: Destination?
-  /// The lowest read point that an engine could hold.
+  /// The LSN at which this writer completed a clone or a backtrack, below which an engine would have no read point.
   var servesFrom = LSN.zero
   var effects = VolumeEffects()
   /// The VDL at the end of recovery.
@@ -74,14 +74,14 @@ final class SimulatedWriter {
   var points: [LSN] = []
   /// The number of mini-transactions that the writer has accepted.
   var taken = 0
-  /// The database's last transaction here, and the last one that is known to be durable.
+  /// The number of this writer's last `DatabaseModel` transaction; `floor` is the last one known to be durable.
   var head = 0
   var floor = 0
   var nextLSN = LSN.zero
   var vdl = LSN.zero
   var isFenced = false
   var isDead = false
-  /// Whether the process uses wire version 1, whose message headers have no `OpeningID`.
+  /// Whether the process uses version 1 of the message format, which identifies a writer only by its volume epoch.
   var speaksFirstVersion = false
   /// Whether the writer rejects new clients because of a planned failover.
   var isDraining = false

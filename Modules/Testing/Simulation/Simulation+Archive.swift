@@ -3,8 +3,8 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-// All writers archive into one sink, which has latency and occasional outages. The archiver, log files, archive map and
-// garbage collector are production code. This file drives them in place of `LogArchiverHost`.
+// All writers archive into one sink, which has latency and occasional outages. The archiver, the log file format, the
+// restore planning and the garbage collector are production code. This file drives them in place of `LogArchiverHost`.
 extension Simulation {
   private static let archiveTickInterval: UInt64 = 10_000_000
   /// The backup's retention period, in nanoseconds.
@@ -20,7 +20,7 @@ extension Simulation {
     var (start, time) = (ArchivePosition(writer.vdl, run: 0), UInt64(0))
     if let head = map.head {
       verdicts.require(!ledger.isVoid(head.lsn), .i23, "the backup ends at \(head.lsn), which is void")
-      // A writer that finishes recovery after its successor is fenced before it can record a run.
+      // The backup is ahead only if a successor has archived. This writer is then fenced, and cannot begin a run.
       guard head.lsn <= writer.vdl else { return writer.archiver = nil }
       if !isAfterGap { (start, time) = (head, map.steps(backFrom: head).first { _ in true }?.layer.lastTime ?? 0) }
     }
@@ -95,10 +95,10 @@ extension Simulation {
     for snapshot in travel.snapshots { restore(snapshot.position, isHeld: true) }
     return true
   }
-  /// Returns whether `time` is within every collector's retention period, allowing for the lag of clones' clocks.
+  /// Returns whether `time` is within the retention period, with a margin because each clone has its own virtual clock.
   func isInWindow(_ time: UInt64) -> Bool { time >= wallClock - Self.window + 5 * Self.archiveTickInterval }
 
-  /// Makes the commit with which a run begins.
+  /// Makes the first commit of an archiver run, which records the run's number in the volume.
   private func note(_ archiver: SimulatedArchiver, on writer: SimulatedWriter) {
     guard !archiver.hasInitialCommit, writer.isOpen, !isQuiet, let page = oracle.index(of: VolumeLineage.page) else { return }
     var lineage = VolumeLineage(history: sink.history)
@@ -178,8 +178,8 @@ extension Simulation {
       return archiver.collection = (machine, start, sink.all)
     }
     var machine = begun
-    // A replaced archiver may have finished a base backup since the listing. The collector knows about the commits that
-    // this makes restorable only through their holds.
+    // An earlier archiver may have finished a base backup after the collection listed the sink. The collection need not
+    // keep commits that only this base backup makes restorable, unless they have holds, so they are not checked.
     let before = archives.offers(in: sink, sink.map, upTo: archiver.archived).filter {
       $0.position.run == archiver.run || listed.plan(to: $0.position) != nil
     }
@@ -201,7 +201,8 @@ extension Simulation {
         if collection.freedBytes > 0, sink.announced.isEmpty { beginHold(missingIn: collection.left) }
       case .announce(let name, let list):
         sink.store(name, list)
-        // Objects that looked useless while others were missing are lost now, even if those have returned meanwhile.
+        // The collection may delete objects that were unusable only while others were missing. That counts as a new
+        // loss, even if the missing objects have reappeared.
         if archiver.changesAtCollection != sink.changes { sink.lostAt = now }
       case .delete(let name):
         story.detail(now, "the sink deletes \(name)")
@@ -227,9 +228,9 @@ extension Simulation {
     let offer = offers[archiveChance.index(offers.count)]
     restore(offer.position, isHeld: isInWindow(offer.time))
   }
-  /// Restores a position and compares every page with the oracles.
+  /// Restores a position, and compares every page with its expected contents.
   ///
-  /// - Parameter isHeld: whether the retention period or a snapshot also protects the inherited pages.
+  /// - Parameter isHeld: whether to compare inherited pages too, which the retention period or a snapshot must protect.
   func restore(_ position: ArchivePosition, isHeld: Bool) {
     counts.restores += 1
     let view = Oracle.View.at(position.lsn)

@@ -59,7 +59,7 @@ extension Simulation {
     while contents.count < bytes { contents.appendInteger(clientChance.next()) }
     contents.removeLast(contents.count - bytes)
     if options.compressesImages, bytes == options.pageSize {
-      // The first two bytes decide from where on the page repeats itself, and with which period.
+      // Make the page compressible: its first byte sets the period of a repeating pattern, and its second the start.
       let period = Int(contents[0] % 64) + 1
       for i in max(period, bytes * Int(contents[1]) / 256)..<bytes { contents[i] = contents[i - period] }
     }
@@ -76,7 +76,7 @@ extension Simulation {
     guard let raw = owning(writes, on: writer) else { return false }
     return commitRaw(raw, showing: writes, on: writer, isAwaited: isAwaited, taken: taken)
   }
-  /// Makes `mtr` the mini-transaction of `writes`.
+  /// Replaces the contents of the reusable mini-transaction `mtr` with `writes`.
   func fill(with writes: [Oracle.Write]) {
     mtr.removeAll()
     for write in writes {
@@ -86,7 +86,7 @@ extension Simulation {
   }
   /// Commits `writes` exactly as the nodes will store them.
   ///
-  /// `showing` is their effect as seen by clients.
+  /// `showing` is their effect as seen by clients, which differs from `writes` if the volume inherits pages.
   func commitRaw(
     _ writes: [Oracle.Write], showing: [Oracle.Write] = [], on writer: SimulatedWriter, isAwaited: Bool = true,
     taken: (Int, LSN) -> Void = { _, _ in }

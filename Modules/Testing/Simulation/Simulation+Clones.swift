@@ -1,8 +1,8 @@
 import BorealisArchive
 import BorealisCore
 
-// A clone is a simulation of its own, with its own nodes, writers, faults and backup. It shares nothing with its parent
-// but the sinks, runs beside it in the same virtual time, and goes on when the parent has ended.
+// A clone is a separate simulation, with its own nodes, writers, faults and backup. It shares only the backup sinks
+// with its parent, advances in step with the parent's virtual time, and continues after the parent has ended.
 extension Simulation {
   private static let depthMax = 3
 

@@ -37,7 +37,7 @@ extension Simulation {
     }
     _ = commit(plan, on: writer)
   }
-  /// Commits a transaction on the writer's head; false when the writer refused.
+  /// Commits a transaction on the writer's latest state, and returns whether the writer accepted it.
   func commit(_ plan: DatabaseModel.Plan, on writer: SimulatedWriter) -> Bool {
     guard let model = database?.model else { return false }
     let images = model.images(of: plan, on: writer.head, &clientChance)
@@ -75,9 +75,9 @@ extension Simulation {
     prefix.opened(by: writer.peer, epoch: writer.epoch, head: head, model: model, oracle: oracle, &verdicts)
   }
 
-  /// Returns the number of pages for the final commits.
+  /// Returns the number of pages that the commits of the liveness phase write.
   ///
-  /// They do not extend a database, because the volume is not guaranteed to be able to grow.
+  /// Those commits do not extend the database, because the nodes that a new protection group needs may be down.
   func pagesInUse() -> Int {
     guard let model = database?.model else { return oracle.pageCount }
     return max(1, newestWriter.map { model.transactions[$0.head].size } ?? 0)
@@ -219,7 +219,7 @@ extension Simulation {
         model: model, oracle: oracle, &verdicts)
       digest.event(now.nanoseconds, 151, task.peer.value, UInt64(seen ?? 0))
       if let reader, let seen { reader.seen = max(reader.seen, seen) }
-      // Some snapshots are held, and read once more.
+      // Some snapshots keep their read point open and are read again later, to check that they do not change.
       guard let seen, phase == .safety, task.shown == nil, clientChance.chance(1, in: 3) else {
         return closePoint(task.peer, point)
       }

@@ -12,9 +12,10 @@ extension Simulation {
     let object = ObjectID(1 + clientChance.below(UInt64(options.objects)))
     delete(object, steps: Int(clientChance.within(1...8)), on: writer)
   }
-  /// Performs some steps of `VolumeWriterHost.discard`: the extents, the inherited pages, and the extents again.
+  /// Performs at most `steps` steps of deleting an object, in the order of `VolumeWriterHost.discard`.
   ///
-  /// The object's contents are undefined until the last step.
+  /// It discards the object's extents, hides its inherited pages, and then discards any extents that were allocated in
+  /// between. The object's contents are undefined until the last step.
   func delete(_ object: ObjectID, steps: Int, on writer: SimulatedWriter) {
     guard writer.destination == nil else { return }
     let mark = Oracle.Write(page: shown.pageCount + Int(object.value) - 1, offset: 0, bytes: [1])

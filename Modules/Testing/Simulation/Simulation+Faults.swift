@@ -102,7 +102,7 @@ extension Simulation {
     for i in nodes.indices where nodes[i].zone == zone {
       crashNode(i, powerLoss: true, restartAfter: time + faultChance.within(0...20_000_000))
     }
-    // AZ+1.
+    // Sometimes one node of another zone fails too (AZ+1).
     let others = nodes.indices.filter { nodes[$0].zone != zone && nodes[$0].isUp }
     if faultChance.chance(1, in: 3), !others.isEmpty {
       crashNode(others[faultChance.index(others.count)], powerLoss: true, restartAfter: time)
@@ -150,12 +150,13 @@ extension Simulation {
 
   /// Loses a disk permanently, if the fault model allows it.
   ///
-  /// The remaining members must form a write quorum of every rule that may be in force. Those that actually have the
-  /// segment must form one of the current rule, since a partition may have prevented its creation on some.
+  /// The remaining members must form a write quorum under every quorum rule that may be in force. A partition may have
+  /// kept some members from creating their segment, so those that have one must also form a write quorum under the
+  /// current rule.
   private func loseDisk() -> Bool {
     let i = faultChance.index(nodes.count)
     let node = nodes[i]
-    // Losing the only copy during creation is not simulated, because the caller would start over (FaultModel.md).
+    // No disk is lost while the volume is being created, because a failed creation is simply started again.
     guard metadata.isCreated, !node.isLost, !fleet[node.id].hasRot else { return false }
     for group in recentConfigurations where group.index(of: node.id) != nil {
       let rotten = nodes.filter { fleet[$0.id].hasRot }.map(\.id)

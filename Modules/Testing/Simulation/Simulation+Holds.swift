@@ -9,8 +9,8 @@ extension Simulation {
 
   /// Resolves a random time or LSN to a commit, and begins a hold on it.
   ///
-  /// - Parameter left: the objects that a running collection will keep. If given, a commit that they do not cover is
-  ///   chosen.
+  /// `left` has the objects that a running garbage collection will keep. If it is given, the hold is on a commit that
+  /// those objects cannot restore, so that the hold races with the collection.
   func beginHold(missingIn left: ArchiveMap? = nil) {
     guard phase == .safety, !losesObjects else { return }
     let offers = archives.offers(in: sink, sink.map, upTo: sink.map.head)

@@ -38,13 +38,14 @@ extension Simulation {
       delete(object, steps: 8, on: writer)
     }
     guard let inheritedState = writer.inheritedState, archiveChance.chance(1, in: 3) else { return }
-    // A simulated read point can outlive the retention period, and with it the hold on its inherited pages.
+    // After all pages are copied, the hold on the origin expires with the retention period. Read points from before the
+    // end of the copy can then no longer be checked.
     let first = inheritedState.retiredAt.map(isInWindow) == false ? inheritedState.end ?? .max : writer.servesFrom
     let points = writer.points.filter { $0 >= first }
     let isOld = !points.isEmpty && archiveChance.chance(1, in: 2)
     compare(on: writer, at: isOld ? points[archiveChance.index(points.count)] : nil, .i21)
   }
-  /// Whether the liveness phase is in a stage that needs VDL to stand still.
+  /// Whether the liveness phase is comparing copies or reading pages, during which VDL must not advance.
   var isQuiet: Bool { phase == .liveness && [.agreeing, .probing, .reading].contains(liveness.stage) }
   /// Returns whether all holds and page copying have finished, and if so checks every page.
   func hasFinishedHoldsAndCopy() -> Bool {
@@ -74,7 +75,7 @@ extension Simulation {
   private func inherit(_ destination: Destination, on writer: SimulatedWriter) {
     var origin = destination.origin
     if destination.isBacktrack {
-      // With a minimal set of nodes the log may be unavailable to the archiver, so the backtrack is abandoned.
+      // The liveness phase may stop the nodes from which the archiver needs the log, so the backtrack is abandoned.
       guard phase == .safety else { return writer.destination = nil }
       // The current state must be archived before the backtrack.
       guard let archiver = writer.archiver, archiver.isRestorable, archiver.archived.run == archiver.run,
@@ -119,7 +120,8 @@ extension Simulation {
 
   /// Copies a few inherited pages.
   ///
-  /// After the last page, it ends the inheritance, discards the ownership maps and retires the hold.
+  /// After the last page, it records that nothing is inherited any more, discards the maps of which pages the volume
+  /// has overwritten, and lets the hold on the origin expire.
   private func copy(as inheritedState: InheritedState, on writer: SimulatedWriter) {
     if let end = inheritedState.end {
       guard writer.vdl >= end, inheritedState.retiredAt == nil else { return }
@@ -147,7 +149,7 @@ extension Simulation {
       if let rest { inheritedState.toCopy = rest } else { inheritedState.end = lsn }
     }
   }
-  /// The pages from the cursor on in which the nodes may differ from what the volume inherits.
+  /// Returns the pages that may differ between the nodes and the origin, starting at the saved progress of the copy.
   private func differing(from inheritedState: InheritedState, on writer: SimulatedWriter) throws(VolumeError) -> [PageID] {
     let cursor = try inheritedState.inheritance.cursor(rawRead(writer.view))
     let pages = (0..<oracle.pageCount).map(oracle.page).filter { $0 >= cursor }
@@ -202,7 +204,7 @@ extension Simulation {
     }
     return writes
   }
-  /// Runs `body`, which reads a held state, and reports a violation and returns nil if it throws.
+  /// Runs `body`, which reads backup objects that must still exist, and reports a violation if it throws.
   @discardableResult
   func reading<T>(_ who: String, _ body: () throws(VolumeError) -> T) -> T? {
     do { return try body() } catch {

@@ -10,23 +10,23 @@ struct LivenessProgress {
     case opening, repairing, committing, waiting, agreeing, probing, reading, archiving, done
   }
   var stage = Stage.opening
-  /// Whether only a minimal set of nodes is running so far.
+  /// Whether only a minimal set of nodes, with a write quorum of each group, is running so far.
   var isMinimal = false
   var deadline = Instant.max
   var stageSince = Instant.zero
-  /// Pages that the last commits have yet to write.
+  /// The pages that the `committing` stage has yet to write.
   var pagesLeft: [Int] = []
   var tried = 0
   var acknowledgedBefore = 0
-  /// Pages to be read on every full segment.
+  /// The probes, which are reads that the simulator sends directly to each full segment for each of its pages.
   var probes: [(group: ProtectionGroupID, node: NodeID, page: Int)] = []
   var probeIndex = 0
   var probeSentAt = Instant.zero
   var probePoint = LSN.zero
   var isProbeAnswered = false
-  /// The first of the final reads of every page through every instance, none of which may fail.
+  /// The ID of the first read of the `reading` stage, in which every instance reads every page and no read may fail.
   var firstRead: ReadID?
-  /// Since when all copies agree.
+  /// The time at which all copies were first found to agree.
   var agreedSince: Instant?
   /// The reason why the stage has not finished, for the failure report.
   var waitingFor = ""
@@ -41,7 +41,7 @@ extension Simulation {
   /// The address from which the simulator reads pages directly from nodes.
   static let probe = PeerID.instance(0x7FFF_FFFF)
 
-  /// Runs every 20 ms: ends the safety phase when enough was done, then drives the stages of the liveness phase.
+  /// Periodically checks whether the safety phase has reached its commit count or duration, or a later stage is done.
   func checkProgress() {
     switch phase {
     case .safety:
@@ -234,8 +234,9 @@ extension Simulation {
 
   /// Whether the nodes have had time to store page versions in the background since all copies agreed.
   ///
-  /// I19 applies only after that. A node that has fetched a long log or has restarted needs time in proportion to its
-  /// log. The wait is limited, so that a node that never finishes fails the check.
+  /// The bound on the records that one read applies (I19) holds only after that. A node that has fetched a long log or
+  /// has restarted needs time in proportion to its log. The wait is limited, so that a node that never finishes fails
+  /// the check.
   private func nodesHaveStoredVersions() -> Bool {
     guard options.hotChanges > 0 else { return true }
     guard let since = liveness.agreedSince else {
@@ -319,7 +320,7 @@ extension Simulation {
     let id = Int(Envelope.lsn(bytes, at: 0).value)
     guard id < liveness.probes.count, liveness.probes[id].node == node else { return }
     counts.reads += 1
-    // Answers come in any order; a probe that is overtaken is simply asked again.
+    // Responses arrive in any order, so `answered` keeps those that are ahead of the first unanswered probe.
     if id == liveness.probeIndex { liveness.probeIndex += 1 } else { answered.insert(id) }
     while answered.remove(liveness.probeIndex) != nil { liveness.probeIndex += 1 }
     if liveness.probeIndex % 24 == 0 || answered.isEmpty, liveness.probeIndex < liveness.probes.count,

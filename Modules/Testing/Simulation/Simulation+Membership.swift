@@ -21,7 +21,7 @@ extension Simulation {
     }
     return result
   }
-  /// Every configuration that may still be in force: of the highest two membership epochs of each group.
+  /// The configurations that may still be in force, which are those of each group's two highest membership epochs.
   var recentConfigurations: [GroupConfiguration] {
     let latest = latestConfigurations
     return quorums.configurations.filter { c in
@@ -60,7 +60,7 @@ extension Simulation {
 
   /// Starts a random membership change as an injected fault.
   func changeMembership() -> Bool {
-    // A single copy cannot be moved safely while it may be cut off: see the fault model.
+    // The fault model excludes moving a group's only copy, which a partition could make unreachable during the move.
     guard let writer = newestWriter, options.policy.copies >= 3 else { return false }
     let groups = configurations(of: writer)
     guard !groups.isEmpty else { return false }
@@ -89,7 +89,7 @@ extension Simulation {
       var free = nodes.filter { !$0.isLost && $0.zone == zone }
       for slot in slots {
         guard !free.isEmpty else { return false }
-        // The node may previously have held a segment of the other kind.
+        // The choice is random, so that a node that had a full segment may get a tail segment, or the reverse.
         let i = faultChance.index(free.count)
         added.append(SegmentMember(node: free.remove(at: i).id, zone: zone, kind: slot.kind))
       }

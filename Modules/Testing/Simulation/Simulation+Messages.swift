@@ -112,7 +112,7 @@ extension Simulation {
   private func inspect(_ bytes: [UInt8], _ envelope: Envelope, fromNode node: NodeID, to: PeerID) {
     switch envelope.kind {
     case MessageKind.appendAck:
-      // An acknowledgement does not identify its truncation list, so the epoch comes from the node's state.
+      // An acknowledgement lacks the epoch of the node's truncation list, so the last observed one is used.
       void.counted(
         Envelope.lsn(bytes, at: 0), by: node, envelope.group,
         holding: fleet[node][envelope.group].truncationEpoch, ledger: ledger, &verdicts)

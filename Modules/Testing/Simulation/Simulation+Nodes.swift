@@ -4,7 +4,7 @@ import BorealisStorageBackend
 import BorealisStorageNode
 import BorealisWire
 
-// Storage nodes: processes, disks, jobs.
+// Simulates the processes and disks of storage nodes, and performs their I/O jobs.
 extension Simulation {
   var nodeTickInterval: UInt64 { 10_000_000 * pace }
 
@@ -32,14 +32,14 @@ extension Simulation {
     var configuration = StorageNodeConfiguration()
     configuration.pageSize = options.pageSize
     configuration.chunkSize = options.chunkBytes
-    // The eighth of the log that is kept for repair must hold what a writer may have in flight.
+    // A node reserves an eighth of its log for repair, which must fit all records that a writer may have in flight.
     configuration.logLimit = max(UInt64(options.chunkBytes) * 24, 512 << 10)
     if options.hotChanges > 0 {
-      // A read point that is held for the whole run holds all of the log.
+      // These runs keep a read point open throughout, so nodes cannot discard any of their log.
       configuration.logLimit *= 8
       configuration.changesPerVersion = 16
     }
-    // This fits the indexes of about three chunks, so that nodes also coalesce under load.
+    // Memory for the indexes of only about three chunks forces nodes to coalesce even while they are busy.
     configuration.indexMemory = options.chunkBytes * 2
     configuration.stagedLimit = 256 << 10
     configuration.gossipInterval = 25_000_000 * pace
@@ -50,11 +50,11 @@ extension Simulation {
     configuration.baselineHold = 500_000_000
     configuration.lostZoneRetention = 300_000_000
     configuration.scrubInterval = 50_000_000 * pace
-    // The scrubber saves its state after 60 ms, and then every 600 ms.
+    // The scrubber saves its progress at fractions of this period: after 60 ms, and then every 600 ms.
     configuration.scrubPeriod = 600_000_000_000 * pace
     configuration.diskRetryInterval = 40_000_000
     configuration.plantedBug = options.plantedBug
-    // The other runs store pages as a node with a nearly full disk does.
+    // One run in eight writes page versions without packs, as a node with a nearly full disk does.
     configuration.packsPages = options.seed % 8 != 7
     return configuration
   }
@@ -69,9 +69,11 @@ extension Simulation {
       var machine = try StorageNode(
         id: node.id, volume: volume, backend: node.disk.backend, configuration: nodeConfiguration(), now: now)
       machine.handOutReads()
-      // Other planted bugs do lose commits, and other checkers are to find them.
+      // A node can report acknowledged commits that a recovery has voided. Most planted bugs disable that report, so
+      // that it does not preempt the checker that is meant to detect them.
       machine.keepsLostCommits = options.plantedBug == nil || options.plantedBug == .reportUnacknowledgedTail
-      // In a quarter of the runs, every other process starts at a format level that has no page lists.
+      // In a quarter of the runs, every other process acts as at an older format level, at which a page copy transfers
+      // all pages instead of only those that differ.
       machine.comparesPages = options.seed % 4 != 3 || (i + Int(node.incarnation / 2)) % 2 == 0
       node.process = NodeProcess(machine)
     } catch {
@@ -150,7 +152,7 @@ extension Simulation {
     pump(i)
   }
 
-  /// Calls `body`, in which a node works on a message, and checks how many records it applies for a probe.
+  /// Calls `body`, in which a node handles a message, and checks the cost of the liveness phase's direct page reads.
   private func watchingWork(of node: SimulatedNode, for envelope: Envelope, _ body: () -> Void) {
     guard envelope.kind == MessageKind.readPage, liveness.stage == .probing, let process = node.process else {
       return body()
@@ -204,11 +206,11 @@ extension Simulation {
     } else {
       complete()
     }
-    // Bytes read before their location was reused must not be reported as damage to the new contents.
+    // A slow read may return old bytes from a disk location that has been reused. The node must not call that damage.
     verdicts.require(
       process.machine.damageCounts.found == 0 || fleet[node.id].hasRot, .machine,
       "\(node.id) finds damage on a disk that has none")
-    // Records that were waiting for an index may now advance the SCL and be acknowledged.
+    // The job may have loaded a chunk's index that received records were waiting for, so SCL may have advanced.
     checkSegments(node)
     route(&outgoing, from: node.peer)
     checkNode(node)

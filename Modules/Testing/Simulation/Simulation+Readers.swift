@@ -107,7 +107,9 @@ extension Simulation {
     beginRead(reader, page, at: point)
   }
 
-  /// Opens a read point, which the writer holds for as long as it keeps the reader's registration.
+  /// Opens a read point on a reader, and records whether the writer protects it.
+  ///
+  /// The writer keeps a registration with each reader's lowest read point, and includes those in PGMRPL.
   func openReadPoint(on reader: SimulatedReader) -> LSN {
     let point = reader.process.machine.openReadPoint()
     let positions = writers.first { $0.peer == reader.writer }?.writer?.machine.readerPositions ?? []
@@ -161,7 +163,7 @@ extension Simulation {
     switch error.code {
     case .closed, .damaged, .fenced: break
     case .unavailable:
-      // A read of the latest version may join an older request, and so time out early.
+      // A read of the latest version may share an earlier request for the same page, and so time out early.
       guard let point = read.point, reader.process.machine.isAttached else { break }
       verdicts.require(
         now.nanoseconds(since: read.begun) >= Self.readTimeout, .machine,

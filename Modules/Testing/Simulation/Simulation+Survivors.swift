@@ -7,14 +7,14 @@ import BorealisWire
 // that waits for a node that it does not need.
 //
 // With a write quorum of each group running, recovery must finish and commits must continue. The following are not
-// required: membership changes, growth of the volume (new groups need their own members), and building a page store
+// required: membership changes, growth of the volume (new groups need their own members), and hydrating a full segment
 // while all full segments that have the pages are down.
 extension Simulation {
   /// Returns the indexes of a random minimal set of nodes on which the volume must be available.
   ///
-  /// For every group, and for the next two groups, the set contains a write quorum of each configuration that a
-  /// recovery could find in force. With tail segments, at most one full member is missing, counting lost ones, because
-  /// a tail segment keeps records until two full segments have coalesced them.
+  /// For every group, and for the next two that growth would add, the set contains a write quorum of each configuration
+  /// that a recovery could find in force. A tail segment discards records once two full segments have coalesced them.
+  /// So that one of those two remains, at most one full member of such a group is missing, counting lost ones.
   func drawSurvivors() -> [Int] {
     var kept = nodes.indices.filter { !nodes[$0].isLost }
     var needed = recentConfigurations

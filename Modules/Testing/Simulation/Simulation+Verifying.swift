@@ -1,10 +1,11 @@
 import BorealisArchive
 import BorealisCore
 
-// The sink loses objects, and each archiver runs the verifier of production as `LogArchiverHost` does.
+// Injects losses of backup objects, and runs the production `ArchiveVerifier`, which must detect them and shorten the
+// reported restorable window.
 extension Simulation {
   private static let verificationInterval: UInt64 = 60_000_000
-  /// The time after a loss for which the window may still be shown as it was.
+  /// The nanoseconds after a loss during which the reported restorable window may still include the lost times.
   private static let detectionPeriod: UInt64 = 100_000_000
 
   /// Whether the sink loses objects; such a run makes no snapshots, clones or backtracks, which a loss would break.
@@ -28,7 +29,7 @@ extension Simulation {
     story.note(now, "the sink loses \(lost.count) objects\(end == nil ? "" : " for a while"): \(lost.prefix(1))")
   }
 
-  /// Takes one step of the archiver's periodic verification, whose listing spans two ticks, and checks the result.
+  /// Takes one step of a periodic verification: either begins to list the sink, or checks the finished listing.
   func verify(_ archiver: SimulatedArchiver) {
     // Planted bugs of other components are left to the checkers that are meant to find them.
     guard options.plantedBug == nil else { return }

@@ -108,8 +108,9 @@ extension Simulation {
     }
   }
 
-  /// The size of the instances' caches at this moment; it changes every 17 ms, in the runs that begin with an even
-  /// number of pages.
+  /// The current size of the instances' caches, or nil if this run does not resize them.
+  ///
+  /// To test resizing, it changes every 17 ms in the runs whose `cachePages` is even.
   private var changingCacheBytes: Int? {
     guard options.cachePages.isMultiple(of: 2) else { return nil }
     var sizes = DeterministicGenerator(seed: now.nanoseconds / 17_000_000)
@@ -147,10 +148,11 @@ extension Simulation {
     queue.push(.instanceTick(peer), at: now.advanced(byNanoseconds: instanceTickInterval))
   }
 
-  /// Whether a recovery ends as `Volume.open` does at its timeout, so that the next one asks the current nodes.
+  /// Returns whether to abandon a slow recovery because storage nodes were added after it began.
   ///
-  /// The previous writer can place a group on a node that was added after the recovery began. No other recovery times
-  /// out, because a second attempt could hide a protocol bug that stalls the first one.
+  /// A recovery asks only the nodes that existed at its start, but the previous writer can still place a group on a
+  /// newer one. In production, `Volume.open` then times out, and the next attempt asks all nodes. No other recovery
+  /// times out here, because a second attempt could hide a protocol bug that stalls the first one.
   private func hasRecoveryTimedOut(_ writer: SimulatedWriter) -> Bool {
     guard writer.recovery != nil, phase == .liveness, machines == nil else { return false }
     let start = writer.recoveryStart
@@ -318,7 +320,7 @@ extension Simulation {
   func end(_ writer: SimulatedWriter) {
     guard !writer.isDead else { return }
     writer.isDead = true
-    // A writer that has already surrendered its cache must not displace an older cache.
+    // Keep the writer so that a successor can reuse its cache, unless it has already passed that cache on.
     if let process = writer.writer, process.machine.statistics.cachedPages > 0, clientChance.chance(3, in: 4) {
       formerWriter = process
     }

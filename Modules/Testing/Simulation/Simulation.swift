@@ -28,7 +28,7 @@ public final class Simulation {
   var diskChance: DeterministicGenerator
   var clientChance: DeterministicGenerator
   var faultChance: DeterministicGenerator
-  /// Generates the metadata store's rollbacks and the `OpeningID` values.
+  /// Generates the metadata store's rollbacks, and the random IDs that distinguish writers with the same epoch.
   var metadataChance: DeterministicGenerator
   var archiveChance: DeterministicGenerator
 
@@ -42,11 +42,11 @@ public final class Simulation {
   var readers: [SimulatedReader] = []
   /// The hosts and failover controllers of a multi-host run, which start and stop the writers and inject the faults.
   var machines: MachineWorld?
-  /// The factor for the intervals of periodic work, since a multi-host run lasts about a minute instead of a second.
+  /// The factor by which periodic work is slowed to save CPU time in multi-host runs, which simulate about a minute.
   var pace: UInt64 { machines == nil ? 1 : 5 }
-  /// The zones, by the policy's zone index.
+  /// The zones, in the order in which the replication policy numbers them.
   var zones: [ZoneID] = []
-  /// Nodes that new groups are placed on at the beginning.
+  /// The nodes on which a newly started writer places new protection groups.
   var topology: [NodePlacement] = []
 
   // The reference models and the checkers.
@@ -86,12 +86,13 @@ public final class Simulation {
   var outgoing: [Outgoing] = []
   var isSupervising = false
   var isSupervisingReaders = false
-  /// The probes of the liveness phase that were answered out of order.
+  /// The indexes of the liveness phase's direct page reads that nodes answered out of order.
   var answered: Set<Int> = []
 
   enum Phase { case safety, liveness, ended }
 
-  /// - Parameter sinks: those of the volumes that this one may inherit from; its own is added.
+  /// Creates a simulation, and adds its backup sink to `sinks`, which has those of the volumes that it may inherit
+  /// from.
   init(_ options: SimulationOptions, sinks: SimulatedSinks = SimulatedSinks()) {
     self.options = options
     travel.sinks = sinks
@@ -112,7 +113,8 @@ public final class Simulation {
     oracle = Oracle(
       objects: options.objects, pagesPerObject: options.pagesPerObject, pageSize: options.pageSize,
       reserved: [Inheritance.headerPage, Inheritance.cursorPage] + maps + [VolumeLineage.page])
-    // In place of its map, each object has a page that is not zero while the object is being deleted.
+    // In `oracle`, the pages in `maps` record which pages of each object are no longer inherited. Clients never see
+    // them, so `shown` reuses each as a flag that is nonzero while the object is being deleted.
     shown = Oracle(
       objects: options.objects, pagesPerObject: options.pagesPerObject, pageSize: options.pageSize, reserved: maps)
     allocation = AllocationLimitChecker(allocationLimit: options.allocationLimit)
@@ -199,6 +201,6 @@ public final class Simulation {
     return report
   }
 
-  /// A random pause of about `mean`, from the clients' stream.
+  /// Returns a random duration with an average of `mean`.
   func clientPause(_ mean: UInt64) -> UInt64 { clientChance.within(mean / 4...mean * 7 / 4) }
 }

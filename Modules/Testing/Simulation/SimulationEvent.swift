@@ -10,7 +10,7 @@ enum SimulationEvent {
   case nodeTick(Int, incarnation: UInt32)
   /// A node's disk has finished what it was doing in a lane.
   case storage(Int, incarnation: UInt32, StorageLane)
-  /// A node's disk has finished a read job, or finishes it now.
+  /// The latency of a node's read job has elapsed; the job reads the disk now unless it did so at its start.
   case read(Int, incarnation: UInt32, ReadJob)
   /// A node's process starts.
   case nodeStart(Int)
@@ -28,11 +28,11 @@ enum SimulationEvent {
   case client(Int)
   /// A client closes a read point.
   case closePoint(PeerID, LSN)
-  /// All page reads of a database task have completed.
+  /// All page reads of a `DatabaseTask`, which is a transaction or a read of the whole database, have completed.
   case databaseTask(Int)
-  /// A snapshot reads a page at its read point, because the latest version was unusable.
+  /// A `DatabaseTask` reads a page at its read point, because the latest version may be newer than that point.
   case databaseRead(task: Int, page: Int)
-  /// A client of the database reads a snapshot again that it has held.
+  /// A `DatabaseTask` reads the whole database again, at a read point that it has kept open.
   case databaseSnapshot(Int)
   /// The sink and the archivers do their periodic work.
   case archive

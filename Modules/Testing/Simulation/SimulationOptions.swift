@@ -50,11 +50,11 @@ public struct SimulationOptions: Sendable {
   public var safetyTime: UInt64
   /// Mean pause of a client between operations.
   public var thinkTime: UInt64
-  /// Whether writers hold open batches for clients that were just woken.
+  /// Whether group commit briefly delays a batch, so that clients whose commits were just acknowledged can join it.
   public var holdsForWoken: Bool
   /// Whether writers compress page images, and clients write pages that compress.
   package var compressesImages: Bool
-  /// Whether commits are sent only when a client waits, and some have no waiter, as with a file system.
+  /// Whether records are sent only when a client waits for durability, which some skip, as with unsynced file writes.
   public var commitsLater: Bool
   /// What clients do.
   public var workload = Workload.pages
@@ -92,7 +92,7 @@ public struct SimulationOptions: Sendable {
     case pages
     /// An SQLite-like database.
     ///
-    /// Transactions change page 0 and several other pages, and grow or shrink the database. Snapshots read all of it.
+    /// Transactions change page 0 and several other pages, and grow or shrink the database. Queries read all of it.
     case sql
   }
   /// A deliberate bug to enable in a state machine.
@@ -133,7 +133,7 @@ public struct SimulationOptions: Sendable {
     livenessTime = 30_000_000_000
     ignoredInvariants = []
     isVerbose = false
-    // A stream of its own, so that no other option's draws depend on it.
+    // This option also has its own generator, so that it does not affect the random values of the others.
     var hot = DeterministicGenerator(seed: seed ^ 0x0407_5EED_0F0D_5EED)
     hotChanges = hot.chance(1, in: 6) ? Int(hot.within(4...10)) : 0
     // Swarm testing: each run has its own mixture, so that one kind of fault does not hide what another would show.

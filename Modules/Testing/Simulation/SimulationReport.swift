@@ -12,7 +12,7 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
     public var discards = 0
     /// Page reads that were compared with the oracle.
     public var reads = 0
-    /// Snapshots of a whole database that were checked.
+    /// Reads of a whole database at one read point that were checked for consistency.
     public var snapshots = 0
     /// Commits that were restored from the backup and compared with the oracle.
     public var restores = 0

@@ -4,7 +4,7 @@ import BorealisStorageBackend
 import BorealisStorageNode
 import BorealisWire
 
-/// Six real storage nodes on an unreliable network, for a blocking caller that advances time by calling `step`.
+/// Six production storage nodes on simulated disks and an unreliable network, whose time advances with each `step`.
 final class SteppedFleet {
   static let volume = VolumeID(1)
 

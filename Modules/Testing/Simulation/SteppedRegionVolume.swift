@@ -5,7 +5,9 @@ import BorealisReplicationPolicy
 import BorealisVolume
 import BorealisWire
 
-/// A secondary's volume on the real writer, recovery and storage nodes; its process may end in any wait.
+/// A secondary Region's volume that runs the production writer, recovery and storage nodes in virtual time.
+///
+/// Each blocking call advances the nodes in `fleet` until it completes, and may end in a simulated crash.
 final class SteppedRegionVolume: RegionVolume {
   let fleet: SteppedFleet
   let pageSize: Int
@@ -171,7 +173,7 @@ final class SteppedRegionVolume: RegionVolume {
   func extent(of page: PageID) -> Range<UInt64> { writer.machine.extent(of: page) }
   func leaveGapsAnew() { writer.machine.leaveGapsAnew() }
   func noteWritten(_ write: PageWrite) { if waitingWrite == write { waitingWrite = nil } }
-  // It has neither readers nor secondaries.
+  // This volume has neither readers nor secondaries of its own, so the next three methods do nothing.
   func stopReaders() {}
   func log(after lsn: LSN) -> (any RegionLog)? { nil }
   func holdLog(after lsns: [LSN]) {}
@@ -190,7 +192,7 @@ final class SteppedRegionVolume: RegionVolume {
     for (page, bytes) in zip(span.pages, try pages(Array(span.pages))) { bytes.withUnsafeBytes { body(page, $0) } }
   }
   private func page(_ page: PageID) throws(VolumeError) -> [UInt8] { try pages([page])[0] }
-  /// Reads pages at the head, all at once.
+  /// Reads the writer's latest version of all `pages` concurrently.
   func pages(_ pages: [PageID]) throws(VolumeError) -> [[UInt8]] {
     var effects = VolumeEffects()
     reads = []

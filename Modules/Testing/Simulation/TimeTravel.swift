@@ -4,9 +4,9 @@ import BorealisCore
 /// The state of a run's snapshots, holds, backtracks and clones.
 struct TimeTravel {
   var sinks = SimulatedSinks()
-  /// How many ancestors the volume has.
+  /// The number of clone operations between the original volume and this one.
   var depth = 0
-  /// Decides which objects the sink loses, and which of the shown times are restored.
+  /// Decides which objects the sink loses, and which times in the reported restorable window are test-restored.
   var lossChance = DeterministicGenerator(seed: 0)
   var pendingHolds: [PendingHold] = []
   var holdsBegun = 0
@@ -20,7 +20,7 @@ struct TimeTravel {
   /// `cloneCommits` has the oracle's numbers of the commits that attempted to establish it.
   var cloneTarget: Destination?
   var cloneCommits: [Int] = []
-  /// The clones that run, and how many there have been.
+  /// The running clones of this volume; `clonesBegun` also counts those that have ended.
   var clones: [Simulation] = []
   var clonesBegun = 0
   /// The trace of a clone that has failed.
@@ -37,7 +37,9 @@ struct Destination {
   var committed: (lsn: LSN, former: VolumeOrigin?)?
 }
 
-/// A snapshot or hold that is being created in each inherited history in turn, as in `BackupHistory.hold`.
+/// A snapshot or hold that is being created, as in `BackupHistory.hold`.
+///
+/// Its commit may inherit pages from other backup histories, so the steps are repeated in each of them.
 struct PendingHold {
   enum Purpose {
     case snapshot, clone, backtrack
@@ -51,7 +53,7 @@ struct PendingHold {
   }
   let name: String
   let purpose: Purpose
-  /// The commit, with the history and the run that have it.
+  /// The commit to keep, with its backup history and archiver run.
   let origin: VolumeOrigin
   let expires: UInt64
   /// The commit currently being held, which is `origin` or a commit that it inherits from.
@@ -68,15 +70,15 @@ final class InheritedState {
   let inheritance: Inheritance
   let origin: VolumeOrigin
   let pages: SimulatedPast
-  /// The LSN of the header.
+  /// The LSN of the commit with which the volume began to inherit from `origin`.
   let since: LSN
   /// The LSN from which nothing is inherited any more, once that is known.
   var end: LSN?
-  /// The objects whose inherited pages this writer has all hidden.
+  /// The objects that this writer has marked as inheriting no pages, in order to delete them.
   var owned: Set<ObjectID> = []
   /// The pages that are still to be copied; nil before that has begun.
   var toCopy: [PageID]?
-  /// The wall-clock time at which the hold began to be replaced by one that expires after the retention period.
+  /// The wall-clock time at which the writer began to replace its permanent hold on `origin` with one that expires.
   var retiredAt: UInt64?
 
   init(_ inheritance: Inheritance, origin: VolumeOrigin, pages: SimulatedPast, since: LSN) {

@@ -1,6 +1,6 @@
 /// A rolling 64-bit hash of everything that happens in a run: equal digests mean equal runs.
 ///
-/// Nothing that differs between processes goes in: no `Hasher`, no addresses, no order of a dictionary.
+/// Its inputs must be the same in every process, which excludes `Hasher`, memory addresses and dictionary order.
 struct TraceDigest {
   private(set) var value: UInt64
 

@@ -143,7 +143,7 @@ private enum GlobalBenchmarks {
         try await database.failover(to: "near", allowingLoss: true)
         try await database.writer.execute(change)
       })
-    // Each side changes a row anywhere in the table ten times a second, for a minute.
+    // Both the new primary and the isolated old one change a random row ten times a second, for a minute.
     for _ in 0..<effort(600) {
       for name in database.regions { try await database.region(name).writer.execute(change) }
       try await Task.sleep(for: .milliseconds(100))

@@ -32,7 +32,7 @@ enum CacheReturnBenchmark {
           && SystemClock.now < begin.advanced(byMilliseconds: 60_000)
       }
       took.append(SystemClock.now.nanoseconds(since: begin))
-      // The last slab is freed shortly after its last page is evicted.
+      // The cache frees memory in blocks of many pages, and frees the last block shortly after the last eviction.
       Thread.sleep(forTimeInterval: 0.05)
       given = min(given, before - min(before, residentBytes()))
       var left = during.count

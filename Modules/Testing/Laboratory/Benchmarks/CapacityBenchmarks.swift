@@ -62,7 +62,7 @@ enum CapacityBenchmarks {
             "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200000) SELECT count(*) FROM n")
         }
       }
-      // On a busy machine, the query may never get a whole CPU.
+      // The wait is limited, because on a busy machine the query may never get enough CPU time to reach the maximum.
       while await cluster.status().instances[0].load?.acu ?? 0 < most,
         SystemClock.now < begin.advanced(byMilliseconds: 5000)
       {

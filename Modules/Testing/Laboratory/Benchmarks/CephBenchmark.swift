@@ -50,7 +50,7 @@
       }
       let place = try RADOSVolume(options)
       try place.check(policy)
-      // The lock is taken before the check, so that the final cleanup cannot remove another process's volume.
+      // Lock the location before checking that it is empty, so that the cleanup cannot remove another process's volume.
       try place.hold()
       defer { place.release() }
       guard try place.metadata() == nil else {
@@ -100,7 +100,8 @@
       defer { fleet.stop() }
       defer { volume.close() }
       let seconds = (ContinuousClock.now - start).seconds
-      // The reads are few enough that they rarely share a block of the node's cache, but exceed the volume's cache.
+      // Both passes read the same pages. These are far enough apart that the first pass rarely hits the node's cache,
+      // and too many for the writer's cache, so that the second pass also reaches the node.
       let reads = try (0..<2).map { _ in
         try ReadBenchmark.sample(volume, count: effort(1000)) { PageID(object: ObjectID(1), index: $0.below(pages)) }
       }

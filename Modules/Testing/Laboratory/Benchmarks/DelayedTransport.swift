@@ -3,7 +3,7 @@ import BorealisSystem
 
 /// A transport that delivers what is sent through it after a fixed delay, as a network between zones does.
 ///
-/// Replies take the inner transport, so the delay is that of a round trip.
+/// Replies bypass this wrapper and are not delayed, so the delay stands for a whole round trip.
 final class DelayedTransport: Transport {
   private let inner: any Transport
   private let delay: UInt64

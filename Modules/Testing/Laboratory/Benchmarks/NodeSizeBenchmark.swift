@@ -3,7 +3,7 @@ import BorealisService
 import BorealisSystem
 import Foundation
 
-/// One storage node with 256 GiB of compressible pages: its memory, its start, and the longest wait for its lock.
+/// Measures the memory, startup time and longest lock wait of a storage node with 256 GiB of compressible pages.
 ///
 /// The node is loaded and restarted. Then all its segments are copied to a spare, as in a repair, and it drops them.
 /// A thread asks both nodes for their status every millisecond. Its longest wait includes the delays of the scheduler,
@@ -84,7 +84,8 @@ enum NodeSizeBenchmark {
       let deadline = ContinuousClock.now + .seconds(1800)
       while !isDone() {
         guard ContinuousClock.now < deadline else { throw BenchError("the repair did not finish") }
-        // Both nodes together need about 100 bytes for each page of 8 KiB.
+        // Both nodes together need about 100 bytes of memory per 8 KiB page, or about 3 GiB, so 6 GiB indicates a
+        // fault.
         guard residentBytes() < 6 << 30 else { throw BenchError("the repair has used more than 6 GiB of memory") }
         try volume.waitUntilDurable(
           try volume.write { $0.write(page(0), at: 8, contents(.random(in: 0...UInt64.max))) })

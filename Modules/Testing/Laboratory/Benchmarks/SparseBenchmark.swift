@@ -4,7 +4,7 @@ import BorealisSystem
 
 /// Times a snapshot and a clone of a sparse 1 TiB volume, which has one page in each extent.
 enum SparseBenchmark {
-  /// An object ID that the file system never reaches.
+  /// An object ID that is too high for the volume's file system to assign to a file.
   private static let object = ObjectID(1 << 50)
 
   /// A wrapper of the SQLite engine that exposes the writer's volume.

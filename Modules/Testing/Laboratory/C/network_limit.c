@@ -13,7 +13,7 @@
 
 enum { block = 4096, file_size = 4 << 20, peers_max = 6, request_size = 300, ack_size = 56, page_size = 8192 + 56 };
 
-/// A request and its answer begin with the same number; that of a read is negative.
+/// Returns the request number with which a request and its reply begin: positive for a write, negative for a read.
 static int64_t number_of(const char *message) {
   int64_t number;
   memcpy(&number, message, sizeof number);
@@ -29,7 +29,7 @@ static int send_at_once(int socket) {
   return setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
 }
 
-/// Answers one client until it goes. All requests that have come share one flush, as they do in a storage node.
+/// Serves one client until it disconnects. Requests that arrive together share one flush, as in a storage node.
 static void answer(int client, int file, int copies, off_t *offset) {
   static char in[64 * request_size], out[page_size], zeros[peers_max * block];
   for (ssize_t count; (count = recv(client, in, sizeof in, 0)) > 0;) {
@@ -53,7 +53,8 @@ int borealis_network_serve(const char *path, int copies) {
   if (copies < 1 || copies > peers_max) return errno = EINVAL, -1;
   int file = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0644), listener = socket(AF_INET, SOCK_STREAM, 0);
   if (file < 0 || listener < 0) return -1;
-  // Block by block, since the kernel may otherwise keep large pages of the file, and write them back as a whole.
+  // Fill the file in 4 KiB writes. After larger writes, the kernel may cache it in larger units, and each later flush
+  // would write a whole unit.
   for (off_t at = 0; at < file_size; at += block)
     if (pwrite(file, zeros, block, at) != block) return -1;
   if (fsync(file) != 0 || bind(listener, (struct sockaddr *)&address, size) != 0 || listen(listener, 8) != 0 ||
@@ -73,7 +74,7 @@ static uint64_t now(void) {
   return (uint64_t)t.tv_sec * 1000000000u + (uint64_t)t.tv_nsec;
 }
 
-/// Asks all peers, and waits until `needed` of them have answered this request.
+/// Sends one request to all servers, and waits until `needed` of them have replied to it.
 static int ask(struct pollfd *peers, int count, int needed, int64_t number) {
   char message[page_size];
   ssize_t size = number > 0 ? ack_size : page_size;

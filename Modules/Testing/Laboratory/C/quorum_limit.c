@@ -68,7 +68,7 @@ int borealis_quorum_limit(const char *directory, int commits, uint64_t *nanoseco
     snprintf(path, sizeof path, "%s/quorum-limit-%d", directory, i);
     copy[i] = (struct copy){&run, open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0644), buffer};
     if (copy[i].descriptor < 0) return -1;
-    // Written at the first call only: to remove and make such files keeps a device busy, at the cost of who comes next.
+    // Reuse the file of an earlier call, because recreating it would keep the disk busy during the next measurement.
     if (lseek(copy[i].descriptor, 0, SEEK_END) == file_size) continue;
     for (off_t at = 0; at < file_size && !failed; at += 1 << 20)
       failed = pwrite(copy[i].descriptor, zeros, 1 << 20, at) != 1 << 20;

@@ -26,7 +26,9 @@ struct AccidentChild: ParsableCommand, Sendable {
   @Option var changes: Int
   @Option var lie: String?
 
-  /// The value is far below the default, so that a few seconds of changes create many versions of a page.
+  /// The number of changes to a page after which a storage node stores another version of it.
+  ///
+  /// It is far below the default, so that a few seconds of changes create many versions.
   static let changesPerVersion = 64
 
   func run() throws {

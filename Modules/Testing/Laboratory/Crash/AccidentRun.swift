@@ -80,7 +80,7 @@ struct AccidentRun {
 
   /// Checks that the cluster reports the full disk, either at startup or when its reserved log space is exhausted.
   ///
-  /// The cluster is started twice, so that the second start has no reserved space left.
+  /// The cluster is started twice. The first start uses up the nodes' preallocated log space, so the second has none.
   private mutating func startOnFullDisk() throws {
     let ballast = work + "/ballast"
     for _ in 0..<2 where problems.isEmpty {

@@ -38,7 +38,8 @@ struct CrashCommand: ParsableCommand {
     if sql, !accident.isEmpty {
       throw ValidationError("--sql and --accident cannot be combined; specify only one of them")
     }
-    // With fewer changes, the records that a normal read applies would exceed the threshold of the hot-page check.
+    // The hot-page scenario fails if a node applies `changes` records to serve a new reader. With a lower value, even a
+    // correct node could apply that many.
     let least = 32 * AccidentChild.changesPerVersion
     if changes < least { throw ValidationError("--changes must be at least \(least)") }
   }

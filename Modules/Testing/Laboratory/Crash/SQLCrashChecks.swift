@@ -1,7 +1,7 @@
 import Borealis
 import BorealisSQLite
 
-/// The invariants of the two databases of the SQL crash harness, which hold in every snapshot.
+/// The invariants of the two databases of the SQL crash harness, which every read transaction must find satisfied.
 enum SQLCrashChecks {
   /// Queries that return rows only if an invariant is violated.
   static let queries: [(name: String, sql: String)] = [
@@ -113,7 +113,7 @@ enum SQLCrashChecks {
     return found
   }
 
-  /// Returns each client's last stored transaction, and the checksum (`weight`) of its history.
+  /// Returns each client's last stored transaction, and a checksum (`weight`) of all of that client's transactions.
   static func histories(_ session: SQLiteSession) throws -> [(client: Int, number: Int64, weight: Int64)] {
     let rows = try session.query(
       """

@@ -50,7 +50,7 @@ struct SQLCrashClient {
   var chance: DeterministicGenerator
   var next: Int64
   var compactedThrough: Int64
-  /// The batches that this client has created and not deleted.
+  /// The groups of rows in the table `items` that this client has inserted and not deleted, by transaction number.
   var batches: [Int64]
   var tables: [Int64]
 
@@ -75,7 +75,7 @@ struct SQLCrashClient {
     }
   }
   private func make(_ transaction: SQLCrashTransaction, _ statements: [String]) throws(SQLiteError) {
-    // A deferred transaction reads first, and so may conflict with another writer later.
+    // Every third transaction is deferred: it takes the write lock late, which tests conflicts with other clients.
     try connection.run(transaction.number % 3 == 0 ? "BEGIN" : "BEGIN IMMEDIATE")
     for (i, statement) in statements.enumerated() {
       if i == 1, bug == .half, transaction.number % 4 == 0 { try connection.run("COMMIT; BEGIN IMMEDIATE") }

@@ -22,7 +22,9 @@ struct SQLCrashTransaction: Equatable {
     case createTable = 5
     /// Drops the table that transaction `a` made.
     case dropTable = 6
-    /// Adds the effects of the client's transactions up to `a` to the base balances, and deletes their other data.
+    /// Compacts the ledger by removing the client's transactions up to `a`, with their batches and tables.
+    ///
+    /// Their transfers are added to `accounts.base`, the balance from which the remaining ledger starts.
     case compact = 7
     /// Rewrites all items of batch `a`.
     case rewriteBatch = 8

@@ -12,7 +12,7 @@ struct Soak: Sendable {
     var seed: UInt64
   }
   private static let readers = 2
-  /// The default class of `borealis up`, whose caches fill quickly; memory usage must stay constant after that.
+  /// The default instance class of `borealis up`, whose caches fill quickly; memory must not grow after that.
   static let size = InstanceClass.localSmall
   /// The maximum size of a node's log in bytes, which is a quarter of the default.
   ///

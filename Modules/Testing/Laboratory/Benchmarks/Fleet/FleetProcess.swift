@@ -49,7 +49,9 @@ final class FleetProcess: Sendable {
 
   /// Suspends the process, whose connections stay open, so that its peers receive no error.
   func freeze() { child.signal(SIGSTOP) }
-  /// Suspends all descendants; the process must already be suspended, so that it reaps none of them.
+  /// Suspends all descendants.
+  ///
+  /// Call `freeze` first, so that the process cannot reap a descendant and free its process ID for reuse.
   func freezeDescendants() {
     _ = child.whileThere { for pid in ProcessTree.descendants(of: $0) { _ = ProcessTree.signal(pid, SIGSTOP) } }
   }

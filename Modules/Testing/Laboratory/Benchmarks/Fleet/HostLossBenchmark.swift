@@ -121,7 +121,7 @@ private final class ThreeMachines {
     }
   }
   func end() {
-    // Servers that are killed leave shared memory behind.
+    // Hosts get time to stop gracefully, because database servers that are killed leave shared memory behind.
     let hosts = processes.compactMap(\.first)
     for host in hosts { host.terminate() }
     for host in hosts { host.kill(after: 10_000) }
@@ -159,7 +159,7 @@ private final class ThreeMachines {
 /// Clients that insert single rows through each host's writer endpoint, and record the outcomes.
 private final class Ledger: Sendable {
   private struct ClientHistory: Sendable {
-    /// The latest mark after which a statement began and was acknowledged, and the first such acknowledgement's time.
+    /// The value of `mark()` when the last acknowledged statement began, and the first acknowledgement with that value.
     var recovery: (mark: Int, at: Instant)?
     var acknowledged: [Int64] = []
     /// The rows that were reported as not committed.

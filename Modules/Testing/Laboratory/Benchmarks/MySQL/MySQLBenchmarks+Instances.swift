@@ -20,7 +20,7 @@
       endpoint.currentEngine as? any MySQLInstanceProbe
     }
 
-    /// Measures the time from the kill or the request to the first commit of the next writer.
+    /// Measures the time from killing the writer, or requesting a planned failover, to the next writer's first commit.
     func failover(_ cluster: Cluster, isPlanned: Bool) async throws -> [Measurement] {
       try await cluster.writer.execute("CREATE TABLE ledger (number bigint PRIMARY KEY)")
       let commits = Guarded<[Commit]>([])
@@ -69,7 +69,7 @@
       ]
     }
 
-    /// Measures how soon a new reader of a large database answers after a write load, and its private pages.
+    /// Measures how soon a new reader of a large database answers after a write load, and the size of its overlay.
     func addReaders(_ cluster: Cluster, _ client: Sysbench) async throws -> [Measurement] {
       var sysbench = client
       sysbench.rows = gibibytes * Self.rowsPerGibibyte

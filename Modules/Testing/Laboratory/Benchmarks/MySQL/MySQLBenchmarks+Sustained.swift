@@ -4,7 +4,8 @@
   import BorealisSystem
   import Foundation
 
-  // The sustained benchmarks of a cluster on three node processes, beside a source with two semi-synchronous replicas.
+  // Long-running benchmarks that compare a cluster on three node processes with a source and two semi-synchronous
+  // replicas.
   extension MySQLBenchmarks {
     private struct Server: SustainedComparison.Deployment {
       let directory: String
@@ -39,7 +40,8 @@
       }
     }
 
-    /// MariaDB's peer is a plain server, because its replicas cannot be set up in the same way.
+    /// Runs the comparison; MariaDB's baseline is a single server, because `MySQLPeers` sets up replicas only for
+    /// MySQL.
     func sustainedWrites(in directory: String) async throws -> [Measurement] {
       let comparison = SustainedComparison(
         seconds: sustained.seconds, rounds: rounds, effort: effort, interruption: interruption)

@@ -35,7 +35,7 @@
       try await benchmarks.sql("CREATE DATABASE main", on: source)
       return Group(source: source)
     }
-    /// Starts a source with replicas, enough of which acknowledge each commit that a majority of all servers has it.
+    /// Starts a source with replicas, and makes each commit wait until a majority of all servers has it.
     func startSemiSynchronous(replicas count: Int = 5) async throws -> Group {
       let source = try await start(
         "source-of-\(count)",

@@ -123,7 +123,7 @@ struct PGBench: Sendable {
   static func settle(_ nodes: StorageFleet?, _ interruption: Interruption) async throws {
     await onThread { sync() }
     guard let nodes else { return }
-    // Nodes start to coalesce as soon as commits stop (but see `prepare`). A full log takes less than ten minutes.
+    // Nodes coalesce as soon as commits stop, except right after a recovery. Ten minutes suffice for a full log.
     var before = await onThread { Self.coalescedCount(by: nodes) }
     for _ in 0..<300 {
       try interruption.check()
@@ -174,7 +174,7 @@ struct PGBench: Sendable {
     }
     return result
   }
-  /// Returns the same clients for another server of the cluster.
+  /// Returns a copy of this value that connects to another server of the cluster.
   func on(_ address: EngineAddress) -> PGBench {
     PGBench(
       installation: installation, address: address, password: password, interruption: interruption, nodes: nodes,

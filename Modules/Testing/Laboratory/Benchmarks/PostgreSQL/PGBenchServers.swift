@@ -122,7 +122,7 @@ final class LocalServers: Sendable {
     }
     return try await start("primary", data: "data")
   }
-  /// Gives the primary standbys, enough of which confirm each commit that a majority of all servers has it.
+  /// Adds standbys to the primary, and makes each commit wait until a majority of all servers has it.
   func addStandbys(_ count: Int = 5) async throws -> PGBench {
     let names = (1...count).map { "s\($0)" }
     // Without this setting or replication slots, a standby that falls behind briefly could not resume.
@@ -198,7 +198,8 @@ final class LocalServers: Sendable {
 
   /// The PostgreSQL 15 defaults of the parameters that a cluster changes, except for memory and connections.
   ///
-  /// `max_wal_senders` has the lowest value that a cluster's servers accept. The six additional senders are unused.
+  /// The exception is `max_wal_senders`, which is 16 instead of 10 because `PostgreSQLServer` accepts no less. The
+  /// additional senders are unused.
   private static let defaults = [
     "full_page_writes": "on", "wal_init_zero": "on", "wal_recycle": "on",
     "checkpoint_timeout": "5min", "max_wal_size": "1GB", "min_wal_size": "80MB", "checkpoint_flush_after": "256kB",

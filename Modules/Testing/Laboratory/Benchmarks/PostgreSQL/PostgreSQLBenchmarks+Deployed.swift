@@ -62,7 +62,9 @@ extension PostgreSQLBenchmarks {
   private static func measure(_ servers: [Server], _ comparison: DeployedComparison, _ options: PGBenchOptions)
     async throws -> [Measurement]
   {
-    /// A peer's checkpoint would make it log whole pages again, so it runs one only after a load.
+    /// Returns the deployments to compare, each of which performs `run`.
+    ///
+    /// A baseline server runs a checkpoint only after a bulk load, because it would cause more full-page writes.
     func sides(isLoad: Bool, _ run: @escaping @Sendable (PGBench) async throws -> (Double, Double))
       -> [DeployedComparison.Side]
     {
@@ -77,7 +79,7 @@ extension PostgreSQLBenchmarks {
         }
       }
     }
-    /// Measures a load in megabytes of the table that it creates.
+    /// Returns deployments that run a bulk load, whose rate is the size of `table` in megabytes per second.
     func load(_ table: String, _ body: @escaping @Sendable (PGBench) async throws -> Void) -> [DeployedComparison.Side]
     {
       sides(isLoad: true) { clients in

@@ -8,7 +8,9 @@ import Foundation
   extension PostgreSQLBenchmarks {
     static let routerNames = ["router-select-8", "router-select-8-relay", "router-select-8-haproxy"]
 
-    /// Compares select-only throughput over kernel forwarding, the relay and HAProxy with a direct connection.
+    /// Compares the select-only throughput of three ways to route clients with that of a direct connection.
+    ///
+    /// They are the router's packet forwarding in the kernel, its TCP relay in user space, and HAProxy.
     static func router(_ options: PGBenchOptions, in directory: String) throws -> [Measurement] {
       try wait {
         try await BenchCluster.with(options.interruption, in: directory, effort: options.effort) { cluster in

@@ -5,7 +5,7 @@ import BorealisService
 import BorealisSystem
 import Foundation
 
-/// The sustained benchmarks of a cluster on three node processes, beside a primary with two standbys.
+/// Long-running benchmarks that compare a cluster on three node processes with a primary and two standbys.
 struct SustainedPostgreSQL: Sendable {
   private typealias Figures = [SustainedComparison.Figure]
   private static let loadNames = ["copy", "index", "cpu", "disk-writes", "space"].map { "sustained-load-" + $0 }

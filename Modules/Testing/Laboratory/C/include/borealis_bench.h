@@ -2,19 +2,23 @@
 #define BOREALIS_BENCH_H
 #include <stdint.h>
 
-/// The least that a 4-of-6 durable append can cost on this machine: six threads, six preallocated files in `directory`,
-/// one 4 KiB pwrite and one fdatasync each, a commit counts when four have returned. Fills `nanoseconds` with the
-/// latency of each of `commits` commits. The files stay, for the next call. Returns 0, or -1 with errno.
+/// Measures the lowest latency that a durable append to four of six copies can have on this machine.
+///
+/// Six threads each write 4 KiB to a preallocated file in `directory` and call fdatasync. A commit is complete when
+/// four have finished. `nanoseconds` receives the latency of each of the `commits` commits. The files are kept for the
+/// next call. Returns 0, or -1 with errno set.
 int borealis_quorum_limit(const char *directory, int commits, uint64_t *nanoseconds);
 
-/// Plays a process of storage nodes that does the least: it prints its port on the loopback, and for each request
-/// writes 4 KiB for each of `copies` copies to the file at `path`, calls fdatasync once, and answers. It answers a read
-/// with 8 KiB at once. Returns only where it fails, with -1 and errno.
+/// Runs a minimal server as the baseline for a storage node process, and prints its loopback address.
+///
+/// For a write request, it writes `copies` times 4 KiB to the file at `path`, calls fdatasync once, and replies. For a
+/// read request, it replies with 8 KiB without disk I/O. It returns only on failure, with -1 and errno set.
 int borealis_network_serve(const char *path, int copies);
 
-/// Sends `requests` requests of 300 bytes, one after the other, to the `count` such processes at `ports`; each counts
-/// when `needed` have answered. They are reads where `reads` is not 0. Fills `nanoseconds` with the latency of each.
-/// Returns 0, or -1 with errno.
+/// Measures `requests` sequential requests of 300 bytes to the `count` `borealis_network_serve` servers at `ports`.
+///
+/// Each request goes to all servers, and is complete when `needed` have replied. The requests are reads if `reads` is
+/// nonzero, and writes otherwise. `nanoseconds` receives the latency of each. Returns 0, or -1 with errno set.
 int borealis_network_limit(const uint16_t *ports, int count, int needed, int reads, int requests, uint64_t *nanoseconds);
 
 #endif
