@@ -127,6 +127,7 @@ struct SinkTrial: Sendable {
   {
     let task = Task {
       if delay == nil { withUnsafeCurrentTask { $0?.cancel() } }
+      // A cancelled call may succeed or fail; it only has to end.
       try? await call()
     }
     if let delay { try await Task.sleep(for: delay) }

@@ -172,6 +172,7 @@ private func rewrittenAfterFailedSync(_ trial: StorageTrial) throws {
     try backend.sync(.log)
     try backend.put(.log, at: 0, new)
     try trial.place.setSyncsFail(true, of: .log)
+    // The sync is expected to throw, and any error is acceptable.
     var succeeded = false
     do throws(StorageBackendError) {
       try backend.sync(.log)

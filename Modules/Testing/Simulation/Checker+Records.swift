@@ -76,6 +76,7 @@ struct VoidRecordChecker {
     _ verdicts: inout ViolationLog
   ) {
     guard epoch >= ledger.void.epoch, !ledger.void.ranges.isEmpty else { return }
+    // `RecordIdentityChecker` has already reported a malformed batch.
     let headers = (try? batch.headers()) ?? []
     for header in headers where ledger.isVoid(header.lsn) {
       verdicts.report(.i4, "\(node) sends the void record \(header.lsn) (list of epoch \(epoch))")

@@ -31,6 +31,7 @@ final class SimulatedDisk {
   /// unsynced.
   func beginSync(_ file: StorageFile) -> Bool {
     guard file == .log, chance.chance(1, in: 4) else { return false }
+    // After a failure, the caller repeats the sync at its completion, and passes any error to the node.
     do throws(StorageBackendError) { try backend.sync(file) } catch { return false }
     return true
   }

@@ -49,6 +49,7 @@ extension SimulatedRegionVolume {
     var voided: UInt64? = 0
     while let count = voided {
       open(voiding: count)
+      // Loading fails only for a page from a later release, which a simulation never writes.
       voided = (try? MirrorMark.load(durablePage))?.lsnsToVoid(
         vdl: vdl, next: nextLSN, allocationLimit: allocationLimit)
       if count == 0, voided ?? 0 > 0 { counts.openingsInGaps += 1 }
@@ -86,6 +87,7 @@ extension SimulatedRegionVolume {
     (leftovers, nextLSN) = ([], voidThrough.advanced(by: 1))
   }
   private func endMirroring() {
+    // This fails only if the Region's stored state is unreadable, which `RegionWorld` checks after each commit.
     if let ending = try? MirrorMark.ending(at: vdl, pageSize: pageSize, durablePage) {
       issue(Self.changes(of: ending))
       makeDurable()

@@ -123,6 +123,7 @@ extension Simulation {
       return route(&outgoing, from: archiver.peer)
     }
     let bytes = cut.encoded(pageSize: options.pageSize)
+    // `store` reports a log file that cannot be decoded when its upload completes.
     if let layer = try? WholeLayer(bytes) {
       archives.cut(cut.layer, layer, durable: durability.highest, ledger: ledger, &verdicts)
     }

@@ -66,6 +66,7 @@ struct SQLCrashClient {
           try make(transaction, statements)
           break
         } catch {
+          // SQLite may already have rolled back. If the transaction stays open instead, the next BEGIN fails.
           try? connection.run("ROLLBACK")
           guard error.isRetryable else { throw error }
         }
