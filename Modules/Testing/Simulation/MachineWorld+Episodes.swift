@@ -6,11 +6,18 @@ struct Episode {
   /// The scenarios.
   ///
   /// `start` and `storm` must stay first, because the random choice among the others skips two cases.
-  enum Kind: CaseIterable {
+  enum Kind: String, CaseIterable, CustomStringConvertible {
     case start, storm
     case writerMachineLost, writerKilled, writerPaused, writerCutOff, writerWithoutNodes
-    case otherMachineLost, otherMachineCutOff, controlCutOff, controlPaused, storeTrouble
-    case handover, deafHeir, heirWithoutStore, hostsSplit
+    case otherMachineLost, otherMachineCutOff, controlCutOff, controlPaused
+    case storeFault = "storeTrouble"
+    case handover
+    case targetReceivesNothing = "deafHeir"
+    case targetWithoutStore = "heirWithoutStore"
+    case hostsSplit
+
+    /// The name in the trace, which is also hashed into the trace digest.
+    var description: String { rawValue }
   }
   var kind: Kind
   var began: Instant
@@ -39,7 +46,7 @@ extension MachineWorld {
   private static let fencing: UInt64 = 5000
 
   private func beginEpisode(_ writer: SimulatedMachine) {
-    let drawn = Episode.Kind.allCases.dropFirst(2) + [.writerMachineLost, .storeTrouble]
+    let drawn = Episode.Kind.allCases.dropFirst(2) + [.writerMachineLost, .storeFault]
     let kind = chance.chance(1, in: 3) ? .storm : Array(drawn)[chance.index(drawn.count)]
     let others = machines.filter { $0 !== writer }
     let other = others[chance.index(others.count)]
@@ -67,8 +74,8 @@ extension MachineWorld {
       cut(side, from: rest, "\(other.name) is cut off", for: expectNoMove())
     case .controlCutOff: cutControl(of: machines[chance.index(machines.count)], writer: writer)
     case .controlPaused: pause(other.control, "the control of \(other.name)", for: expectNoMove())
-    case .storeTrouble: injectOnlyStoreFault()
-    case .handover, .deafHeir, .heirWithoutStore: beginHandover(from: writer, to: other)
+    case .storeFault: injectOnlyStoreFault()
+    case .handover, .targetReceivesNothing, .targetWithoutStore: beginHandover(from: writer, to: other)
     case .hostsSplit:
       // Both sides reach the nodes and the store, and each considers the other failed.
       let rest = machines.filter { $0 !== other }.flatMap { [$0.hostPeer, $0.controlPeer] }
@@ -117,8 +124,8 @@ extension MachineWorld {
     guard let host = writer.host else { return }
     handOver(from: host, to: target)
     switch episode.kind {
-    case .deafHeir: dropIncoming(target, for: expectReplacement(within: 6000, moves: 2))
-    case .heirWithoutStore:
+    case .targetReceivesNothing: dropIncoming(target, for: expectReplacement(within: 6000, moves: 2))
+    case .targetWithoutStore:
       let time = expectReplacement(within: 8000, moves: 2)
       cut([target.hostPeer], from: [Self.storePeer], "\(target.name) is cut off from the store", for: time)
     default: _ = expectReplacement(within: 3000)
