@@ -42,7 +42,8 @@ struct ArchiveChecker {
   ///
   /// The target is `time`, which is at or just after `offer`, or the LSN of `offer` if `time` is nil.
   func resolved(
-    _ time: UInt64?, near offer: Offer, to found: [ArchivedCommit], among offers: [Offer], _ verdicts: inout ViolationLog
+    _ time: UInt64?, near offer: Offer, to found: [ArchivedCommit], among offers: [Offer],
+    _ verdicts: inout ViolationLog
   ) {
     // The search may find nothing for a time after the last commit before a backup gap or the end of the backup.
     if let time, time > offer.time, found.isEmpty { return }

@@ -68,7 +68,8 @@ struct MonotonyChecker {
   ///
   /// A segment may disappear only if the node was removed from the group, or crashed before it reported any SCL.
   func absent(
-    _ node: NodeID, _ group: ProtectionGroupID, wasReleased: () -> Bool, fleet: FleetHistory, _ verdicts: inout ViolationLog
+    _ node: NodeID, _ group: ProtectionGroupID, wasReleased: () -> Bool, fleet: FleetHistory,
+    _ verdicts: inout ViolationLog
   ) {
     let segment = fleet[node][group]
     guard segment.exists else { return }
@@ -126,7 +127,8 @@ struct MonotonyChecker {
       )
       if truncation == before.reportedSCLEpoch {
         verdicts.require(
-          scl >= before.reportedSCL, .i2, "\(node) \(group) reported SCL \(before.reportedSCL) but has \(scl) after a restart")
+          scl >= before.reportedSCL, .i2,
+          "\(node) \(group) reported SCL \(before.reportedSCL) but has \(scl) after a restart")
       }
     }
     fleet.update(node, group) { segment in

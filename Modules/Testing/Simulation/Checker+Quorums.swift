@@ -81,7 +81,8 @@ struct QuorumChecker {
   ///
   /// This normally happens at a handover. Only the members' current segments count.
   private func checkHydration(
-    from old: GroupConfiguration, to new: GroupConfiguration, tail: LSN, fleet: FleetHistory, _ verdicts: inout ViolationLog
+    from old: GroupConfiguration, to new: GroupConfiguration, tail: LSN, fleet: FleetHistory,
+    _ verdicts: inout ViolationLog
   ) {
     guard let pending = old.pending, old.hydrationTarget < .max,
       new.pending == nil ? new.rule != old.rule || new.members != old.members : new.hydrationTarget == .max

@@ -165,7 +165,9 @@ extension RegionWorld {
     pass(milliseconds: 2000) { !old.isPrimary }
     guard !old.isPrimary else { return }
     new.volume.callsLeft = chance.index(8)
-    for region in [old, new] where chance.chance(1, in: 3) { injectFault(region.holder, in: region, milliseconds: 10_000) }
+    for region in [old, new] where chance.chance(1, in: 3) {
+      injectFault(region.holder, in: region, milliseconds: 10_000)
+    }
     if !pass(milliseconds: 5000, until: { new.isPrimary }) {
       fail("no progress: the new primary \(new.name) does not start")
     }

@@ -70,7 +70,8 @@ final class RegionWorld {
     }
   }
   func makeVolume() -> SimulatedRegionVolume {
-    SimulatedRegionVolume(pageSize: pageSize, limits, transactionBytesMax: hasAmpleLimits ? .max : 1024, seed: chance.next())
+    SimulatedRegionVolume(
+      pageSize: pageSize, limits, transactionBytesMax: hasAmpleLimits ? .max : 1024, seed: chance.next())
   }
   /// A one-line summary of the settings derived from the seed.
   var summary: String {

@@ -21,7 +21,9 @@ final class SimulatedPast {
     activeInheritance?.inheritance.plantedBug = sink.plantedBug
   }
   /// Decodes an inheritance header page, and returns nil if the volume inherits nothing.
-  static func activeInheritance(_ header: [UInt8]) throws(VolumeError) -> (inheritance: Inheritance, origin: VolumeOrigin)? {
+  static func activeInheritance(_ header: [UInt8]) throws(VolumeError) -> (
+    inheritance: Inheritance, origin: VolumeOrigin
+  )? {
     guard let inheritance = try Inheritance(header: header) else { return nil }
     guard let origin = try? VolumeOrigin(decoding: inheritance.origin) else {
       throw VolumeError(.damaged, operation: "read", detail: "the origin cannot be read")

@@ -100,7 +100,9 @@ extension Simulation {
 
   /// Makes the first commit of an archiver run, which records the run's number in the volume.
   private func note(_ archiver: SimulatedArchiver, on writer: SimulatedWriter) {
-    guard !archiver.hasInitialCommit, writer.isOpen, !isQuiet, let page = oracle.index(of: VolumeLineage.page) else { return }
+    guard !archiver.hasInitialCommit, writer.isOpen, !isQuiet, let page = oracle.index(of: VolumeLineage.page) else {
+      return
+    }
     var lineage = VolumeLineage(history: sink.history)
     lineage.runs = [archiver.run]
     archiver.hasInitialCommit = commitRaw([Oracle.Write(page: page, offset: 0, bytes: lineage.encoded)], on: writer)

@@ -33,7 +33,9 @@ extension Simulation {
   func tickInheritance(of writer: SimulatedWriter) {
     guard writer.isOpen, !isQuiet else { return }
     if let destination = writer.destination { return advance(to: destination, on: writer) }
-    if let inheritedState = writer.inheritedState, inheritedState.origin.isCopied, archiveChance.chance(1, in: 2) { copy(as: inheritedState, on: writer) }
+    if let inheritedState = writer.inheritedState, inheritedState.origin.isCopied, archiveChance.chance(1, in: 2) {
+      copy(as: inheritedState, on: writer)
+    }
     for object in (1...UInt64(options.objects)).map({ ObjectID($0) }) where isBeingDeleted(object, writer.view) {
       delete(object, steps: 8, on: writer)
     }
@@ -50,7 +52,8 @@ extension Simulation {
   /// Returns whether all holds and page copying have finished, and if so checks every page.
   func hasFinishedHoldsAndCopy() -> Bool {
     guard let writer = newestWriter else { return false }
-    liveness.waitingFor = "\(travel.pendingHolds.count) holds, and pages to copy: \(writer.inheritedState?.toCopy ?? [])"
+    liveness.waitingFor =
+      "\(travel.pendingHolds.count) holds, and pages to copy: \(writer.inheritedState?.toCopy ?? [])"
     let isCopying = writer.inheritedState.map { $0.origin.isCopied && $0.retiredAt == nil } ?? false
     guard travel.pendingHolds.isEmpty, !isCopying else { return false }
     compare(on: writer, at: nil, .i21)
@@ -102,13 +105,16 @@ extension Simulation {
     guard let inheritedState = writer.activeInheritedState else { return client }
     fill(with: client)
     return reading("a commit of \(writer.peer)") { [mtr] () throws(VolumeError) in
-      try inheritedState.inheritance.owning(mtr, rawRead(writer.view), inherited: inheritedState.pages.page).map { writes(of: $0) }
+      try inheritedState.inheritance.owning(mtr, rawRead(writer.view), inherited: inheritedState.pages.page).map {
+        writes(of: $0)
+      }
         ?? client
     }
   }
   /// Hides all inherited pages of an object, and returns whether the writer accepted the commit.
-  func ownAll(of object: ObjectID, showing: [Oracle.Write], as inheritedState: InheritedState, on writer: SimulatedWriter) -> Bool
-  {
+  func ownAll(
+    of object: ObjectID, showing: [Oracle.Write], as inheritedState: InheritedState, on writer: SimulatedWriter
+  ) -> Bool {
     var transaction = MiniTransaction(pageSize: options.pageSize)
     let made: Void? = reading("a discard of \(writer.peer)") { () throws(VolumeError) in
       try inheritedState.inheritance.ownAll(of: object, into: &transaction, rawRead(writer.view))
@@ -141,7 +147,8 @@ extension Simulation {
       let (rest, beyond) = (Array(left[some.count...]), PageID(object: Inheritance.firstReserved, index: 0))
       var pages: [(page: PageID, bytes: [UInt8]?)] = []
       for page in some { pages.append((page, try inheritedState.pages.page(page))) }
-      try inheritedState.inheritance.copy(pages, goingOnAt: rest.first ?? beyond, into: &transaction, rawRead(writer.view))
+      try inheritedState.inheritance.copy(
+        pages, goingOnAt: rest.first ?? beyond, into: &transaction, rawRead(writer.view))
       return rest
     }
     guard let rest else { return }
@@ -150,7 +157,9 @@ extension Simulation {
     }
   }
   /// Returns the pages that may differ between the nodes and the origin, starting at the saved progress of the copy.
-  private func differing(from inheritedState: InheritedState, on writer: SimulatedWriter) throws(VolumeError) -> [PageID] {
+  private func differing(from inheritedState: InheritedState, on writer: SimulatedWriter) throws(VolumeError)
+    -> [PageID]
+  {
     let cursor = try inheritedState.inheritance.cursor(rawRead(writer.view))
     let pages = (0..<oracle.pageCount).map(oracle.page).filter { $0 >= cursor }
     guard let left = inheritedState.origin.left else {
@@ -158,7 +167,9 @@ extension Simulation {
       for page in pages where try inheritedState.pages.mayHave(page) { found.append(page) }
       return found
     }
-    guard inheritedState.pages.activeInheritance == nil, let steps = sink.map.steps(backFrom: left, to: inheritedState.origin.commit.lsn) else {
+    guard inheritedState.pages.activeInheritance == nil,
+      let steps = sink.map.steps(backFrom: left, to: inheritedState.origin.commit.lsn)
+    else {
       return pages
     }
     return pages.filter { page in steps.contains { sink.layer($0.layer.name)?.index.entry(of: page) != nil } }
@@ -179,10 +190,13 @@ extension Simulation {
   }
   private func read(_ index: Int, on writer: SimulatedWriter, at point: LSN?) throws(VolumeError) -> [UInt8]? {
     let (view, page) = (point.map { .at($0) } ?? writer.view, oracle.page(index))
-    if let inheritedState = writer.inheritedState, inheritedState.inheritance.isActive(at: point, end: inheritedState.end) {
+    if let inheritedState = writer.inheritedState,
+      inheritedState.inheritance.isActive(at: point, end: inheritedState.end)
+    {
       let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: options.pageSize, alignment: 16)
       defer { scratch.deallocate() }
-      let source = try inheritedState.inheritance.source(of: page, since: inheritedState.since, scratch: scratch, rawRead(view))
+      let source = try inheritedState.inheritance.source(
+        of: page, since: inheritedState.since, scratch: scratch, rawRead(view))
       if case .inherited = source { return try inheritedState.pages.page(page) }
     }
     return oracle.version(index, view).bytes

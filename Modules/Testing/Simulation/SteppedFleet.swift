@@ -20,7 +20,9 @@ final class SteppedFleet {
   private var nodes: [SimulatedNode] = []
   private var network = EventQueue<Outgoing>()
   /// For each node, the time until which it is down, and the time until which it receives no messages.
-  private var (downUntil, dropsIncomingUntil) = ([Instant](repeating: .zero, count: 6), [Instant](repeating: .zero, count: 6))
+  private var (downUntil, dropsIncomingUntil) = (
+    [Instant](repeating: .zero, count: 6), [Instant](repeating: .zero, count: 6)
+  )
   /// The rate of both packet loss and packet delay, per thousand packets.
   private let faultRate: UInt64
 
@@ -50,7 +52,9 @@ final class SteppedFleet {
         inbox.append(message)
         continue
       }
-      if now >= dropsIncomingUntil[i] || !hasFaults { nodes[i].process?.machine.receive(message.bytes, now: now, into: &out) }
+      if now >= dropsIncomingUntil[i] || !hasFaults {
+        nodes[i].process?.machine.receive(message.bytes, now: now, into: &out)
+      }
     }
     for i in nodes.indices {
       if !nodes[i].isUp, now >= downUntil[i] || !hasFaults { start(nodes[i]) }

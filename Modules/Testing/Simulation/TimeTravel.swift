@@ -88,5 +88,7 @@ final class InheritedState {
 
 extension SimulatedWriter {
   /// The inheritance state, if the writer's latest state can still contain inherited pages.
-  var activeInheritedState: InheritedState? { inheritedState.flatMap { $0.inheritance.isActive(at: nil, end: $0.end) ? $0 : nil } }
+  var activeInheritedState: InheritedState? {
+    inheritedState.flatMap { $0.inheritance.isActive(at: nil, end: $0.end) ? $0 : nil }
+  }
 }

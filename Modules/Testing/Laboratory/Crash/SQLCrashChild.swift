@@ -86,7 +86,8 @@ struct SQLCrashChild: ParsableCommand {
             if id == SQLCrashChild.plain { try connection.run(SQLCrashChild.preparation(hasOther: true)) }
             var client = SQLCrashClient(
               id: id, connection: connection, hasOther: hasOther, bug: lie, say: say, chance: chance,
-              next: max(last, compactedThrough) + 1, compactedThrough: compactedThrough, batches: batches, tables: tables)
+              next: max(last, compactedThrough) + 1, compactedThrough: compactedThrough, batches: batches,
+              tables: tables)
             try client.work()
           } catch { say("failed client \(id): \(error)") }
         })

@@ -202,7 +202,9 @@ private final class Ledger: Sendable {
   }
   /// Returns the time by which every client had committed a statement begun after the mark, or nil if one has not.
   func recovery(since mark: Int, without host: Int? = nil) -> Instant? {
-    let times = state.withLock { $0.histories.map(\.recovery) }.enumerated().filter { $0.offset / Self.clientsOfHost != host }
+    let times = state.withLock { $0.histories.map(\.recovery) }.enumerated().filter {
+      $0.offset / Self.clientsOfHost != host
+    }
     return times.allSatisfy { $0.element?.mark == mark } ? times.compactMap { $0.element?.at }.max() : nil
   }
 
