@@ -18,7 +18,7 @@ struct BranchPerTest {
       """)
     let begin = ContinuousClock.now
     for test in 0..<tests {
-      // Nothing is copied: the branch shares every page that it does not change.
+      // Nothing is copied: the clone shares every page that it does not change.
       let branch = try await prepared.clone("test-\(test)")
       try await branch.writer.execute("UPDATE stock SET pieces = pieces - 1 WHERE item = 1")
       let left = try await branch.writer.rows("SELECT pieces FROM stock WHERE item = 1")[0].get(0, as: Int.self)

@@ -4,7 +4,8 @@
 //     swift run -c release ClusterBuilder --backend memory --replication majority --resolver zone-aware \
 //       --capacity "predictive 0.5-16" --backup spooled --tier io-optimized --regions 2
 //
-// This file builds the configuration. Observations.swift measures the cluster, and fails if a claim is false.
+// This file builds the configuration. Observations.swift measures the cluster, and fails if a choice does not have its
+// expected effect.
 
 import Borealis
 import BorealisMachines

@@ -14,7 +14,7 @@ struct CountingBackend: WrappingStorageBackend {
   let syncs: SyncCounter
 
   init(directory: String, syncs: SyncCounter) throws {
-    // Queued log writes would bypass `sync`.
+    // By default, log writes may be made durable asynchronously without a call of `sync`, and would not be counted.
     base = try FileStorageBackend(directory: directory, options: FileStorageOptions(logWrites: .blocking))
     self.syncs = syncs
   }

@@ -8,7 +8,7 @@ struct FalseClaim: Error, CustomStringConvertible {
   var description: String { "it is not true that \(claim)" }
 }
 
-// Each choice gets one paragraph of output, which is measured in the running cluster.
+// Each command-line option gets one paragraph of output, which describes its measured effect on the running cluster.
 extension Choices {
   private static let orders = 100
 
@@ -35,7 +35,7 @@ extension Choices {
   private func observeScalers(_ cluster: Cluster) async throws {
     let scaler = cluster.configuration.instances[0].capacity
     let (least, most) = (scaler.bounds.lowerBound.acu, scaler.bounds.upperBound.acu)
-    // Two CPUs, the load of yesterday, need at least 8 ACU.
+    // The configured load history has two busy CPUs at this time yesterday, which need at least 8 ACU.
     let expected = scaler is PredictiveScaler ? min(8, most) : least
     let readers = cluster.configuration.readerScaling?.scaler
     let readersExpected = max(2, readers?.bounds.lowerBound ?? 0)
@@ -58,7 +58,9 @@ extension Choices {
         + (status.readerScaling.map { " (\($0))." } ?? "."))
   }
 
-  /// Commits the orders, the last one without a zone if the policy promises that, and returns the billable usage.
+  /// Inserts rows, and returns the billable usage.
+  ///
+  /// If the replication policy tolerates the loss of a zone, the last row is inserted while one zone is stopped.
   private func observeReplication(_ cluster: Cluster) async throws -> Usage {
     func insert(_ id: Int) async throws { try await cluster.writer.execute("INSERT INTO orders VALUES ($1, 1)", id) }
     var usage = Usage()
@@ -135,7 +137,7 @@ extension Choices {
     }
   }
 
-  /// Starts the same configuration again.
+  /// Restarts the cluster, and checks that the rows survive only if the backend stores them on disk.
   private func observeBackend(_ configuration: ClusterConfiguration) async throws {
     let (isDurable, syncs) = (options["backend"] != "memory", syncs.count.load(ordering: .relaxed))
     let found = try await Deployment.with(configuration) { deployment in

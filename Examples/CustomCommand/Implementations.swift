@@ -1,6 +1,6 @@
 import Borealis
 
-/// Sends every connection to the instance with the highest name.
+/// Sends every connection to the instance whose name sorts last.
 struct LastInstance: EndpointResolver {
   func choose(among members: [EndpointMember], from zone: ZoneID?) -> InstanceIdentifier? {
     members.map(\.instance).max()

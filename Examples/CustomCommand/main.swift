@@ -1,4 +1,5 @@
-// A `borealis` command of your own, in which options choose your implementations of the five protocols:
+// Builds a `borealis` command with a custom endpoint resolver, scaler, replication policy, storage backend and backup
+// sink. Each is registered under the name `mine`, by which options select it:
 //
 //     swift run CustomCommand up /tmp/orders --replication mine --class mine --backup-to mine:///tmp/orders-backup \
 //       --set balancing=mine --set backend=mine:/tmp/orders-nodes

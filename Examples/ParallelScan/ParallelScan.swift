@@ -1,12 +1,12 @@
 import Borealis
 import Foundation
 
-/// Runs a report on a table that is larger than the cache, in turns with and without Parallel Query.
+/// Runs a query on a table that is larger than the cache, alternately with and without Parallel Query.
 ///
 ///     swift run -c release ParallelScan [MEBIBYTES]
 @main
 struct ParallelScan {
-  /// It keeps about 2 % of the rows and needs three columns, as query 6 of TPC-H does.
+  /// A query that selects about 2 % of the rows and reads only a few columns, like query 6 of TPC-H.
   static let report = """
     SELECT round(sum(price * discount)) FROM items
     WHERE shipped >= '2024-01-01' AND shipped < '2025-01-01' AND discount BETWEEN 0.05 AND 0.07 AND quantity < 24
@@ -30,7 +30,7 @@ struct ParallelScan {
       if loaded % 128 == 112 { print("Loaded \(loaded + 16) of \(mebibytes) MiB.") }
     }
   }
-  /// Returns the median time of `body` without and with the feature, in milliseconds.
+  /// Returns the median time of `body` without and with Parallel Query, in milliseconds.
   static func compare(on connection: any SQLConnection, rounds: Int, _ body: () async throws -> Void) async throws
     -> (off: Double, on: Double)
   {

@@ -1,8 +1,8 @@
-// A serverless application: bursts of short-lived clients reach a writer that scales from zero through the proxy.
+// A serverless application: bursts of short-lived clients connect through the proxy, and resume a paused writer.
 //
 //     swift run -c release --traits Router ServerlessApp
 //
-// It needs PostgreSQL. pgbench plays the functions: each invocation connects, inserts one row and disconnects.
+// It needs PostgreSQL. pgbench simulates cloud functions: each invocation connects, inserts one row and disconnects.
 //
 // Example output (the figures depend on the machine):
 //

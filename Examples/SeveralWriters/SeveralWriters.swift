@@ -1,13 +1,15 @@
 import BorealisMachines
 
-/// Transfers money from a Region that is 80 ms away from the writer, first without and then with `MultipleWriters`.
+/// Runs bank transfers from a Region with an 80 ms round trip to the writer, without and then with `MultipleWriters`.
+///
+/// With that option, a transaction runs in the client's Region first, and is then sent to the writer as a whole.
 ///
 ///     swift run -c release SeveralWriters [SECONDS]
 @main
 struct SeveralWriters {
   static let accounts = 100_000
 
-  /// Runs five statements in a closure that may be repeated, and therefore has no effect outside the database.
+  /// Runs one transfer, whose closure is repeated after a conflict and so must have no effect outside the database.
   static func transfer(on endpoint: ClusterEndpoint) async throws {
     let (from, to) = (Int.random(in: 1...accounts), Int.random(in: 1...accounts))
     try await endpoint.transaction { db in
@@ -18,7 +20,7 @@ struct SeveralWriters {
       try db.execute("INSERT INTO transfers (source, target) VALUES ($1, $2)", from, to)
     }
   }
-  /// Returns the commits per second and the median latency in milliseconds; a lock timeout is no commit.
+  /// Returns the commits per second and the median latency in milliseconds, without transfers that time out on a lock.
   static func load(_ endpoint: ClusterEndpoint, clients: Int, for time: Duration) async throws -> (rate: Int, p50: Int)
   {
     let begin = ContinuousClock.now
@@ -61,7 +63,7 @@ struct SeveralWriters {
     print(hasMultipleWriters ? "With MultipleWriters:" : "With one writer, to which America forwards each statement:")
     print(
       "  1 client in America:   \(try await load(far.writer, clients: 1, for: time).p50) ms for a transfer (median)")
-    // Without the feature, further clients would only wait for the lock.
+    // Without `MultipleWriters`, more clients would only wait for SQLite's single write lock.
     let clients = hasMultipleWriters ? 32 : 2
     print("  \(clients) clients in America: \(try await load(far.writer, clients: clients, for: time).rate) commits/s")
     var (alone, beside) = (0, 0)

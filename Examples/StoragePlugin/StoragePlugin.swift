@@ -29,7 +29,8 @@ enum StoragePlugin {
       try await cluster.writer.execute("INSERT INTO orders (item) VALUES ('tea'), ('milk')")
     }
 
-    // The slow device of one of the six nodes is lost while the cluster is stopped.
+    // The plugin keeps each node's log on a fast device and its pages on a slow one. Here, one of the six nodes loses
+    // its slow device while the cluster is stopped.
     let lost = NodeID(0)
     try FileManager.default.removeItem(atPath: "\(directory)/hdd/\(lost)")
     try await Cluster.with(configuration) { cluster in

@@ -3,15 +3,16 @@ import Borealis
 /// A storage backend that keeps the log and the journals on a small, fast device and the pages on a large, slow one.
 ///
 /// A commit waits only for the log, so commit latency depends on the fast device alone. The backend implements the
-/// eight mandatory calls of `StorageBackend` and the two optional health checks, and leaves out the fast path.
+/// eight mandatory calls of `StorageBackend` and the two optional health checks, but none of the optional calls that
+/// only improve performance.
 struct TieredStorageBackend: StorageBackend {
   let fast: any StorageBackend
   let slow: any StorageBackend
 
   /// Opens both tiers, or neither of them.
   ///
-  /// `openSlow` is told whether the node is new. If it is not, the slow tier must exist already: a device that is not
-  /// mounted would otherwise look like a node whose pages are all zero (contract 8).
+  /// `openSlow` receives whether the node is new. If it is not, the slow tier must exist already: a device that is not
+  /// mounted would otherwise look like a node whose pages are all zero (rule 8 of the `StorageBackend` contract).
   init(
     fast: any StorageBackend, openSlow: (_ isNew: Bool) throws(StorageBackendError) -> any StorageBackend
   ) throws(StorageBackendError) {
@@ -21,7 +22,7 @@ struct TieredStorageBackend: StorageBackend {
       for file in StorageFile.allCases where try fast.size(of: file).value > 0 { isNew = false }
       slow = try openSlow(isNew)
     } catch {
-      // The fast tier would otherwise remain locked (contract 9).
+      // An open backend locks its storage, so a later attempt could not open the fast tier otherwise.
       fast.close()
       throw error
     }

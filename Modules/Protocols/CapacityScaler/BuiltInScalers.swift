@@ -26,6 +26,9 @@ public struct ScalerError: Error, Hashable, Sendable, CustomStringConvertible {
 ///     1-8 cpu 0.6 cooldown 60/300; sat,sun 9:30-20 3-8
 ///     predictive 1-8 cpu 0.6 lead 900
 ///     step 1-8 cpu above 0.7 add 1 above 0.9 add 3 below 0.3 remove 1
+///
+/// `lead` is how far ahead a predictive scaler looks. `cooldown` gives the minimum times from one change to the next
+/// addition and to the next removal of readers.
 public enum BuiltInScalers {
   /// Parses the text of a built-in capacity scaler.
   ///
@@ -46,7 +49,7 @@ public enum BuiltInScalers {
     let invalid = ScalerError(
       description: "'\(text)' is not a valid capacity range; use a form such as 'serverless 0.5-16', "
         + "'serverless 0-16 pause 5m', 'predictive 0.5-16 lead 10m' or 'serverless 0.5-4; mon-fri 8-18 4-16'")
-    // Both keywords have ten letters.
+    // `serverless` and `predictive` both have ten letters.
     let body = plain.dropFirst(10).drop { $0 == ":" }.replacing(/([0-9]) ?acus?\b/.wordBoundaryKind(.simple)) { $0.1 }
     guard let (words, schedule) = try parts(body, of: Double.self),
       let range = words.first.flatMap({ self.range($0, of: Double.self) }),

@@ -70,7 +70,7 @@ public struct InstanceLoad: Hashable, Sendable {
   public var workingSet = ByteCount(0)
   /// The upper bound of the instance's scaler, or nil if that is the current capacity.
   public var capacityMax: InstanceCapacity?
-  /// The number of open connections, excluding idle ones in the pools of this process's endpoints.
+  /// The number of open connections, excluding idle ones that this process's `ClusterEndpoint` values keep for reuse.
   public var connections: Int
   /// Nanoseconds since the last statement ended; 0 while one runs.
   public var idleNanoseconds: UInt64
@@ -108,7 +108,7 @@ public struct ClusterLoad: Hashable, Sendable {
   public var instances: [InstanceLoad]
   /// The time of the measurement in seconds since 1970, for scalers that follow a schedule.
   public var wallClockSeconds: UInt64 = 0
-  /// The load that the cluster has recorded so far, and the load that is expected from it.
+  /// The load that the cluster has recorded so far, from which future load is predicted.
   public var history = LoadHistory()
   /// Creates a load.
   public init(instances: [InstanceLoad]) { self.instances = instances }
@@ -123,7 +123,7 @@ extension InstanceCapacity {
   package static let leastRunning = InstanceCapacity(acu: 0.5)
 }
 
-/// The combined result of a cluster's scalers, which a running cluster and a replay compute in the same way.
+/// The combined result of a cluster's scalers, which a running cluster and a `Forecast` compute in the same way.
 package struct Sizing: Sendable {
   /// The size of each instance while the cluster runs.
   package let capacities: [InstanceCapacity]

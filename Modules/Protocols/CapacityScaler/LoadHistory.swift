@@ -38,7 +38,7 @@ public struct LoadHistory: Hashable, Sendable {
     }
   }
 
-  /// The lead time of the predictive scalers unless another one is given: ten minutes.
+  /// The default lead time, which is how far ahead a predictive scaler looks: ten minutes.
   public static let defaultLead = Duration.seconds(600)
   /// The length of an interval in seconds.
   package static let intervalSeconds: UInt64 = 300

@@ -22,7 +22,7 @@ func readerScalingProblem(_ bounds: ClosedRange<Int>, cooldowns: [Duration]) -> 
 }
 
 extension Instant {
-  /// Whether `time` has passed since `start`, which is never the case without a start.
+  /// Returns whether at least `time` has passed since `start`, or false if `start` is nil.
   func isAtLeast(_ time: Duration, after start: Instant?) -> Bool {
     start.map { .nanoseconds(nanoseconds - min(self, $0).nanoseconds) >= time } ?? false
   }

@@ -1,6 +1,6 @@
 import BorealisParsing
 
-/// A period on certain days of the week during which a scaler has different bounds.
+/// A period on certain days of the week during which a scaler has a different minimum and maximum.
 ///
 ///     TimeWindow.weekdays(8..<18)
 ///     TimeWindow([.saturday], from: 22 * 60, to: 2 * 60, utcOffsetMinutes: 60)
@@ -10,16 +10,16 @@ public struct TimeWindow: Hashable, Sendable, CustomStringConvertible {
   public enum Day: Int, CaseIterable, Sendable {
     /// The days, from Monday on.
     case monday, tuesday, wednesday, thursday, friday, saturday, sunday
-    /// Its first three letters.
+    /// The first three letters of the day's name.
     var name: String { String("\(self)".prefix(3)) }
   }
   private static let minutesOfDay = 1440
 
-  /// The days on which it begins.
+  /// The days on which the window begins.
   public let days: Set<Day>
-  /// The minute of the day with which it begins, 0 to 1439.
+  /// The minute of the day at which the window begins, 0 to 1439.
   public let from: Int
-  /// The minute before which the window ends, 0 to 1440, which is on the next day unless it is after `from`.
+  /// The exclusive end as a minute of the day, 0 to 1440; if `to <= from`, the window ends on the next day.
   public let to: Int
   /// The offset of local time from UTC, -1439 to 1439 minutes; it is 0 if the window has a `timeZone`.
   public let utcOffsetMinutes: Int
@@ -34,11 +34,11 @@ public struct TimeWindow: Hashable, Sendable, CustomStringConvertible {
     self.to = min(Self.minutesOfDay, max(0, to))
     self.utcOffsetMinutes = min(Self.minutesOfDay - 1, max(1 - Self.minutesOfDay, utcOffsetMinutes))
   }
-  /// These hours, 0 to 24, from Monday to Friday.
+  /// Returns a window that covers `hours`, within 0 to 24, from Monday to Friday.
   public static func weekdays(_ hours: Range<Int>, utcOffsetMinutes: Int = 0) -> TimeWindow {
     TimeWindow(Set(Day.allCases.prefix(5)), hours, utcOffsetMinutes)
   }
-  /// These hours, 0 to 24, of every day.
+  /// Returns a window that covers `hours`, within 0 to 24, on every day.
   public static func daily(_ hours: Range<Int>, utcOffsetMinutes: Int = 0) -> TimeWindow {
     TimeWindow(Set(Day.allCases), hours, utcOffsetMinutes)
   }
@@ -63,7 +63,7 @@ public struct TimeWindow: Hashable, Sendable, CustomStringConvertible {
         + "/usr/share/zoneinfo (the package tzdata) such as Europe/Berlin")
   }
 
-  /// Whether a moment, in seconds since 1970, lies within it.
+  /// Returns whether a time, in seconds since 1970, lies within the window.
   public func contains(_ wallClockSeconds: UInt64) -> Bool {
     let week = 7 * Self.minutesOfDay
     let offset = zone.map { $0.offset(Int(min(wallClockSeconds, 1 << 40))).seconds / 60 } ?? utcOffsetMinutes
@@ -73,7 +73,7 @@ public struct TimeWindow: Hashable, Sendable, CustomStringConvertible {
     return days.contains { (minute - $0.rawValue * Self.minutesOfDay - from) % week < length }
   }
 
-  /// `mon,tue 08:00-18:00 +01:00`, as `BuiltInScalers` reads it.
+  /// The window in the form that `BuiltInScalers` parses, such as `mon,tue 08:00-18:00 +01:00`.
   public var description: String {
     func clock(_ minutes: Int) -> String { "\("0\(minutes / 60)".suffix(2)):\("0\(minutes % 60)".suffix(2))" }
     let list = Day.allCases.filter(days.contains)

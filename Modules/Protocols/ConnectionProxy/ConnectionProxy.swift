@@ -2,8 +2,9 @@ public import BorealisComputeEngine
 
 /// A connection pooler that a cluster starts and supervises.
 ///
-/// A pool connects to one fixed address, behind which the cluster routes each new connection to the right instance and
-/// makes it wait while there is none. A pooler therefore knows nothing of roles, failovers or pauses.
+/// A *pool* is a running pooler for one endpoint. It connects to one fixed address, behind which the cluster routes
+/// each new connection to the right instance and makes it wait while there is none. A pooler therefore need not know
+/// which instance is the writer, or handle failovers and pauses. In this file, *role* on its own means a database role.
 ///
 /// ## Contract
 ///
@@ -17,7 +18,7 @@ public protocol ConnectionProxy: Sendable {
   var connectionLimitQuery: String { get }
   /// Starts a pool.
   func start(_ start: ProxyStart) async throws(ProxyError) -> any ConnectionPool
-  /// Returns whose session state was discarded, and what it was, if a line of a server's log reports that.
+  /// Parses a server log line that reports session state that pooling has discarded, or returns nil for other lines.
   func discardedState(in line: String) -> (role: String, state: String)?
 }
 
@@ -26,7 +27,7 @@ extension ConnectionProxy {
   public func discardedState(in line: String) -> (role: String, state: String)? { nil }
 }
 
-/// The permission of a pooler in the cluster's process to have one connection to an instance.
+/// Permits a pooler that runs in the cluster's process to open one direct connection to an instance.
 package struct ServerLease: Sendable {
   package let address: EngineAddress
   /// Returns whether statements must wait, because the instance may no longer be the writer.
@@ -50,7 +51,7 @@ package protocol PoolingEngine: ComputeEngine {
 public struct ProxyStart: Sendable {
   /// The cluster's identifier.
   public let cluster: String
-  /// The endpoint that the pool serves: `cluster` or `reader`.
+  /// The endpoint that the pool serves: `cluster` for the writer, or `reader`.
   public let endpoint: String
   /// The settings.
   public let settings: ProxySettings
@@ -60,7 +61,7 @@ public struct ProxyStart: Sendable {
   public let port: UInt16
   /// The address to which the pool connects.
   public let server: EngineAddress
-  /// Chooses an instance as `server` does, without a relay in between; nil if the pooler has to try again later.
+  /// Chooses an instance for a direct connection that bypasses `server`, or returns nil if the pooler must retry later.
   ///
   /// `revoke` is called when the connection must be closed, because its instance has failed or changed its role.
   package var lease: @Sendable (_ revoke: @escaping @Sendable () -> Void) -> ServerLease? = { _ in nil }
@@ -102,7 +103,7 @@ public struct ProxyStatistics: Hashable, Sendable {
   public var clients = 0
   /// The number of those that are waiting for a server connection.
   public var waitingClients = 0
-  /// The number of those that keep a server connection because of their session state or their role.
+  /// The number of clients that keep a server connection because of session state or `ProxySettings.sessionRoles`.
   public var pinnedClients = 0
   /// The number of pairs of a database and a role that have a server connection or are waiting for one.
   public var activePools = 0

@@ -4,7 +4,9 @@ public struct ProxySettings: Hashable, Sendable {
   public enum Mode: String, Hashable, Sendable, Codable, CaseIterable {
     /// For one transaction, or for as long as it has session state that cannot move to another connection.
     case transaction
-    /// The same as `transaction`; a pooler of another kind may leave session state on the connection instead.
+    /// Like `transaction`, but a custom pooler may pass a connection to the next client with its session state.
+    ///
+    /// The built-in pooler treats both modes alike.
     case shared
     /// Until the client disconnects; a failover closes the connection.
     case session
@@ -19,13 +21,15 @@ public struct ProxySettings: Hashable, Sendable {
   package var readerHost: String?
   /// The pooling mode of all roles that are not in `sessionRoles`.
   public var mode = Mode.transaction
-  /// The roles that get session pooling.
+  /// The database roles whose clients always use `Mode.session`.
   public var sessionRoles: [String] = []
-  /// Whether clients log in with IAM tokens instead of passwords; only the `borealis` command can check tokens.
+  /// Whether clients log in with IAM tokens instead of passwords.
+  ///
+  /// It is not public, because the service that verifies tokens is part of the `borealis` command.
   package var requiresIAM = false
-  /// Whether clients on this machine must also use TLS.
+  /// Whether even clients on the proxy's own machine must use TLS.
   public var requiresTLS = false
-  /// The part of an instance's connections that the proxies of all hosts use together, from 1 to 100.
+  /// The percentage of an instance's connection limit that the proxies of all hosts may use together, from 1 to 100.
   public var maxConnectionsPercent = 75
   /// The time after which a client that has sent nothing is disconnected, or 0 for never.
   public var idleClientSeconds = 0

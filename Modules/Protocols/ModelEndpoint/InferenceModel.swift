@@ -6,16 +6,16 @@ import BorealisSystem
 ///       InferenceModel("search", .openAI("http://127.0.0.1:8080/v1", model: "all-MiniLM-L6-v2"))
 ///     }
 ///
-/// Only the configuration knows its address and its key. The engine must be SQLite or PostgreSQL.
+/// SQL refers to the model only by name, and cannot read its URL or API key. The engine must be SQLite or PostgreSQL.
 public struct InferenceModel: Sendable {
-  /// The most text in one request, and therefore in one input.
+  /// The maximum bytes of text in one request, and therefore in one input.
   package static let requestBytesMax = 1 << 20
 
   /// The name in SQL: 1 to 56 ASCII letters, digits, `_`, `-`, `.` and `:`.
   public let name: String
   private let endpoint: any ModelEndpoint
   private let timeout: Duration
-  /// Whether a client of SQLite that has an application's bundle may call it.
+  /// Whether SQLite clients that authenticate with an application's bundle may call the model.
   package let allowsApplications: Bool
 
   /// Describes a model.
@@ -24,7 +24,8 @@ public struct InferenceModel: Sendable {
   ///   - name: The name in SQL.
   ///   - endpoint: The model.
   ///   - timeout: The time for one batch including its retries, from 1 ms to 1 hour.
-  ///   - allowsApplications: Whether clients of SQLite with an application's bundle may call it. PostgreSQL has grants.
+  ///   - allowsApplications: Whether SQLite clients that authenticate with an application's bundle may call the model.
+  ///     On PostgreSQL, `GRANT` controls access instead.
   public init(
     _ name: String, _ endpoint: any ModelEndpoint, timeout: Duration = .seconds(30), allowsApplications: Bool = false
   ) {
@@ -45,7 +46,7 @@ public struct InferenceModel: Sendable {
 
   /// Returns the result for each row, with one request for each batch; blocks.
   ///
-  /// - Parameter isCancelled: Is asked fifty times a second on the calling thread.
+  /// - Parameter isCancelled: Polled every 20 ms on the calling thread.
   package func call(_ task: ModelTask, language: String, rows: [[String]], isCancelled: () -> Bool) throws(ModelError)
     -> [ModelOutput]
   {
@@ -66,7 +67,7 @@ public struct InferenceModel: Sendable {
     } catch { throw ModelError(error.code, "the model '\(name)' has failed: \(error)") }
     return outputs
   }
-  /// Runs `body` as a task, and gives it up at the timeout or when the statement is cancelled, even if it does not end.
+  /// Runs `body` as a task; at the timeout or when the statement is cancelled, throws without waiting for it to end.
   private func wait(_ isCancelled: () -> Bool, _ body: @escaping @Sendable () async throws(ModelError) -> [ModelOutput])
     throws(ModelError) -> [ModelOutput]
   {
@@ -136,7 +137,7 @@ package enum ModelOutput: Sendable {
 }
 
 extension [InferenceModel] {
-  /// Returns the model with a name that a statement has given.
+  /// Returns the model named `name`, or throws `.unsupported` with the names that exist.
   package func named(_ name: String) throws(ModelError) -> InferenceModel {
     if let model = first(where: { $0.name == name }) { return model }
     let known = map(\.name).sorted().joined(separator: ", ")

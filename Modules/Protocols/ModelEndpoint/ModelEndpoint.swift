@@ -1,7 +1,8 @@
 /// A machine learning model that SQL can call, as Aurora calls SageMaker and Comprehend.
 ///
 /// Give one a name with `InferenceModel`, and test it with `ModelEndpointConformance`. An implementation needs only the
-/// methods of its tasks. The cluster divides the rows into batches, retries `.unavailable`, and enforces the timeout.
+/// methods for the `ModelTask` values that it supports. The cluster divides the rows into batches, retries
+/// `.unavailable`, and enforces the timeout.
 ///
 /// ## Contract
 ///
@@ -11,11 +12,11 @@
 /// 2. Inputs are arbitrary text, including quotes, commas and line breaks, and never affect the results of others.
 /// 3. All embeddings have the same number of dimensions, which is at least 1, and their values are finite. A confidence
 ///    is from 0 to 1.
-/// 4. Calls may come from several tasks at once, and must not block their threads.
-/// 5. A call ends promptly when its task is cancelled.
-/// 6. A task whose `batchSize` is 0 throws `.unsupported`.
+/// 4. Calls may be concurrent, and must not block their threads.
+/// 5. A call ends promptly when its Swift task is cancelled.
+/// 6. The method for a `ModelTask` whose `batchSize` is 0 throws `.unsupported`.
 public protocol ModelEndpoint: Sendable {
-  /// Returns the most inputs of one call, or 0 if the model cannot perform the task.
+  /// Returns the maximum number of inputs per call, or 0 if the model cannot perform the task.
   func batchSize(for task: ModelTask) -> Int
   /// Returns a vector for each text.
   func embed(_ texts: [String]) async throws(ModelError) -> [[Float]]
@@ -76,7 +77,7 @@ public struct ModelError: Error, Hashable, Sendable, CustomStringConvertible {
   }
   /// The kind of failure.
   public let code: Code
-  /// The cause and the remedy, without any key.
+  /// The cause and the remedy, which never contain an API key.
   public let description: String
 
   /// Creates an error.

@@ -15,9 +15,10 @@ public enum MembershipPlan: Sendable, Hashable {
   case revert
 }
 
-// A transition keeps `rule` and sets `pending`. Data is always on a write quorum of `rule`, by which recovery reads, so
-// `pending` may be replaced by another one at any time. That is how a second failure, or the loss of a zone, is handled
-// in the middle of a transition. Protocol §8.
+// A transition leaves `GroupConfiguration.rule` in force, and stores the future rule in `pending`. Every durable record
+// is on a write quorum of `rule`, and recovery uses a read quorum of `rule`. No data depends on `pending`, so it can be
+// replaced at any time, which is how a second failure or the loss of a zone during a transition is handled. See
+// protocol §8.
 extension ReplicationPolicy {
   /// The configuration that `plan` leads to, one membership epoch later.
   ///
@@ -143,8 +144,9 @@ extension GroupConfiguration {
   /// Returns the next configuration, in which the pending rule is in force and only its members remain.
   ///
   /// The caller must ensure that every new member, and thus a write quorum of the pending rule, has all records up to
-  /// `hydrationTarget`. P18 §4.1 describes this as one step. The writer precedes it with a handover epoch in which both
-  /// rules apply, so that recovery can determine on which members to complete an interrupted step.
+  /// `hydrationTarget`. P18 §4.1 switches to the new rule in one membership epoch. Here the writer first goes through a
+  /// handover epoch, in which both rules apply, so that a recovery after a crash during the switch still knows both the
+  /// old and the new members.
   ///
   /// - Throws: `.noTransition` or `.epochExhausted`.
   public func committing(by epoch: VolumeEpoch) throws(ReplicationPolicyError) -> GroupConfiguration {
@@ -169,7 +171,7 @@ extension GroupConfiguration {
     return next
   }
 
-  /// A copy at the next membership epoch.
+  /// Returns this configuration with the next membership epoch.
   func following(by proposer: VolumeEpoch) throws(ReplicationPolicyError) -> GroupConfiguration {
     guard epoch.value < .max else { throw ReplicationPolicyError(.epochExhausted) }
     var next = self

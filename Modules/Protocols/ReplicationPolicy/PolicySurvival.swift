@@ -5,12 +5,14 @@ import BorealisWire
 ///
 ///     print(PolicySurvival(.aurora).ofWrites)    // 2 nodes, a zone
 ///     print(PolicySurvival(.aurora).ofReads)     // 3 nodes, a zone and 1
+///
+/// The second result means that a read quorum survives the loss of any three nodes, or of a zone and one more node.
 public struct PolicySurvival {
   private let zones: [MemberSet]
   private let rule: QuorumRule
   private let all: MemberSet
 
-  /// Prepares to analyze a policy's normal rule, which takes 2^n steps for n copies.
+  /// Prepares to analyze the rule that a policy has while no zone is lost; each analysis visits all subsets of copies.
   public init(_ policy: any ReplicationPolicy) {
     let members = policy.slots.enumerated().map { i, slot in
       SegmentMember(node: NodeID(UInt32(i)), zone: ZoneID(UInt8(slot.zone)), kind: slot.kind)

@@ -2,7 +2,9 @@ public import BorealisCore
 public import BorealisWire
 
 extension ReplicationPolicy {
-  /// Round robin: the nodes of a zone take turns, and so do the zones where there are more than the policy needs.
+  /// Chooses a node for each copy of a group, in round-robin order over the nodes of each zone.
+  ///
+  /// If there are more zones than the policy needs, successive groups also rotate through the zones.
   ///
   /// - Throws: `.tooFewNodes` with the zone that lacks nodes, `.duplicateNode`.
   public func place(
@@ -22,8 +24,8 @@ extension ReplicationPolicy {
       let (zone, available) = chosen[slot.zone]
       let perGroup = slots.count { $0.zone == slot.zone }
       let n = available.count
-      // Groups take consecutive nodes. Each time the pattern closes, it is shifted by one, so that the first slot (the
-      // full copy, say) does not stay on the same nodes.
+      // Successive groups take consecutive nodes, so the assignment would repeat after `cycle` groups. It is shifted by
+      // one node after each cycle, so that the full segments, for example, do not always land on the same nodes.
       let cycle = n / greatestCommonDivisor(n, perGroup)
       let g = Int(group.value)
       let place = (g * perGroup + g / cycle + used[slot.zone]) % n
@@ -73,7 +75,7 @@ extension ReplicationPolicy {
 
   /// The configuration with which a new group begins: membership epoch 1.
   ///
-  /// - Parameter geometry: the number of groups for group 0, else 0.
+  /// - Parameter geometry: The volume's number of groups, which only group 0 stores; pass 0 for any other group.
   public func firstConfiguration(
     group: ProtectionGroupID, over nodes: [NodePlacement], geometry: UInt32 = 0, proposedBy: VolumeEpoch
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
@@ -83,7 +85,7 @@ extension ReplicationPolicy {
       geometry: geometry)
   }
 
-  /// Refuses slots that no configuration could hold.
+  /// Throws unless the slots use exactly the zone indexes `0..<zones`, and leave space for two replacement members.
   func checkSlots() throws(ReplicationPolicyError) {
     guard slots.count >= 1, slots.count <= GroupConfiguration.membersMax - 2, copies == slots.count else {
       throw ReplicationPolicyError(.malformedSlots, detail: "\(slots.count) slots, \(copies) copies")

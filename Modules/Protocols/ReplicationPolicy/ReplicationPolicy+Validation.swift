@@ -11,9 +11,9 @@ public struct QuorumFacts: Sendable, Hashable {
   public var writesSurviveZone: Bool
   /// Whether a read quorum survives the loss of any one zone and one more member.
   public var readsSurviveZoneAndOne: Bool
-  /// Number of smallest write quorums.
+  /// The number of write quorums that contain no smaller write quorum.
   public var minimalWriteQuorums: Int
-  /// Number of smallest read quorums.
+  /// The number of read quorums that contain no smaller read quorum.
   public var minimalReadQuorums: Int
   /// Creates the result of an analysis.
   public init(
@@ -34,9 +34,10 @@ extension ReplicationPolicy {
   ///
   /// The check covers the steady state, and the replacement of each member, of each pair, and of each member during
   /// another replacement. It also covers the loss of each zone, replacements while it is lost, its return, and its loss
-  /// during a replacement. Each transition is checked before it starts, while it is in progress (writes use both rules
-  /// and reads use the old one), at the handover, after a commit and after a revert. Errors name the members A, B, C
-  /// and so on in slot order, and replacements get the following letters.
+  /// during a replacement. Each transition is checked before it starts, while it is in progress (writes need the old
+  /// and the new rule, and recovery uses the old one), at the handover, and after it is *committed* (the new rule
+  /// stays) or *reverted* (the old rule stays). Errors name the members A, B, C and so on in the order of `slots`, and
+  /// replacements get the following letters.
   ///
   /// It takes about 2^(copies + 2) · copies² / 2 steps, which is a few milliseconds for six copies.
   ///
@@ -150,14 +151,14 @@ extension ReplicationPolicy {
   ) throws(ReplicationPolicyError) -> R {
     do throws(ReplicationPolicyError) { return try body() } catch {
       var named = error
-      // "replacing n5 by n6, committed" becomes "replacing F by G, committed".
+      // Member letters replace the node IDs: "replacing n5 by n6, committed" becomes "replacing F by G, committed".
       let phase = error.step.split(separator: ",").last.map { "," + $0 } ?? ""
       named.step = name + phase
       throw named
     }
   }
 
-  // MARK: One rule, one transition
+  // MARK: Quorum overlap
 
   /// Checks that the quorums before, during and after a transition overlap.
   func checkTransition(
@@ -184,7 +185,7 @@ extension ReplicationPolicy {
     let bothReads = oldReads.and(newReads)
     try meet(reads: bothReads, writes: oldWrites, step + ", handed over")
     try meet(reads: bothReads, writes: newWrites, step + ", handed over")
-    // After a revert.
+    // After a revert, the old write quorums must overlap those of the transition.
     try meet(writes: both, oldWrites, step + ", reverted")
   }
 

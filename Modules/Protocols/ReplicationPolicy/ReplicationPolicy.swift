@@ -5,7 +5,7 @@ public import BorealisWire
 public enum ReplicationPayload: String, Sendable, Hashable {
   /// Redo log records: the changed bytes of a page. Source: P17 §3.2.
   case logRecords
-  /// The whole of each changed page: the mirrored baseline that the papers compare with.
+  /// Each changed page in full, as in the conventional mirroring with which P17 compares Aurora.
   case pageImages
 }
 

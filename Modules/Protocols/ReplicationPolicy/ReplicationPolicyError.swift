@@ -9,30 +9,32 @@ public struct ReplicationPolicyError: Error, Sendable, Hashable, CustomStringCon
     case readMissesWrite
     /// Two write quorums have no member in common: two writers could both be acknowledged.
     case writeMissesWrite
-    /// All members together are no quorum, or a rule names members outside its set or asks for more than there are.
+    /// A rule cannot be met even by all members, names the wrong members, or has a threshold that is out of range.
     case malformedRule
-    /// No copies, too many of them, or zone indexes with a gap.
+    /// The policy has no copies or more than 14, or does not number its zones consecutively from 0.
     case malformedSlots
-    /// The topology cannot hold the copies.
+    /// There are too few storage nodes or zones for the copies.
     case tooFewNodes
-    /// The topology names a node twice.
+    /// The list of storage nodes contains a node twice.
     case duplicateNode
     /// The node is not a member of the group.
     case notMember
     /// The node is a member already.
     case alreadyMember
-    /// The policy has no rule for this (zone lost), or the members do not fit it.
+    /// The policy has no quorum rule for the resulting members, for example after the loss of a zone.
     case unsupported
     /// There is no transition to commit or to revert.
     case noTransition
-    /// More members than a configuration can name.
+    /// The group would have more than `GroupConfiguration.membersMax` members.
     case tooManyMembers
     /// The membership epoch cannot be raised further.
     case epochExhausted
   }
   /// The kind of refusal.
   public var code: Code
-  /// The step that failed, such as `replacing F by G, committed`, or an empty string.
+  /// The membership change and its phase that failed the check, or an empty string.
+  ///
+  /// An example is `replacing F by G, committed`, in which letters stand for the members in their order.
   public var step: String
   /// The two disjoint quorums, with the read quorum first for `readMissesWrite`; empty for other failures.
   public var sets: [MemberSet]

@@ -26,8 +26,8 @@ struct SubsetTable {
 
   /// Returns two minimal disjoint quorums, one from each table, or nil if all pairs overlap.
   ///
-  /// Rules are monotone, so a quorum is disjoint from some quorum of `other` exactly if its complement is one. The
-  /// search therefore tests each set instead of each pair.
+  /// Every superset of a quorum is a quorum. A set is therefore disjoint from some quorum of `other` exactly if its
+  /// complement is a quorum of `other`, so the search tests each set instead of each pair.
   func miss(_ other: SubsetTable) -> (MemberSet, MemberSet)? {
     for i in isQuorum.indices where isQuorum[i] {
       let mine = MemberSet(rawValue: UInt16(truncatingIfNeeded: i))
@@ -61,15 +61,16 @@ extension QuorumRule {
     for clause in read { for threshold in clause { result.formUnion(threshold.members) } }
     return result
   }
-  /// The smallest write quorums, none of which holds another: 2^n steps for n members.
+  /// The write quorums that contain no smaller write quorum, which take 2^n steps to find for n members.
   public var minimalWriteQuorums: [MemberSet] { SubsetTable.writes(self, count: members.highest).minimal }
-  /// The smallest read quorums.
+  /// The read quorums that contain no smaller read quorum.
   public var minimalReadQuorums: [MemberSet] { SubsetTable.reads(self, count: members.highest).minimal }
 
-  /// The quorum set of P18 §4.1: writes need both rules, reads either.
+  /// Returns the combined rule of P18 §4.1, whose write quorums satisfy both rules and whose read quorums satisfy
+  /// either.
   ///
-  /// Reading by either is safe only once the members that `other` adds are hydrated, so transitions here read by the
-  /// old rule alone.
+  /// A read quorum of `other` can miss records until its new members are hydrated. During a transition, Borealis
+  /// therefore uses only the read quorums of the old rule.
   public func joined(with other: QuorumRule) -> QuorumRule {
     QuorumRule(write: write + other.write, read: read + other.read)
   }

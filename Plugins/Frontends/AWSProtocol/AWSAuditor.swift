@@ -5,11 +5,11 @@
     package let service: AWSService
     package let name: String
     package let region: String
-    /// The checked input, which is empty if the call was refused before that.
+    /// The validated input, which is empty if the call was refused because its input is invalid.
     package let input: AWSValue
   }
 
-  /// Receives the calls of a dispatcher, which waits for each method.
+  /// Records API calls for auditing; `AWSDispatcher` awaits each method before it continues with the request.
   package protocol AWSAuditor: Sendable {
     func begin(_ call: AWSCall) async
     func end(_ call: AWSCall, error: AWSError?) async

@@ -2,13 +2,16 @@
   import BorealisSystem
   import NIOHTTP1
 
-  /// Authenticates requests, checks them against the model and calls the handlers of their operations.
+  /// Authenticates requests, checks them against AWS's service model, and calls the handlers of their operations.
   package struct AWSDispatcher: Sendable {
     private let operations: [AWSService: [String: AWSOperation]]
     private let secret: @Sendable (String) async -> String?
     private let translate: @Sendable (any Error) -> AWSError?
     private let report: @Sendable (String) -> Void
-    /// How long the response to a waiter is delayed at most.
+    /// The maximum time for which the response to a waiter is delayed while a change is in progress.
+    ///
+    /// A *waiter* is an AWS SDK's polling loop, as in `aws rds wait`. It sleeps for a long time between requests, so a
+    /// delayed response lets it see the end of the change sooner.
     var waiterTimeout = Duration.seconds(25)
     package var auditor: (any AWSAuditor)?
 
@@ -71,12 +74,14 @@
       }
     }
 
-    /// Returns the response to a request that no dispatcher has answered.
+    /// Encodes an error in the protocol of `request`, for a request that is refused before it reaches a dispatcher.
     package static func response(_ error: AWSError, to request: HTTPRequest) -> HTTPResponse {
       WireProtocol(request.head.headers).response(error, of: nil)
     }
 
-    /// Calls an operation for a user whom the caller has authenticated; `input` has the form of the Query protocol.
+    /// Calls an operation without checking a signature, for the web console, which authenticates its users itself.
+    ///
+    /// `input` has the form of AWS's Query protocol, in which all scalars are strings.
     package func perform(_ name: String, of service: AWSService, input: AWSValue, region: String) async throws(AWSError)
     {
       guard let operation = operations[service]?[name], let shapes = service.model.operations[name] else {

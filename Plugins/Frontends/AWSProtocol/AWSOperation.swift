@@ -1,5 +1,5 @@
 #if API
-  /// The services that the API implements, by the name in a signature's scope.
+  /// The AWS services that the API implements; a raw value is the name in a Signature Version 4 credential scope.
   package enum AWSService: String, CaseIterable, Sendable {
     case rds, sts, logs, ec2, iam, kms
     case insights = "pi"
@@ -43,7 +43,10 @@
     ///
     /// A request with any other member is refused, unless its value is false, zero or empty.
     package let members: Set<String>
-    /// Returns whether an output shows a change in progress; the response to a waiter is then delayed until it ends.
+    /// Returns whether an output shows a change in progress.
+    ///
+    /// If so, the response to an AWS SDK's polling loop (a *waiter*) is delayed, so that it sees the end of the change
+    /// without sleeping until its next request.
     package let isPending: (@Sendable (AWSValue) -> Bool)?
     package let handler: Handler
 

@@ -14,7 +14,7 @@ import BorealisParsing
     /// Seconds since the Unix epoch.
     case timestamp(Double)
     case list([AWSValue])
-    /// A structure by the member names of botocore's model, a union, or a map.
+    /// A structure or a union, keyed by the member names of AWS's service model, or a map.
     case object([String: AWSValue])
 
     package init(_ value: String?) { self = value.map(Self.string) ?? .null }
@@ -24,7 +24,7 @@ import BorealisParsing
     package init(_ values: [String]?) { self = values.map { .list($0.map(Self.string)) } ?? .null }
     package init(nanoseconds: UInt64?) { self = nanoseconds.map { .timestamp(Double($0) / 1e9) } ?? .null }
 
-    /// The member of a structure, or `.null`; an assignment to `.null` creates a structure.
+    /// The member of a structure, or `.null` if it is absent; setting a member of `.null` turns that into a structure.
     package subscript(member: String) -> AWSValue {
       get { object?[member] ?? .null }
       set {

@@ -64,7 +64,8 @@
       guard question.recordClass == classInternet || question.recordClass == typeAny else {
         return header(query, .refused, question: asked, answers: 0)
       }
-      // Most clients also query other record types, such as AAAA. Those queries must not advance the round robin.
+      // Most clients also query other record types, such as AAAA. Those queries must not advance the round robin over
+      // the readers, or such a client would skip some readers.
       let wantsAddress = question.type == typeA || question.type == typeAny
       switch names.resolve(question.name, wantsAddress: wantsAddress) {
       case .notOurs: return header(query, .refused, question: asked, answers: 0)

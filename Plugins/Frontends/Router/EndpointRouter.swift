@@ -63,7 +63,7 @@
             // Volume events and capacity changes do not affect routing.
             if case .volume = event.kind { continue }
             if case .capacityChanged = event.kind { continue }
-            // The endpoint directory is updated before the event is published.
+            // The cluster updates its endpoints before it publishes an event, so the relays see the new instances.
             for relay in table.relays { relay.follow() }
             changed.yield()
             table.forgetClosed()
@@ -75,9 +75,10 @@
       }
     }
     deinit { watch.cancel() }
-    /// Retries failed terminations of stale connections every second, because the next event may be hours away.
+    /// Retries failed terminations of kernel-forwarded connections whose instance has failed or changed its role.
     ///
-    /// It also reports kernel-forwarded clients to the cluster, because they may disconnect between health checks.
+    /// It runs every second, because the next cluster event may be hours away. It also reports new clients to the
+    /// cluster, which would otherwise miss those that connect only between two health checks, and pause.
     private static func monitorKernel(
       _ kernel: KernelForwarding?, _ table: RouteTable, _ cluster: Cluster, _ onTrouble: @Sendable (RouterError) -> Void
     ) async {
@@ -129,6 +130,7 @@
             return .failure(error)
           }
         }
+        // In automatic mode, the relay handles all clients if kernel forwarding is unavailable.
         kernel = forwarding == .kernel ? try made.get() : try? made.get()
       }
       let router = EndpointRouter(cluster, threads: threads, limits: limits, kernel, onTrouble: onTrouble)
@@ -242,7 +244,7 @@
     }
     /// Sets the number of open connections per route at which new clients must wait.
     func limit(connections: Int) { for relay in table.relays { relay.limit(connections: connections) } }
-    /// Lets a pooler connect to an instance of the first route itself.
+    /// Chooses an instance of the first route, to which a pooler then connects directly instead of through the relay.
     func lease(revoke: @escaping @Sendable () -> Void) -> ServerLease? { table.relays.first?.lease(revoke: revoke) }
     /// Closes the route of the named endpoint.
     ///
@@ -341,8 +343,8 @@
 
   /// Reports why clients cannot be accepted, and pauses the listener until they can, for at least one second.
   ///
-  /// NIO's `AcceptBackoffHandler` only suppresses new read requests. The channel already has one pending, so it would
-  /// retry in a busy loop.
+  /// NIO's `AcceptBackoffHandler` cannot be used, because it only suppresses new read requests. The listener already
+  /// has one pending, so it would call accept(2) in a busy loop.
   private final class AcceptThrottle: ChannelInboundHandler {
     typealias InboundIn = any Channel
     private static let pause = TimeAmount.seconds(1)

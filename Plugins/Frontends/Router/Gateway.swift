@@ -4,14 +4,15 @@
   import NIOCore
   import NIOPosix
 
-  /// Accepts clients on many addresses, and relays each one to the server that its owner chooses.
+  /// Accepts clients on many addresses, and relays each one to the server that the closure `decide` chooses.
   package final class Gateway: Sendable {
     /// What happens to a client.
     package enum Decision: Sendable {
       case connect(EngineAddress)
-      /// The owner is asked again shortly.
+      /// The client stays connected, and `decide` is called again shortly.
       case wait
-      /// The client is refused with the dialogue that the closure returns, or disconnected for nil.
+      /// The client gets an error in its database protocol from the closure's result, or is disconnected if that is
+      /// nil.
       ///
       /// The closure may block.
       case refuse(@Sendable () -> (any RefusalDialogue)?)
@@ -117,7 +118,8 @@
         .channelInitializer { server in
           server.eventLoop.makeCompletedFuture { try server.pipeline.syncOperations.addHandler(other.value) }
         }
-      // The owner has resolved the address, because a name may stand for several and a handler serves one channel.
+      // `decide` must return a numeric address. For a host name, NIO may open one channel per resolved address, but a
+      // `RelayHandler` can belong to only one channel.
       guard let numeric = try? SocketAddress(ipAddress: address.host, port: Int(address.port)) else {
         return retry(client, relay)
       }

@@ -11,9 +11,9 @@
   /// For a new connection to an endpoint's address, the kernel selects the server's own listening socket. The result is
   /// an ordinary connection with no forwarding overhead.
   ///
-  /// The relay keeps listening, and receives the clients that the kernel does not forward. That happens if the endpoint
-  /// has no instance, if its instance has just exited, or if it has several instances and does not use round robin. As
-  /// in the relay, connections are terminated when their instance fails or changes its role.
+  /// The router's user-space relay keeps listening, and receives the clients that the kernel does not forward. That
+  /// happens if the endpoint has no instance, if its instance has just exited, or if it has several instances and does
+  /// not use round robin. A connection is *stale*, and is terminated, once its instance has failed or changed its role.
   final class KernelForwarding: Sendable {
     /// The forwarding table, or nil after `end()`.
     ///

@@ -6,6 +6,9 @@
   import Synchronization
 
   /// Tracks the servers to which the kernel forwards each endpoint address, and those that may still have clients.
+  ///
+  /// The kernel's BPF program (`SocketLookup`) identifies each server's listening socket by a *number*. The socket also
+  /// has a firewall *mark* (`SO_MARK`), which its connections inherit, so that they can be found and terminated.
   struct KernelLeads: ~Copyable {
     /// The firewall marks that identify the connections of each server.
     ///
@@ -63,7 +66,8 @@
     mutating func follow(_ routes: [Route]) -> RouterError? {
       for i in leads.indices {
         let lead = leads[i]
-        // Each target is checked only once, because the result can change concurrently. The next update checks again.
+        // Each instance is checked only once, because its role can change concurrently and it must end up in exactly
+        // one of the two lists. The next update checks again.
         let isCurrent = lead.targets.map { lead.endpoint.isCurrent($0.target) }
         leads[i].targets = zip(lead.targets, isCurrent).filter { $1 }.map(\.0)
         stale += zip(lead.targets, isCurrent).filter { !$1 }
@@ -79,7 +83,8 @@
         open.insert(address)
         do throws(RouterError) { try lead(address, to: route.endpoint, listening) } catch {
           lastError = error
-          // The previous entry must be cleared, because it may point to a former writer.
+          // The previous entry must be deleted, because it may point to a former writer. Deleting from a BPF hash map
+          // allocates nothing, and a missing entry counts as success, so no error is expected here.
           try? lookup.lead(address, counter: 0, to: [])
         }
       }

@@ -15,7 +15,7 @@
   ///
   /// Responses may be cached for `ttlSeconds`, which bounds how long a new lookup can return a former writer. While an
   /// endpoint has no instance, as during a failover, the server returns its last address, because some clients,
-  /// including Java, cache a negative response for ten seconds. For a name alone to be sufficient, the instances must
+  /// including Java, cache a negative response for ten seconds. A response contains no port, so the instances should
   /// listen on separate addresses (127.0.0.0/8) and the same port. A query resumes a paused cluster and is answered
   /// when the writer is available.
   public final class NameServer: Sendable {

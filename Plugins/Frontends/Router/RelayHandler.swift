@@ -30,7 +30,7 @@
     private var partner: RelayHandler?
     private var context: ChannelHandlerContext?
     private var isReadWanted = false
-    /// The input that arrived before there was a partner, or during a hold.
+    /// The input that arrived before there was a partner, or while `isHeld` returned true.
     ///
     /// Reading pauses meanwhile, so it is bounded by what the socket had buffered.
     private var early: [NIOAny] = []
@@ -44,7 +44,7 @@
     private var isWatched = false
     private var received = 0
     private var written = 0
-    /// Answers a client that gets no server.
+    /// Sends an error in the database's protocol to a client for which no server is available.
     private var refusal: (any RefusalDialogue)?
     /// Called once, when the channel has become active.
     var onActive: ((RelayHandler) -> Void)?
@@ -71,7 +71,7 @@
       readIfWanted()
       other.readIfWanted()
     }
-    /// Lets a dialogue answer the client in place of a server, for ten seconds at most.
+    /// Refuses the client with `dialogue`, and closes the channel after ten seconds at most.
     func refuse(with dialogue: any RefusalDialogue) {
       guard let context, !isOver else { return }
       refusal = dialogue
@@ -177,7 +177,8 @@
         self.context?.close(mode: partner?.isOver ?? true ? .all : .output, promise: nil)
       }
       context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: gone)
-      // A half-closed client may wait indefinitely for a response. The timeout applies once the server has finished.
+      // A client that has finished sending may wait any length of time for its response, so the inactivity timeout
+      // starts only when the server has finished.
       if side == .client { watch() }
     }
     /// Closes this channel after its pending output, because the partner's channel is fully closed.

@@ -16,7 +16,7 @@
     public let waitMilliseconds: UInt64
     /// How a client is refused; if it is nil, the connection is closed.
     package var refusal: Refusal?
-    /// Decides by its IP address whether a client is relayed, and returns the refusal of one that is not.
+    /// Returns nil if a client's IP address is allowed, and otherwise the way in which the client is refused.
     package var admission: (@Sendable (_ address: String) -> Refusal?)?
 
     /// Creates a route, which by default listens on a free port of the loopback address.

@@ -14,8 +14,8 @@
       package var dialogue: @Sendable () async -> (any RefusalDialogue)?
       /// Whether clients can try other hosts.
       ///
-      /// Once the endpoint has had no instance for the route's whole waiting time, new clients then wait for only a
-      /// second. They would otherwise reach their own timeout on every host, and never see the reason.
+      /// If so, and the endpoint has had no instance for longer than `Route.waitMilliseconds`, new clients are refused
+      /// after one second. They would otherwise reach their own timeout on every host, and never see the reason.
       package var hasOtherHosts = false
 
       package init(dialogue: @escaping @Sendable () async -> (any RefusalDialogue)?) { self.dialogue = dialogue }

@@ -8,6 +8,8 @@
   import Synchronization
 
   /// Connects the clients of one route to instances, and closes a connection when its instance is no longer current.
+  ///
+  /// An instance is *current* while it is available in the role that it had when the connection was made.
   final class RouteRelay: Sendable {
     /// The first and the longest delay in milliseconds between attempts to find an instance.
     ///
@@ -33,7 +35,7 @@
     private struct State: Sendable {
       var route: Route
       var statistics = RouteStatistics()
-      /// The open connections, keyed by client channel or lease.
+      /// The open connections, keyed by the client's channel or by the object that `lease` creates.
       var links: [ObjectIdentifier: Link] = [:]
       /// The promises that wake waiting clients, keyed by client channel.
       var waiting: [ObjectIdentifier: EventLoopPromise<Void>] = [:]
@@ -101,7 +103,9 @@
       }
     }
 
-    /// Counts a connection that a pooler opens itself; one is always left for the pooler's own use of the route.
+    /// Chooses an instance to which a pooler connects directly, and counts that connection toward the limit.
+    ///
+    /// The last free connection is never leased, so that the pooler can still connect through the route's address.
     func lease(revoke: @escaping @Sendable () -> Void) -> ServerLease? {
       final class Holder: Sendable {}
       guard state.withLock({ $0.links.count < $0.linksMax - 1 }) else { return nil }
@@ -135,8 +139,9 @@
           }
           return self.retryLater(arrival)
         }
-        // The link closes both channels, because output for an unreachable server would otherwise remain forever. The
-        // guard handles a role change or a client disconnect during the connection attempt.
+        // Both channels are closed explicitly, because a server's channel would otherwise wait forever to flush its
+        // output to an unreachable server. The guard handles a role change or a client disconnect during the connection
+        // attempt.
         let link = Link(target: target) { for channel in [client, server] { channel.close(promise: nil) } }
         guard client.isActive, self.enter(link, of: client) else {
           server.close(promise: nil)

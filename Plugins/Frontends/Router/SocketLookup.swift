@@ -7,7 +7,7 @@
   ///
   /// The kernel detaches the program when the process exits, even if it is killed.
   struct SocketLookup: ~Copyable {
-    /// The valid numbers for address counters and servers.
+    /// The valid indexes of the program's two tables, which hold a counter per address and a socket per server.
     static let numbers = 0..<UInt32(BOREALIS_LOOKUP_ENTRIES)
     /// The maximum number of servers among which one address is balanced.
     static let serversMax = Int(BOREALIS_LOOKUP_SERVERS)
@@ -68,7 +68,8 @@
 
     /// Returns nil unless the host is a numeric IPv4 address.
     init?(_ address: EngineAddress) {
-      // `in_addr` is avoided, because the module of its members differs between debug and release builds.
+      // `in_addr` is avoided, because Swift attributes its fields to different modules in debug and release builds, so
+      // that no one import suits both.
       var host: UInt32 = 0
       guard inet_pton(AF_INET, address.host, &host) == 1 else { return nil }
       (self.host, port) = (host, address.port)

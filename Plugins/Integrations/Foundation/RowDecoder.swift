@@ -65,7 +65,7 @@ private struct Columns<Key: CodingKey>: KeyedDecodingContainerProtocol {
   }
 }
 
-/// One value, for types that are decoded from a single one, such as an enumeration with raw values.
+/// Decodes one column into a type that consists of a single value, such as an enumeration with raw values.
 private struct Column: SingleValueDecodingContainer, Decoder {
   let value: SQLValue
   let name: String

@@ -46,7 +46,7 @@
       guard state.withLock({ $0.generation == generation && $0.observations > 0 }) else { return }
       queue.asyncWriteWithoutTransaction { [weak self] db in
         guard let self else { return }
-        // The next read encounters the same error, and reports it to its caller.
+        // A failed poll is retried at the next interval. A lasting error also fails the application's own reads.
         try? notify(db)
         let later = DispatchTime.now() + .milliseconds(VolumeDatabasePool.observationIntervalMilliseconds)
         DispatchQueue.global().asyncAfter(deadline: later) { [weak self] in self?.poll(generation) }

@@ -6,9 +6,9 @@
   extension DatabaseQueue {
     /// Opens a database on a volume; on the writer, a missing database is created.
     ///
-    /// Records, migrations, observations and savepoints work unchanged. A write returns when it is durable on a write
-    /// quorum. A read uses a snapshot and does not wait for other transactions. On a reader instance, the queue is
-    /// read-only, and each read sees the data that is durable when it begins.
+    /// GRDB's record types, migrations, observations and savepoints work unchanged. A write returns when it is durable
+    /// on a write quorum. A read sees a consistent state and does not wait for other transactions. On a reader
+    /// instance, the queue is read-only, and each read sees the data that is durable when it begins.
     ///
     ///     let queue = try DatabaseQueue(borealis: vfs, "/orders.db")      // was: DatabaseQueue(path: "orders.db")
     ///     try queue.write { db in try Order(what: "tea").insert(db) }
@@ -21,7 +21,7 @@
       try SQLiteVFS.requireURIs()
       var configuration = configuration.onVolume()
       if vfs.isReadOnly { configuration.readonly = true }
-      // SQLite retains the VFS while one of its files is open.
+      // The queue needs no reference to `vfs`, because SQLite retains it while one of its files is open.
       try self.init(path: vfs.uri(path), configuration: configuration)
     }
   }

@@ -3,7 +3,7 @@
   import GRDB
   import Synchronization
 
-  /// One of a pool's reading connections.
+  /// One of the read connections of a `VolumeDatabasePool`.
   final class PoolReader: Sendable {
     let number: Int
     let queue: DatabaseQueue
@@ -13,11 +13,14 @@
       self.number = number
       self.queue = queue
     }
-    /// Starts the snapshot, and clears GRDB's schema cache if another connection has changed the schema.
+    /// Clears GRDB's schema cache if another connection has changed the schema.
+    ///
+    /// As the first read of a transaction, it also fixes the state of the database that the transaction sees.
     func refresh(_ db: Database) throws {
       let version = try Int.fetchOne(db, sql: "PRAGMA schema_version") ?? 0
       guard schemaVersion.load(ordering: .relaxed) != version else { return }
-      // SQLite detects a schema change only when it runs a statement, which is after GRDB has read the column list.
+      // This query makes SQLite reload the schema now. It would otherwise do so only while it executes the caller's
+      // statement, after GRDB has read that statement's outdated column list.
       _ = try Row.fetchOne(db, sql: "SELECT 1 FROM sqlite_master LIMIT 1")
       db.clearSchemaCache()
       // The version is stored last, so that the next read retries after a failure.

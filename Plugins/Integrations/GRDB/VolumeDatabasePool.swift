@@ -6,7 +6,8 @@
   /// The equivalent of `DatabasePool` for a volume, with one write connection and several concurrent read connections.
   ///
   /// GRDB's own pool requires WAL mode, and fails on a volume. This pool does not need WAL, because every transaction
-  /// on a volume uses a snapshot, so reads continue while the writer commits.
+  /// on a volume has snapshot isolation, so reads continue while the writer commits. In this file, a *snapshot* is the
+  /// state that one transaction sees.
   ///
   ///     let pool = try VolumeDatabasePool(vfs, "/orders.db")     // was: DatabasePool(path: "orders.db")
   ///     try pool.write { db in try Order(what: "tea").insert(db) }
@@ -73,7 +74,7 @@
   extension VolumeDatabasePool: DatabaseReader {
     /// The configuration of the writing connection.
     public var configuration: Configuration { writer.configuration }
-    /// The database as a URI, which other GRDB types open.
+    /// The SQLite URI of the database, which can be passed to other GRDB types as a path.
     public var path: String { writer.path }
     /// Closes all connections after the reads in progress have finished.
     public func close() throws {

@@ -7,22 +7,25 @@
   ///     let metrics = ClusterMetrics(cluster)
   ///     async let reporting: Void = metrics.run()
   ///
-  /// All metrics have the dimension `cluster`. Instance metrics also have `instance`, and node metrics have `node`.
+  /// All metrics have the dimension `cluster`. Their names begin with `borealis_`, which the table omits.
   ///
-  /// - counters `borealis_commits_total`, `borealis_queries_total` (instance), `borealis_failovers_total` (`cause`);
-  ///   `borealis_node_damage_found_total`, `borealis_node_damage_repaired_total` (node): damaged disk locations;
-  ///   `borealis_volume_write_ios_total`, `borealis_volume_read_ios_total`, `borealis_acu_seconds_total`: what is
-  ///   billed
-  /// - timers `borealis_commit_duration` (instance; the mean of an interval, where it had commits),
-  ///   `borealis_failover_duration` (`cause`; from the writer's last heartbeat until the endpoint is switched)
-  /// - gauges `borealis_connections`, `borealis_connections_max`, `borealis_reader_lag_milliseconds`,
-  ///   `borealis_reader_lag_records` (0 for the writer), `borealis_instance_available`, `borealis_instance_is_writer`
-  ///   (instance; 1 or 0); `borealis_node_used_bytes`, `borealis_node_lag_records`, `borealis_node_running` (node);
-  ///   `borealis_volume_durable_lsn`, `borealis_volume_epoch`, `borealis_volume_groups`;
-  ///   `borealis_backup_backlog_bytes`, `borealis_backup_bytes`, `borealis_backup_gaps`, `borealis_backup_troubled` (1
-  ///   or 0), `borealis_backup_latest_seconds` (the latest restorable moment, since 1970);
-  ///   `borealis_capacity_acu`, `borealis_processors_used`, `borealis_memory_used_bytes`, `borealis_working_set_bytes`
-  ///   (instance)
+  /// | Name | Type | Further dimension | Notes |
+  /// |---|---|---|---|
+  /// | `commits_total`, `queries_total` | counter | `instance` | |
+  /// | `failovers_total` | counter | `cause` | |
+  /// | `node_damage_found_total`, `node_damage_repaired_total` | counter | `node` | Corrupt locations on disk |
+  /// | `volume_write_ios_total`, `volume_read_ios_total`, `acu_seconds_total` | counter | | What Aurora would bill |
+  /// | `commit_duration` | timer | `instance` | The mean since the previous poll; skipped if there was no commit |
+  /// | `failover_duration` | timer | `cause` | From the old writer's last heartbeat until the endpoint is switched |
+  /// | `connections`, `connections_max` | gauge | `instance` | |
+  /// | `reader_lag_milliseconds`, `reader_lag_records` | gauge | `instance` | 0 for the writer |
+  /// | `instance_available`, `instance_is_writer` | gauge | `instance` | 1 or 0 |
+  /// | `capacity_acu`, `processors_used`, `memory_used_bytes`, `working_set_bytes` | gauge | `instance` | |
+  /// | `node_used_bytes`, `node_lag_records`, `node_running` | gauge | `node` | |
+  /// | `volume_durable_lsn`, `volume_epoch`, `volume_groups` | gauge | | |
+  /// | `backup_backlog_bytes`, `backup_bytes`, `backup_gaps` | gauge | | |
+  /// | `backup_troubled` | gauge | | 1 while the backup reports a problem, and otherwise 0 |
+  /// | `backup_latest_seconds` | gauge | | The latest restorable time, in seconds since 1970 |
   public struct ClusterMetrics: Sendable {
     private let cluster: Cluster
     private let interval: Duration

@@ -2,7 +2,9 @@
   public import BorealisCluster
   public import ServiceLifecycle
 
-  /// A service that stops a cluster gracefully with its `ServiceGroup`, after the services that are listed later.
+  /// Stops a cluster gracefully when a `ServiceGroup` shuts down.
+  ///
+  /// A group stops its services in reverse order, so list this one before the services that use the cluster.
   ///
   ///     let cluster = try await Cluster.start(orders)
   ///     try await ServiceGroup(services: [ClusterService(cluster), server], logger: logger).run()
@@ -13,6 +15,7 @@
     public init(_ cluster: Cluster) { self.cluster = cluster }
     /// Waits until the group ends, or the task is cancelled, and stops the cluster.
     public func run() async throws {
+      // The only error is cancellation, after which the cluster must be stopped too.
       try? await gracefulShutdown()
       await cluster.stop()
     }

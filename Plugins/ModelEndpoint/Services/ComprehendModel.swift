@@ -2,9 +2,10 @@
   public import BorealisModelEndpoint
   public import Foundation
 
-  /// The sentiment analysis of Comprehend, or of a service with its protocol.
+  /// Sentiment analysis by Amazon Comprehend, or by a compatible service.
   ///
-  /// Credentials and the Region are found as the AWS CLI finds them. It needs `comprehend:BatchDetectSentiment`.
+  /// Credentials and the AWS Region are found as the AWS CLI finds them. The credentials need the permission
+  /// `comprehend:BatchDetectSentiment`.
   public struct ComprehendModel: ModelEndpoint {
     private struct Request: Encodable {
       private enum CodingKeys: String, CodingKey { case texts = "TextList", language = "LanguageCode" }

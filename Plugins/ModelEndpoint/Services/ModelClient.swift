@@ -12,7 +12,7 @@
     private let service: (name: String, region: String?)?
 
     init(_ url: String, service: (name: String, region: String?)? = nil, environment: [String: String] = [:]) {
-      // The cluster cancels a call at the model's own timeout.
+      // This timeout is only an upper bound, because `InferenceModel` cancels each call at its configured timeout.
       (self.url, self.service, client) = (
         url, service, ServiceClient(environment: environment, timeout: .seconds(3600))
       )

@@ -2,15 +2,17 @@
   public import BorealisModelEndpoint
   public import Foundation
 
-  /// An endpoint of SageMaker, or of a service with its protocol, which takes rows in CSV and returns a line for each.
+  /// An Amazon SageMaker inference endpoint, or a compatible service, which takes CSV rows and returns a line for each.
   ///
-  /// Credentials and the Region are found as the AWS CLI finds them. The caller needs `sagemaker:InvokeEndpoint`.
+  /// Credentials and the AWS Region are found as the AWS CLI finds them. The credentials need the permission
+  /// `sagemaker:InvokeEndpoint`.
   public struct SageMakerModel: ModelEndpoint {
     private let client: ModelClient
     private let endpoint: String
     private let size: Int
 
-    /// Uses the endpoint with a name at a URL such as `https://runtime.sagemaker.eu-west-1.amazonaws.com`.
+    /// Uses the SageMaker endpoint named `endpoint` at a URL such as
+    /// `https://runtime.sagemaker.eu-west-1.amazonaws.com`.
     public init(
       _ url: String, endpoint: String, region: String? = nil, batchSize: Int = 256,
       environment: [String: String] = ProcessInfo.processInfo.environment
@@ -34,7 +36,7 @@
         $0 == "\n" || $0 == "\r\n"
       }
       if answers.last == "" { answers.removeLast() }
-      // Some built-in algorithms put all predictions in one line.
+      // Some of SageMaker's built-in algorithms return all predictions in one line, separated by commas.
       if answers.count == 1, rows.count > 1 { answers = answers[0].split(separator: ",") }
       return answers.map(String.init)
     }

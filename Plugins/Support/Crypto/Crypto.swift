@@ -2,7 +2,8 @@ import CBorealisCrypto
 
 /// OpenSSL's random numbers, digests and encodings.
 ///
-/// These calls fail only if memory runs out. The process then aborts, because no caller could continue safely.
+/// The functions whose results are not optional fail only if memory runs out. The process then aborts, because no
+/// caller could continue safely.
 package enum Crypto {
   package static let isReady = borealis_crypto_begin() == 1
 

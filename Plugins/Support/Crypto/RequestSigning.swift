@@ -1,6 +1,6 @@
 import BorealisSystem
 
-/// AWS Signature Version 4, with which clients sign requests and the server verifies requests and login tokens.
+/// AWS Signature Version 4, for signing requests and for verifying requests and IAM database authentication tokens.
 package enum RequestSigning {
   package static let algorithm = "AWS4-HMAC-SHA256"
 

@@ -1,6 +1,6 @@
 import CBorealisCrypto
 
-/// One end of a TLS connection without client certificates, on bytes in memory.
+/// One end of a TLS connection without client certificates, which performs no I/O: the caller moves the bytes.
 ///
 /// One thread at a time may use it.
 package final class TLSStream {
@@ -53,7 +53,7 @@ package final class TLSStream {
   /// Whether the handshake is complete.
   package var isEstablished: Bool { SSL_is_init_finished(session) == 1 }
 
-  /// Continues the handshake with bytes from the peer, and returns the data in them; nil if TLS has failed or ended.
+  /// Consumes bytes from the peer and returns their plaintext, or nil if TLS has failed or ended.
   package func decrypt(_ bytes: [UInt8]) -> [UInt8]? {
     ERR_clear_error()
     defer { ERR_clear_error() }
@@ -62,7 +62,7 @@ package final class TLSStream {
     let last = collect(into: &plain) { SSL_read(session, $0, $1) }
     return plain.isEmpty && SSL_get_error(session, last) != SSL_ERROR_WANT_READ ? nil : plain
   }
-  /// Encrypts data, and returns it after everything else that the peer has yet to receive.
+  /// Returns the bytes to send to the peer: any pending handshake messages or alerts, followed by `bytes` encrypted.
   package func encrypt(_ bytes: [UInt8]) -> [UInt8] {
     if !bytes.isEmpty { SSL_write(session, bytes, Int32(bytes.count)) }
     var output: [UInt8] = []

@@ -1,12 +1,12 @@
 import BorealisSystem
 
-/// The shared library that gives MySQL an allow-list and IAM database authentication, and makes the servers of a
-/// managed cluster answer as Aurora's do.
+/// Locates the shared library that gives MySQL an IP allow-list and IAM database authentication.
 ///
-/// Its source is in Plugins/AccessLibrary.
+/// In a managed cluster, the library also provides the Aurora-specific SQL objects that AWS's drivers query. Its source
+/// is in Plugins/AccessLibrary.
 package enum AccessLibrary {
   package static let name = "borealis_access.so"
-  /// The line that the library writes when it is in effect.
+  /// The line that the library writes to the server's log once it is loaded.
   package static let announcement = "Borealis access control is loaded"
   /// The library beside the program or from the Debian package, if there is one.
   package static var path: String? {

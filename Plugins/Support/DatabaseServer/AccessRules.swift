@@ -1,10 +1,13 @@
 import BorealisSystem
 
-/// Which clients the servers of a cluster admit, and where they check passwords that they cannot check themselves.
+/// The rules by which the database servers of a cluster admit and authenticate clients.
 package struct AccessRules: Hashable, Sendable {
   /// The networks besides the loopback from which clients may connect, or nil for all.
   package var networks: [NetworkRange]?
-  /// The loopback port of a service that answers LDAP bind requests for `token:USER` and `password:INSTANCE:USER`.
+  /// The loopback port of the LDAP service in which Borealis checks credentials on behalf of the servers.
+  ///
+  /// A server binds as `token:USER` to check an IAM token, and as `password:INSTANCE:USER` to check a password during a
+  /// password overlap.
   package var loginPort: UInt16?
   /// Whether the accounts for IAM database authentication can log in.
   package var acceptsTokens = false
@@ -13,7 +16,7 @@ package struct AccessRules: Hashable, Sendable {
 
   /// Whether clients on the loopback interface must use TLS, too.
   package var requiresTLS = false
-  /// The file that lists the instances of a managed cluster, whose servers then answer as Aurora's do.
+  /// The file that lists the instances of a managed cluster, for the servers' Aurora-compatible topology queries.
   package var topologyFile: String?
 
   /// Returns whether the allow-list has the IP address of a client.
@@ -24,7 +27,7 @@ package struct AccessRules: Hashable, Sendable {
   }
 
   package init() {}
-  /// Creates the rules that follow from the parameters with which Aurora requires TLS.
+  /// Creates default rules, which require TLS if `parameters` enable one of Aurora's two parameters for that.
   package init(parameters: [String: String]) {
     requiresTLS = parameters.contains { name, value in
       ["rds.force_ssl", "require_secure_transport"].contains(name.lowercased())

@@ -6,11 +6,11 @@ import BorealisVolume
 /// The servers do not time their commits. Each commit is therefore charged the mean time in which the recent writes to
 /// the volume reached their quorum.
 package struct CommitCounter: Sendable {
-  /// The server's position at the last health check, in the engine's notation; nil before a server's first check.
+  /// The server's MVCC snapshot (PostgreSQL) or commit count (MySQL) at its last health check, or nil before that.
   package private(set) var position: String?
   private var commits: UInt64 = 0
   private var nanoseconds: UInt64 = 0
-  /// The volume's totals at the last check in which they had changed.
+  /// The number of writes that had reached their quorum, and their total latency, when the mean was last computed.
   private var quorums: (count: UInt64, nanoseconds: UInt64) = (0, 0)
   private var meanNanoseconds: UInt64 = 0
 
@@ -29,7 +29,7 @@ package struct CommitCounter: Sendable {
     commits &+= count
     nanoseconds &+= count &* meanNanoseconds
   }
-  /// Replaces the commits in `statistics`, which cover only the connections of this process.
+  /// Overwrites the commit figures in `statistics`, which would otherwise cover only this process's own connections.
   package func describe(in statistics: inout EngineStatistics) {
     statistics.commits = commits
     statistics.commitNanoseconds = nanoseconds

@@ -2,7 +2,7 @@ import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisSystem
 
-/// The names that the servers' certificates have in addition to those of the options, which can change at run time.
+/// The host names that are added to the servers' certificates at run time, beyond `ServerOptions.serverNames`.
 package final class LiveNames: Sendable {
   fileprivate let names = Guarded<[String]>([])
   /// Everything that the certificates depended on when they were last brought up to date.
@@ -22,7 +22,8 @@ extension DatabaseServerEngine {
     throws(ServerError) -> ServerCertificates
   {
     let served = endpointNames(of: cluster) + ["\(instance).\(serverOptions.domain)"]
-    // While a reader has two servers, each has the certificate for its own address.
+    // While a reader's server is being replaced, the old and the new one run at different addresses. Each then needs
+    // its own certificate folder.
     let first = directories.home(cluster, instance) + "/certificates"
     let folders = parameters.servers.filter { $0.instance == instance }.compactMap { server in
       server.certificates.map { (isOwn: server.address == address, path: SystemFiles.parent(of: $0.certificate)) }
@@ -33,7 +34,7 @@ extension DatabaseServerEngine {
       in: folder, owner: account?.user)
   }
 
-  /// The names under which the name server answers for the two endpoints and the custom endpoints.
+  /// Returns the DNS names of the writer endpoint, the reader endpoint and the custom endpoints.
   private func endpointNames(of cluster: String) -> [String] {
     [cluster, "\(cluster)-ro", "*.\(cluster)"].map { "\($0).\(serverOptions.domain)" }
   }
@@ -42,9 +43,11 @@ extension DatabaseServerEngine {
     serverOptions.serverNames + liveNames.names.withLock { $0 } + endpointNames(of: cluster)
   }
 
-  /// Sets the additional names, and gives running servers a new certificate if theirs is old or no longer fits.
+  /// Sets the additional names, and reissues the certificates that are due for renewal or whose names or CA have
+  /// changed.
   ///
-  /// Call it repeatedly, with the servers of one cluster only.
+  /// Call it periodically, because it also retries failed reloads. All running servers of this engine must belong to
+  /// `cluster`.
   package func updateCertificates(of cluster: String, names: [String]) throws(ServerError) {
     let names = Set(names).sorted()
     liveNames.names.withLock { $0 = names }
@@ -73,7 +76,8 @@ extension DatabaseServerEngine {
     liveNames.checked.withLock { $0 = before }
   }
 
-  /// Takes the step `start`, `switch` or `finish` of replacing a cluster's certificate authority.
+  /// Performs a step of replacing a cluster's CA: `start` adds a new one, `switch` signs with it, `finish` drops the
+  /// old.
   package func rotateAuthority(_ step: String, of cluster: String) throws(ServerError) {
     try directories.rotateAuthority(step, of: cluster)
   }
@@ -83,7 +87,7 @@ extension DatabaseServerEngine {
     do {
       return try secrets(of: cluster).text(ServerSecrets.passwordName)?.split(separator: "\n").first.map(String.init)
     } catch {
-      // The password is not known to a user who may not read it.
+      // If this process may not read the file, the password counts as unknown.
       if error.number == EACCES { return nil }
       throw ServerError(error)
     }

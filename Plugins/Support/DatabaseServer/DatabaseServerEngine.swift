@@ -54,7 +54,7 @@ package protocol RunningServer: AnyObject, Sendable {
   var certificates: ServerCertificates? { get }
   /// The user's parameters with which the server was started.
   var startParameters: [String: String] { get }
-  /// The sizes from which the server's memory settings and connection limit were derived.
+  /// The range of instance capacities from which the server's memory settings and connection limit were derived.
   var startBounds: ClosedRange<InstanceCapacity> { get }
   /// The version of the running program, such as `15.20`.
   var version: String { get }
@@ -82,14 +82,16 @@ extension DatabaseServerEngine {
   ) throws(MountError) -> any MountedFileSystem {
     let path = directory + "/data-mount"
     if !SystemFiles.exists(path) || SystemFiles.names(in: path).isEmpty {
-      // A mount point is left for the mounter to clean up.
+      // This can fail on a dead mount that a killed process has left, which the mounter removes. If the directory is
+      // still missing, the mounter reports that.
       try? SystemFiles.makeDirectory(path, mode: 0o755)
     }
     var options = MountOptions()
     options.source = "borealis:\(cluster)"
     options.allowsOtherUsers = owners != nil
     options.ownerMapping = owners
-    // A server that recovers asks for many pages at once. With many more threads, each request wakes another one.
+    // Crash recovery reads many pages concurrently, so several threads serve the mount. Many more would be slower,
+    // because nearly every request would then have to wake a sleeping thread.
     options.threads = 8
     if let limit {
       options.capacity = serverOptions.freeSpace
@@ -100,7 +102,7 @@ extension DatabaseServerEngine {
     return try mounter.mount(files, at: path, options: options)
   }
 
-  /// Calls `start` with the instance's address, and again with another one for as long as `isTaken` is true.
+  /// Calls `start` with the instance's address, and retries with another one if `isTaken` recognizes a port conflict.
   ///
   /// Another process can take a port between the search for a free one and the server's start.
   package func withAddress<T>(

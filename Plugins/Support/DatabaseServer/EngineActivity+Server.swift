@@ -2,7 +2,7 @@ import BorealisComputeEngine
 import BorealisFileSystem
 
 extension EngineActivity {
-  /// Creates the sample of a server.
+  /// Creates a Performance Insights sample from a server's active sessions and its mount's sync statistics.
   ///
   /// The columns of `rows` are the wait type, the wait event, the statement, the user, the database, the application
   /// and the client. A session is committing if its statement is `COMMIT` or `isCommitWait` accepts it.

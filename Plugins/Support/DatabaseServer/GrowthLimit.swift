@@ -3,13 +3,13 @@ import BorealisFileSystem
 import BorealisSystem
 import Synchronization
 
-/// Reserves the last free space of the storage nodes for the log, by stopping the growth of tables first.
+/// Reserves the last free space of the storage nodes for the engine's WAL, by stopping the growth of tables first.
 ///
 /// Full disks block all commits, including that of `DROP TABLE`. Refusing growth earlier only fails the statement, and
-/// the server keeps running. Space that was granted to tables but is not yet written does not count as free, because
-/// the server later writes its buffers regardless of the remaining space.
+/// the server keeps running. Space is *granted* when the server extends a file. Granted space that is not yet written
+/// does not count as free, because the server later writes its buffers regardless of the remaining space.
 package final class GrowthLimit: Sendable {
-  /// The log's reserve is at most the capacity divided by this number, and replication may retain as much again.
+  /// The WAL's reserve is at most the capacity divided by this number; replication slots may retain as much again.
   package static let logPart: UInt64 = 16
   /// The interval between checks of the disks, which are also checked after tables have grown by `freshBytes`.
   private static let freshMilliseconds: UInt64 = 100
@@ -17,8 +17,10 @@ package final class GrowthLimit: Sendable {
   /// The space that a storage node needs to continue with the default sizes: 16 MiB each for incoming records, for the
   /// next chunk of its log, and for the pages into which it coalesces a chunk.
   private static let nodeBytes: UInt64 = 48 << 20
-  /// For ten seconds after growth has stopped, one more chunk must be free to resume it, because the logs fluctuate by
-  /// that much and each change raises an event.
+  /// The extra free space that is required to resume growth shortly after it has stopped.
+  ///
+  /// The size of a node's log fluctuates by one chunk, so without the margin, growth would stop and resume repeatedly,
+  /// with a cluster event each time.
   private static let (marginBytes, marginMilliseconds): (UInt64, UInt64) = (16 << 20, 10_000)
 
   private struct Finding: Sendable {
@@ -48,7 +50,7 @@ package final class GrowthLimit: Sendable {
     self.onChange = onChange
     reserve = options.reserve
   }
-  /// Enables the limit, which must not apply while a server replays its log.
+  /// Enables the limit, which must not apply during WAL replay, where a failed write would end the server.
   package func begin() { isOn.store(true, ordering: .releasing) }
 
   /// Whether files must stop growing.
@@ -59,7 +61,8 @@ package final class GrowthLimit: Sendable {
       let granted = promised?.granted ?? 0
       guard now >= finding.until || granted &- finding.granted >= Self.freshBytes else { return finding.isShort }
       let wasShort = finding.isShort
-      // In this order, a page that is written in between counts twice instead of not at all.
+      // The unwritten bytes are read before the free space, so that a page that is written in between counts twice
+      // instead of not at all.
       let owed = promised?.bytes(now: now).value ?? 0
       let capacity = room()
       // The space that replication slots may retain is added, because it can grow at any time.
@@ -71,7 +74,7 @@ package final class GrowthLimit: Sendable {
       finding.granted = granted
       guard finding.isShort != wasShort else { return wasShort }
       finding.marginEnd = now.advanced(byMilliseconds: Self.marginMilliseconds)
-      // The listener is called under the lock, so that its last call has the current state.
+      // `onChange` is called under the lock, so that its last call has the current state.
       onChange(
         wasShort
           ? nil
@@ -80,6 +83,6 @@ package final class GrowthLimit: Sendable {
       return finding.isShort
     }
   }
-  /// Checks whether space has become free again, because no file may try to grow in the meantime.
+  /// Rechecks the free space after growth has stopped, so that `onChange` is called even if no file tries to grow.
   package func lookAgain() { if finding.withLock({ $0.isShort }) { _ = refusesGrowth } }
 }

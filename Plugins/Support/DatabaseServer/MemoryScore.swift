@@ -2,7 +2,8 @@ import BorealisSystem
 
 /// Controls which process Linux kills first when memory runs out.
 ///
-/// By default it kills the largest process, so one large query would end this one and with it the cluster's storage.
+/// By default it kills the largest process. A large query could thus get the Borealis process killed instead of the
+/// database server, and with it the storage nodes that it runs.
 public enum MemoryScore {
   private static let file = "/proc/self/oom_score_adj"
   /// Debian gives PostgreSQL's postmaster the same score.

@@ -4,11 +4,12 @@ import Synchronization
 
 /// This process's share of the CPU beside the servers that it runs.
 ///
-/// Linux divides the CPU among sessions first (`sched_autogroup`), and each PostgreSQL process is a session. With 32
-/// clients, this process would get one share in 33, although all of them wait for its storage.
+/// Linux divides the CPU among process sessions (setsid(2)) first, if `sched_autogroup` is on, and each PostgreSQL
+/// process has its own session. With 32 clients, this process would get one share in 33, although it serves the I/O of
+/// all of them. A negative nice value for its session increases the share.
 ///
-/// However, if other programs are busy in this process's session, Linux 6.18 can delay threads for up to a second once
-/// the session has a negative nice value. The share is therefore reset when a server does not answer.
+/// However, if other programs are busy in the same session, Linux 6.18 can then delay threads for up to a second. The
+/// nice value is therefore reset to 0 when a server's health check times out.
 package final class ProcessorShare: Sendable {
   /// The share of this process.
   package static let own = ProcessorShare { nice in

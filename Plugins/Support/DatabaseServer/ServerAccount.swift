@@ -23,7 +23,8 @@ package struct ServerAccount: Sendable {
   package var isPrivate: Bool { user.user != named.user }
   /// The user that runs `initdb`.
   ///
-  /// The private group keeps other processes of that account from tracing it and from reaching its files.
+  /// It combines the user ID of `named` with the cluster's own group ID, so that other processes of that account can
+  /// neither trace `initdb` nor reach its files.
   package var initializer: ServiceUser { ServiceUser(name: named.name, user: named.user, group: user.group) }
 
   /// Chooses the identity for a cluster's directory, and returns nil unless this process runs as root.
@@ -57,13 +58,16 @@ package struct ServerAccount: Sendable {
     return shared
   }
 
-  /// Returns the ID of a directory, which depends only on its path unless another directory has reserved that ID.
+  /// Returns the user ID for a cluster directory: a hash of its path, or the next ID that no other directory has
+  /// reserved.
   ///
   /// A copy of a directory thus gets another ID, and a cluster that is restored to the same path keeps its own.
   package static func reserve(for path: String, in reservations: String = reservations) -> UInt32 {
     // FNV-1a, which is the same in every process.
     let hash = path.utf8.reduce(UInt64(0xcbf2_9ce4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
     var id = range.lowerBound + UInt32(hash % UInt64(range.count))
+    // If the reservation cannot be written, the ID is used without one. It is then shared only if two paths have the
+    // same hash, out of 146 million values.
     mkdir(reservations, 0o700)
     while symlink(path, "\(reservations)/\(id)") != 0, errno == EEXIST,
       SystemFiles.target(of: "\(reservations)/\(id)") != path

@@ -39,7 +39,8 @@ package struct ServerCertificates: Hashable, Sendable {
     guard let authority = SystemFiles.text(of: authorityDirectory + "/ca.crt") else {
       throw ServerError(.file, authorityDirectory + "/ca.crt", "could not read the CA certificate")
     }
-    // After a rotation has begun, the key's file also has the certificate that belongs to the key.
+    // `signer` begins with the CA's key and its certificate. `ca.key` holds both once the CA has been rotated; before
+    // that, the certificate comes from `ca.crt`.
     let folder = SecretFolder(SystemFiles.parent(of: authorityDirectory))
     let signer = try blocks(in: authorityDirectory + "/ca.key", folder) + [authority]
     let request = entries.joined(separator: "\n") + "\n" + (signer.dropFirst().first ?? "")
@@ -64,7 +65,7 @@ package struct ServerCertificates: Hashable, Sendable {
     return made
   }
 
-  /// Takes a step of replacing the authority in `directory`, which can be repeated; blocks.
+  /// Performs one idempotent step of replacing the certificate authority in `directory`; blocks.
   ///
   /// `ca.key` holds the keys and the certificates, with the signing pair first, so that a step is one atomic write.
   /// `ca.crt` is then derived from it.
@@ -124,7 +125,7 @@ package struct ServerCertificates: Hashable, Sendable {
 }
 
 extension SecretFolder {
-  /// Returns `preparePlaintextPath(for:)` with the error type of a server.
+  /// Returns the path at which a server can read a secret file unencrypted, and prepares its directory.
   package func prepared(_ file: String) throws(ServerError) -> String {
     do { return try preparePlaintextPath(for: file) } catch { throw ServerError(error) }
   }

@@ -6,16 +6,21 @@ import BorealisSystem
 /// The engine-specific part of a database server's `InstanceState`.
 package protocol ServerInstanceState: Sendable {
   var role: InstanceRole { get }
-  /// Whether `attach` is replacing the server.
+  /// Whether the instance is replacing its attachment, and with it its server.
   var isChanging: Bool { get }
 }
 
-/// A connection of this process to an instance of a database server; `InstanceConnection` does its accounting.
+/// A SQL connection from this process to a database server.
+///
+/// The extensions of `InstanceConnection` count its statements and transactions.
 package final class ServerConnection<
   Attachment: EngineAttachment, Own: ServerInstanceState, Session: ServerSession & SendableMetatype
 >: InstanceConnection {
   package typealias Thread = ServerSessionThread<Session>
-  /// Opens a session on a server, which calls the function whenever it has sent a statement that may commit.
+  /// Opens a session on a server.
+  ///
+  /// The session calls the given closure after sending a statement that may commit, so that fault injection can
+  /// terminate the instance in the middle of a commit.
   package typealias Opener = @Sendable (Attachment, @escaping @Sendable () -> Void) async throws(SQLError) -> Thread
 
   package static var keepsClosedThread: Bool { false }
@@ -80,7 +85,8 @@ package final class ServerConnection<
     if isGone || isEnded { close() }
     do {
       let value = try result.get()
-      // After `terminate` nothing is acknowledged, whatever the server had answered.
+      // A terminated writer must behave like a crashed one, so it acknowledges nothing, even if its server has
+      // answered.
       guard isEnded, owner.role == .writer else { return value }
       throw lost("the instance has stopped", sql, isOutcomeUnknown: true)
     } catch let error as SQLError { throw callerError(error, isEnded) }

@@ -1,8 +1,9 @@
 import BorealisComputeEngine
 import BorealisSystem
 
-// The mark that makes the next writer set the superuser's password is empty if that is the stored password. Before a
-// backtrack, it gets a header and the statements that restore the password hashes which the database has at that time.
+// The marker file `ServerSecrets.unsetMark` makes the next writer set passwords before it admits clients. If the file
+// is empty, the writer sets the superuser's stored password. A backtrack would revert passwords along with the data, so
+// before one, the file is filled with a header and the SQL statements that restore the current password hashes.
 extension ServerDirectories {
   private static let keptLoginsHeader = "borealis-logins 1\n"
 

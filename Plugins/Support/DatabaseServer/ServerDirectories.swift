@@ -5,7 +5,7 @@ import BorealisFileSystem
 import BorealisSystem
 import Synchronization
 
-/// The directories of clusters and instances, and which runs of the instances use them.
+/// Manages the local directories, secrets and listening addresses of database servers.
 ///
 ///     DIRECTORY/CLUSTER/secrets/                  superuser-password, cluster-password, ca.crt, ca.key, databases
 ///     DIRECTORY/CLUSTER/user-id                   the private user ID of the servers, for operators
@@ -17,11 +17,11 @@ import Synchronization
 ///     DIRECTORY/CLUSTER/INSTANCE/0/server/        the server's configuration
 ///     DIRECTORY/CLUSTER/INSTANCE/0/socket/        its socket, which is in /tmp if this path is too long
 ///
-/// Each run of an instance uses the first of 0, 1, … that is free, because an abandoned run may still exist when the
-/// next one starts.
+/// A *run* is one server process of an instance, with its mount. Each run uses the first of the directories 0, 1, …
+/// that is free, because the previous run may not have ended when the next one starts.
 package final class ServerDirectories: Sendable {
   private let root: String
-  /// The directories of runs, and the home directory of each instance that has run in this process.
+  /// The directories of current runs, and the directory `INSTANCE` of each instance that has run in this process.
   private let taken = Mutex<Set<String>>([])
   /// The identity of each cluster's servers, once one has started here.
   private let accounts = Mutex<[String: ServerAccount]>([:])
@@ -36,9 +36,9 @@ package final class ServerDirectories: Sendable {
 
   /// The engine's hooks for removing what its servers leave behind when this process is killed.
   package struct Leftovers: Sendable {
-    /// Kills the processes that still work below an instance's directory.
+    /// Kills the processes whose working directory is below an instance's directory.
     package var killProcesses: @Sendable (_ home: String) -> Void = { _ in }
-    /// Removes what is recorded in the directory of a server's configuration.
+    /// Removes the external files of a killed server, given the directory of its configuration.
     package var removeFiles: @Sendable (_ directory: String) -> Void = { _ in }
     package init() {}
   }
@@ -50,7 +50,7 @@ package final class ServerDirectories: Sendable {
   package func folder(of cluster: String) -> SecretFolder { SecretFolder("\(root)/\(cluster)") }
   /// Returns the path of the file that lists the instances of a managed cluster; no instance can have its name.
   package func topologyFile(of cluster: String) -> String { "\(root)/\(cluster)/.topology" }
-  /// Replaces that file without waiting for the disk, and returns whether that has succeeded.
+  /// Replaces `topologyFile(of:)` atomically but without a sync, and returns whether that has succeeded.
   package func write(topology text: String, of cluster: String) -> Bool {
     let path = topologyFile(of: cluster)
     let descriptor = open(path + ".next", O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0o644)
@@ -69,7 +69,8 @@ package final class ServerDirectories: Sendable {
       if let known = accounts[cluster] { return known }
       let directory = "\(root)/\(cluster)"
       guard let account = try ServerAccount.choose(for: directory, options, mounter) else { return nil }
-      // Instances that do not start again may have left keys and passwords that an earlier user can read.
+      // The servers may have run as another user before, who must lose access to the keys and passwords of all
+      // instances, including those that never start again.
       for home in SystemFiles.names(in: directory).map({ "\(directory)/\($0)" }) {
         let folders = ["certificates"] + SystemFiles.names(in: home).filter { Int($0) != nil }.map { $0 + "/server" }
         for folder in folders where SystemFiles.exists("\(home)/\(folder)") {
@@ -83,11 +84,12 @@ package final class ServerDirectories: Sendable {
 
   /// Reserves a directory for a run of an instance.
   ///
-  /// The first call removes what a killed process has left in the other directories, and blocks meanwhile.
+  /// The first call for an instance cleans up its other run directories after a killed process, and blocks meanwhile.
   package func claim(_ cluster: String, _ instance: InstanceIdentifier, _ mounter: any FileSystemMounter) -> String {
     let home = home(cluster, instance)
     return taken.withLock { taken in
-      // The servers of an earlier process are recognized by their mount, so they are ended first.
+      // Servers that a killed process has left are found by their working directory in a mount, so they must be killed
+      // before the mounts are removed.
       if !taken.contains(where: { $0.hasPrefix(home + "/") }) { leftovers.killProcesses(home) }
       var number = 0
       while !taken.insert("\(home)/\(number)").inserted { number += 1 }
@@ -102,7 +104,7 @@ package final class ServerDirectories: Sendable {
   /// Removes what a killed process has left in a directory that this process may never use.
   private func clean(_ path: String, _ mounter: any FileSystemMounter) {
     // Before it mounts, the mounter removes a dead mount and refuses a live one, so mounting an empty file system
-    // briefly is enough.
+    // briefly is enough. After a failure the directory may still be in use, so its files stay.
     guard let nothing = try? VolumeFileSystem.format(on: InMemoryPageSpace()),
       let mount = try? mounter.mount(nothing, at: path + "/data-mount", options: MountOptions())
     else { return }
@@ -134,7 +136,8 @@ package final class ServerDirectories: Sendable {
       }
       if SystemFiles.exists(secrets(of: cluster) + "/" + ServerSecrets.unknownMark) { return ("", true) }
       try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
-      // The marker is written first, so that it survives a failed start or a crash.
+      // The marker is written before the password, so that after a crash in between, a new password is never mistaken
+      // for one that the database already has.
       try SystemFiles.write("", to: unset(cluster), mode: 0o600)
       return (try makePassword(in: path, of: cluster), true)
     }
@@ -160,7 +163,7 @@ package final class ServerDirectories: Sendable {
       let path = secrets(of: cluster) + "/cluster-password"
       if let text = try readSecret(path, of: cluster) { return text }
       try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
-      // The writer must set the password.
+      // A changed count tells the writer that it must set the password in the database.
       madePasswords.wrappingAdd(1, ordering: .relaxed)
       return try makePassword(in: path, of: cluster)
     }

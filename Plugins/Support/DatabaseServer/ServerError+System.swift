@@ -1,6 +1,6 @@
 import BorealisSystem
 
-// Files, programs and users of the system, with the error of database servers.
+// These declarations adapt the file, process and user functions of `BorealisSystem` to throw `ServerError`.
 
 package typealias SystemFiles = FileOperations<ServerError>
 

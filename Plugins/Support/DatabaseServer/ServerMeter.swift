@@ -28,7 +28,8 @@ package struct ServerMeter: Sendable {
 
   /// Measures memory use, and the CPU time of the server's running and exited processes and of its mount's threads.
   package mutating func measure(_ server: pid_t, mountThreads: [Int32], sharedBytes: UInt64) -> EngineUsage {
-    // Exited processes are read first, so one that exits in between is missed once and never counted twice.
+    // The total of the exited children is read first, so a child that exits during this measurement is missed once and
+    // never counted twice.
     var time = Self.endedNanoseconds(below: server)
     let processes = [server] + children(of: server)
     for pid in processes { time += ProcessorTime.ofProcess(pid) ?? 0 }
@@ -42,12 +43,12 @@ package struct ServerMeter: Sendable {
   }
   private static func endedNanoseconds(below server: pid_t) -> UInt64 {
     guard let text = SystemFiles.text(of: "/proc/\(server)/stat"), let end = text.lastIndex(of: ")") else { return 0 }
-    // These are the 16th and 17th fields of proc(5), after two that were removed.
+    // `cutime` and `cstime` are fields 16 and 17 in proc(5). The split starts at the parenthesis that ends field 2.
     let ticks = text[end...].split(separator: " ").dropFirst(14).prefix(2).compactMap { UInt64($0) }.reduce(0, +)
     return ticks * (1_000_000_000 / UInt64(max(1, sysconf(Int32(_SC_CLK_TCK)))))
   }
   private static func privateBytes(of pid: pid_t) -> UInt64 {
-    // proc(5): all pages, the resident ones, and those of them that are shared.
+    // The first three fields are the total, the resident and the resident shared pages; see proc(5).
     let pages = (SystemFiles.text(of: "/proc/\(pid)/statm") ?? "").split(separator: " ").compactMap { UInt64($0) }
     return pages.count > 2 ? (pages[1] - min(pages[1], pages[2])) * UInt64(sysconf(Int32(_SC_PAGESIZE))) : 0
   }

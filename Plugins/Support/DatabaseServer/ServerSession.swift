@@ -8,7 +8,7 @@ package protocol ServerSession: SQLSession, AnyObject {
   var isLost: Bool { get }
   /// Whether a transaction is open.
   var isInTransaction: Bool { get }
-  /// Whether nothing that is sent now can be committed.
+  /// Whether the current statements cannot change data, so that a lost connection leaves no commit in doubt.
   var isReadOnly: Bool { get set }
   /// Starts a transaction.
   func begin(_ kind: TransactionKind) throws(SQLError)
@@ -26,13 +26,12 @@ extension ServerSession {
         .invalidArgument, "a transaction is already in progress; commit it or roll it back first", instance: instance)
     }
     try begin(kind)
-    // A read-only transaction cannot have an unknown outcome.
     let wasReadOnly = isReadOnly
     isReadOnly = wasReadOnly || kind == .read
     defer { isReadOnly = wasReadOnly }
     let value: T
     do { value = try body(self) } catch {
-      // The original error is reported instead of that of the rollback.
+      // The error of `body` is reported even if the rollback fails too. Nothing has been committed in either case.
       if !isLost { _ = try? execute("ROLLBACK", parameters: []) }
       throw error
     }

@@ -11,7 +11,6 @@ package final class ServerSessionThread<Session: ServerSession & SendableMetatyp
     self.cancel = cancel
     cancelled = SQLError(.engine, "the task was cancelled", engineCode: cancellation)
   }
-  /// Closes a connection whose caller has stopped waiting for it.
   deinit { close() }
 
   /// Opens a session on a new thread.
@@ -19,7 +18,7 @@ package final class ServerSessionThread<Session: ServerSession & SendableMetatyp
   /// - Parameters:
   ///   - cancellation: The engine's error code for a cancelled statement.
   ///   - cancel: Asks the server to end the running statement; it is called on another thread, and may block.
-  ///   - open: Connects, and gives the session's socket to the cutter.
+  ///   - open: Connects, and registers the socket with the `SocketCutter`, through which `close` shuts it down.
   package static func start(
     cancellation: String, cancel: @escaping @Sendable () -> Void,
     open: @escaping @Sendable (SocketCutter) throws(SQLError) -> Session
@@ -48,7 +47,7 @@ package final class ServerSessionThread<Session: ServerSession & SendableMetatyp
   }
   /// Runs a statement whose rows are fetched on demand.
   ///
-  /// - Parameter finished: Receives whether a transaction is open at the end; see `RowFeed`.
+  /// - Parameter finished: Called when the statement ends; it returns the error to report to the caller, if any.
   package func feed(
     _ sql: String, parameters: [SQLValue],
     finished: @escaping @Sendable (_ isInTransaction: Bool, _ error: SQLError?) -> SQLError?

@@ -1,10 +1,10 @@
 import BorealisSystem
 import Synchronization
 
-/// Shuts down the socket of a connection from any thread; a running call then fails at once.
+/// Lets any thread shut down a database connection's socket, so that a call that is blocked on it fails at once.
 package final class SocketCutter: Sendable {
   private struct State: Sendable {
-    /// A second descriptor of the socket: the client library may close its own, whose number is then reused.
+    /// A duplicate of the client library's descriptor, whose own number could be closed and reused at any time.
     var socket: Int32 = -1
     var isCut = false
   }

@@ -3,9 +3,10 @@ public import BorealisCore
 
 /// Adds readers before their daily load arrives.
 ///
-/// The scaler keeps at least as many readers as are needed to hold the target under the peak load that
-/// `ClusterLoad.history` expects within the lead time. Apart from that minimum it is a `TargetTrackingScaler`, so it
-/// also reacts to load that was not expected, and it removes readers one at a time.
+/// `ClusterLoad.history` predicts the peak load within the next `lead` from earlier days. The scaler keeps at least
+/// enough readers that their mean load at that peak would not exceed the target, which is a CPU utilization or a number
+/// of connections. Apart from that minimum it is a `TargetTrackingScaler`, so it also reacts to load that was not
+/// expected, and it removes readers one at a time.
 public struct PredictiveReaderScaler: ReaderScaler, Hashable {
   /// How long before the expected load the readers are added, from zero to one hour.
   public let lead: Duration
@@ -41,7 +42,8 @@ public struct PredictiveReaderScaler: ReaderScaler, Hashable {
       case .cpu(let share): expected.processors / (model.capacityMax ?? model.capacity).processors / share
       case .connections(let count): expected.connections / Double(count)
       }
-    // The background activity of an idle reader must not keep that reader alive from day to day.
+    // A tiny expected load is ignored. An idle reader's own background activity is recorded as load, and would
+    // otherwise make the scaler keep that reader every day.
     guard needed > 0.1 else { return measured }
     let range = reactive.schedule.bounds(at: cluster.wallClockSeconds) ?? reactive.range
     return min(range.upperBound, max(measured, Int(min(16, needed).rounded(.up))))

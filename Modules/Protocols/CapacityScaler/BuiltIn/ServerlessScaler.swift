@@ -3,15 +3,15 @@ public import BorealisCore
 
 /// An instance that grows immediately with its load, shrinks gradually and can pause, like Aurora Serverless v2.
 ///
-/// The *demand* is the capacity that the load would fill, by CPU or by memory. Instances are not throttled, so a single
-/// measurement reveals it.
+/// The *demand* is the capacity that the load would fill, by CPU or by memory. An instance can use more CPU than its
+/// capacity, so a single measurement shows the whole demand.
 ///
 /// - When the demand exceeds 90 % of the capacity, the instance grows until the demand is 70 %.
 /// - After a minute in which four fifths of the capacity would have sufficed, it shrinks by an eighth every 15 s.
-/// - A reader in tier 0 or 1 is never smaller than the writer.
-/// - With a range from 0, the result is 0 when no instance of the cluster has had a client for `pauseAfter`.
+/// - A reader in promotion tier 0 or 1 is never smaller than the writer, so that it can take over the writer's load.
+/// - If the range starts at 0, the capacity becomes 0 once no instance has had a client for `pauseAfter`.
 public struct ServerlessScaler: CapacityScaler, Hashable {
-  /// Source: Aurora user guide, "Scaling to zero ACUs": five minutes by default, and a day at most.
+  /// The default of `pauseAfter`: five minutes, as in the Aurora user guide, "Scaling to zero ACUs".
   public static let defaultPause = Duration.seconds(300)
   private static let pauses = Duration.seconds(1)...Duration.seconds(86_400)
   private static let (growAbove, target, shrinkBelow) = (0.9, 0.7, 0.8)
@@ -73,7 +73,7 @@ public struct ServerlessScaler: CapacityScaler, Hashable {
     let range = schedule.bounds(at: cluster.wallClockSeconds) ?? range
     let (least, most) = (Self.halves(range.lowerBound), Self.halves(range.upperBound))
     var size = Self.halves(instance.capacity.acu)
-    // An external increase, such as that of a failover, restarts the one-minute delay before shrinking.
+    // If the cluster has enlarged the instance itself, as it may in a failover, the minute before shrinking restarts.
     if size > lastHalves { shrinkAt = nil }
     size = follow(instance, from: max(1, size), now: now)
     // Source: Aurora user guide, "How Aurora Serverless v2 works".
@@ -86,7 +86,7 @@ public struct ServerlessScaler: CapacityScaler, Hashable {
   }
 
   private mutating func follow(_ load: InstanceLoad, from size: Int, now: Instant) -> Int {
-    // Half an ACU is an eighth of a processor, and a GiB.
+    // Sizes are in half ACUs, each of which provides an eighth of a CPU and 1 GiB of memory.
     let demand = min(1024, max(load.processorsUsed * 8, Double(load.memoryWanted.value) / Double(1 << 30)))
     let needed = max(1, Int((demand / Self.target).rounded(.up)))
     guard Double(needed) <= Self.shrinkBelow * Double(size) else {

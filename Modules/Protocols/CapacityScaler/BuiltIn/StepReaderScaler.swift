@@ -5,9 +5,10 @@ public import BorealisCore
 ///
 ///     StepReaderScaler(1...8, metric: .cpu, steps: [.above(0.7, add: 1), .above(0.9, add: 3), .below(0.3, remove: 1)])
 ///
-/// Choose it to set the thresholds and the size of each step yourself. Readers are added when the metric
-/// has been above a threshold for a minute, and removed when it has been below one for a minute. If several thresholds
-/// are crossed, the outermost one applies. After the number of readers has changed, the cooldown has to pass first.
+/// Choose it to set the thresholds and the size of each step yourself. Readers are added when the metric has been above
+/// a threshold for a minute, and removed when it has been below one for a minute. If several thresholds are crossed,
+/// the highest applies for adding and the lowest for removing. After the number of readers has changed, the next step
+/// waits for `scaleOutCooldown` or `scaleInCooldown`.
 ///
 /// Readers are removed only if the remaining ones stay at or below the lowest threshold for adding, so a constant
 /// load does not make their number oscillate. In a cluster without readers, the metric is that of the writer.

@@ -5,7 +5,8 @@ public import BorealisCore
 ///
 /// Readers are added, several at once, when the load has been above the target for a fifth of `scaleOutCooldown`. One
 /// is removed when the others would have stayed below 90 % of the target for three times `scaleInCooldown`. After each
-/// change in their number, the cooldown has to pass first. In a cluster without readers, the writer's load is used.
+/// change in their number, the next change waits at least for its cooldown. In a cluster without readers, the writer's
+/// load is used.
 ///
 /// Source: Aurora user guide, "Amazon Aurora Auto Scaling with Aurora Replicas".
 public struct TargetTrackingScaler: ReaderScaler, Hashable {
@@ -66,7 +67,7 @@ public struct TargetTrackingScaler: ReaderScaler, Hashable {
     if let count, count != readers.count { (changedAt, aboveSince, belowSince) = (now, nil, nil) }
     count = readers.count
     let demand = (readers.isEmpty ? cluster.instances : readers).reduce(0) { $0 + share(of: $1) }
-    // The writer carries the load of one reader where there is none.
+    // Without readers, the writer serves the reads, and counts as one reader.
     aboveSince = demand > Double(max(1, readers.count)) ? aboveSince ?? now : nil
     let rest = readers.count == 1 ? 1 - (cluster.writer.map(share) ?? 0) : Double(readers.count - 1)
     belowSince = demand < 0.9 * rest ? belowSince ?? now : nil

@@ -5,7 +5,7 @@ public import BorealisWire
 /// A write quorum is any four segments or all three full ones. A read quorum is any three that include a full one. The
 /// policy needs about half the space of six full copies. Source: P18 §4.2.
 public struct FullAndTailPolicy: ReplicationPolicy {
-  /// Whether this is `standard`.
+  /// Whether this value was created by `.standard`, and so yields to the `aurora` policy of an existing volume.
   fileprivate var isStandard = false
   /// Creates the policy.
   public init() {}
@@ -15,15 +15,18 @@ public struct FullAndTailPolicy: ReplicationPolicy {
   public var slots: [CopySlot] {
     (0..<3).flatMap { [CopySlot(zone: $0, kind: .full), CopySlot(zone: $0, kind: .tail)] }
   }
-  /// Writes 4 of any or all the full ones, reads 3 of any with at least one full.
+  /// Returns a write quorum of any four or all full segments, and a read quorum of three that include a full one.
   public func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule {
     let full = active.filter(members) { $0.kind == .full }
     var write = [Threshold(4, of: active)]
-    // The full copies overlap every set of four out of six only if there are at least three of them.
+    // Write quorums must overlap. The full segments overlap every set of four out of six only if there are three or
+    // more.
     if full.count >= 3 { write.append(Threshold(full.count, of: full)) }
     return QuorumRule(write: [write], read: [[Threshold(3, of: active), Threshold(1, of: full)]])
   }
-  /// Writes 3 of 4, reads 2 of 4 with at least one full; nil unless four copies with a full one are left.
+  /// Returns a write quorum of three, and a read quorum of two that include a full segment.
+  ///
+  /// The result is nil unless exactly four segments remain, at least one of them full.
   public func zoneLostRule(for survivors: MemberSet, of members: [SegmentMember]) -> QuorumRule? {
     let full = survivors.filter(members) { $0.kind == .full }
     guard survivors.count == 4, full.count >= 1 else { return nil }
@@ -35,7 +38,8 @@ public struct FullAndTailPolicy: ReplicationPolicy {
 extension ReplicationPolicy where Self == FullAndTailPolicy {
   /// Three full and three tail copies.
   public static var fullAndTail: FullAndTailPolicy { FullAndTailPolicy() }
-  /// The default of clusters: `fullAndTail` for a new volume, and `aurora` for a volume that was created with that.
+  /// The default of clusters, which is `fullAndTail` except that a volume that was created with `aurora` keeps
+  /// `aurora`.
   public static var standard: FullAndTailPolicy {
     var policy = FullAndTailPolicy()
     policy.isStandard = true
@@ -44,7 +48,10 @@ extension ReplicationPolicy where Self == FullAndTailPolicy {
 }
 
 extension ReplicationPolicy {
-  /// Returns the policy that this one stands for; `existing` gives the policy name of the volume, if there is one.
+  /// Returns `aurora` if this policy is `.standard` and the volume was created with `aurora`, and otherwise this
+  /// policy.
+  ///
+  /// `existing` returns the name of the volume's policy, or nil if there is no volume yet.
   package func resolved(existing: () -> String?) -> any ReplicationPolicy {
     (self as? FullAndTailPolicy)?.isStandard == true && existing() == AuroraPolicy().name ? AuroraPolicy() : self
   }

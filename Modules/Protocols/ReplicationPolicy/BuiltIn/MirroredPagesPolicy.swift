@@ -1,6 +1,8 @@
 public import BorealisWire
 
-/// Aurora's quorums, but each changed page is sent whole to every copy: the baseline for comparison of bytes written.
+/// Aurora's six copies and quorums, but the writer sends each changed page in full instead of only the changed bytes.
+///
+/// It exists to measure how much traffic log records save over conventional mirroring.
 public struct MirroredPagesPolicy: ReplicationPolicy {
   /// Creates the policy.
   public init() {}
@@ -10,17 +12,17 @@ public struct MirroredPagesPolicy: ReplicationPolicy {
   public var slots: [CopySlot] { AuroraPolicy().slots }
   /// Whole pages.
   public var payload: ReplicationPayload { .pageImages }
-  /// Writes 4 of 6, reads 3 of 6.
+  /// Returns a write quorum of four and a read quorum of three.
   public func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule {
     AuroraPolicy().rule(for: active, of: members)
   }
-  /// Writes 3 of 4, reads 2 of 4.
+  /// Returns a write quorum of three and a read quorum of two for the four copies that remain without a zone.
   public func zoneLostRule(for survivors: MemberSet, of members: [SegmentMember]) -> QuorumRule? {
     AuroraPolicy().zoneLostRule(for: survivors, of: members)
   }
 }
 
 extension ReplicationPolicy where Self == MirroredPagesPolicy {
-  /// Aurora's quorums with whole pages sent.
+  /// Aurora's six copies and quorums, with each changed page sent in full.
   public static var mirroredPages: MirroredPagesPolicy { MirroredPagesPolicy() }
 }

@@ -1,6 +1,6 @@
 public import BorealisWire
 
-/// A quorum threshold that selects copies by kind, independently of their nodes.
+/// A condition of a quorum: a minimum number of copies of a certain kind, such as three full segments.
 public struct QuorumRequirement: Sendable, Hashable {
   /// Which copies count.
   public enum Selection: String, Sendable, Hashable {
@@ -59,9 +59,9 @@ public struct QuorumPolicy: ReplicationPolicy {
     self.payload = payload
   }
 
-  /// Makes a policy of plain counts: any `write` copies, any `read` copies.
+  /// Creates a policy in which any `write` copies are a write quorum, and any `read` copies are a read quorum.
   ///
-  /// - Parameter zoneLost: the counts while a zone is lost.
+  /// - Parameter zoneLost: The sizes of the quorums while a zone is lost.
   public init(
     name: String, slots: [CopySlot], write: Int, read: Int, zoneLost: (write: Int, read: Int)? = nil,
     payload: ReplicationPayload = .logRecords
@@ -76,7 +76,7 @@ public struct QuorumPolicy: ReplicationPolicy {
   public func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule {
     QuorumRule(write: resolve(write, active, members), read: resolve(read, active, members))
   }
-  /// The zone-lost clauses over the survivors.
+  /// Returns the rule that applies `zoneLostWrite` and `zoneLostRead` to `survivors`, or nil if either is empty.
   public func zoneLostRule(for survivors: MemberSet, of members: [SegmentMember]) -> QuorumRule? {
     if zoneLostWrite.isEmpty || zoneLostRead.isEmpty { return nil }
     return QuorumRule(

@@ -8,7 +8,7 @@ public struct SingleCopyPolicy: ReplicationPolicy {
   public var name: String { "single" }
   /// One full copy.
   public var slots: [CopySlot] { CopySlot.full(copiesPerZone: 1, zones: 1) }
-  /// The one copy.
+  /// Returns a rule in which the only copy is both the write quorum and the read quorum.
   public func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule {
     QuorumRule(write: [[Threshold(1, of: active)]], read: [[Threshold(1, of: active)]])
   }

@@ -1,5 +1,5 @@
 #if API
-  /// Parses the form-encoded parameters of the query protocol.
+  /// Parses the form-encoded parameters of AWS's Query protocol.
   enum QueryCodec {
     static let parametersMax = 20_000
 

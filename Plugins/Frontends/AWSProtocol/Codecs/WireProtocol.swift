@@ -2,12 +2,12 @@
   import Foundation
   import NIOHTTP1
 
-  /// The protocol of a request, which is also that of its response.
+  /// The AWS protocol in which a request and its response are encoded.
   enum WireProtocol: Equatable {
     case query, cbor, restJSON
     case json(version: String)
 
-    /// Recognizes the protocol by the headers alone, so that even a request that is not read gets a fitting error.
+    /// Detects the protocol from the headers alone, so that an error can be encoded even if the body is never read.
     init(_ headers: HTTPHeaders) {
       let type = headers.first(name: "content-type") ?? ""
       if headers.contains(name: "smithy-protocol") {
@@ -21,7 +21,8 @@
 
     /// Returns the name of the operation that a request calls, and its input before any check against the model.
     ///
-    /// The name is nil if the service does not use this protocol or the request does not address it.
+    /// The name is nil if `service` does not use this protocol, or if the method, path or target header is not valid
+    /// for it.
     func parse(_ request: HTTPRequest, for service: AWSService) throws(InputError) -> (String?, AWSValue) {
       let (model, body, isPost) = (service.model, request.body, request.head.method == .POST)
       func name(in text: String?, after prefix: String) -> String? {
@@ -52,7 +53,7 @@
       }
     }
 
-    /// Encodes an output that `ServiceModel.output(_:as:)` has returned.
+    /// Encodes an output, which `ServiceModel.output(_:as:)` must have validated against `shape`.
     func response(_ output: AWSValue, of operation: String, as shape: Shape, of service: AWSService) -> HTTPResponse {
       let (id, model) = (UUID().uuidString.lowercased(), service.model)
       guard self == .query else { return response(200, output, id: id) }
@@ -75,7 +76,7 @@
       let status = (400..<500).contains(wanted) ? wanted : 400
       guard self == .query else {
         let type = known?.shape ?? error.code
-        // Auto Scaling and Secrets Manager spell the member in upper case, and some clients depend on the spelling.
+        // Auto Scaling and Secrets Manager capitalize `Message`, and some clients depend on the spelling.
         let member = service == .autoScaling || service == .secretsManager ? "Message" : "message"
         var result = response(status, ["__type": .string(type), member: .string(error.message)] as AWSValue, id: id)
         if self == .restJSON { result.headers.add(name: "x-amzn-ErrorType", value: type) }

@@ -25,7 +25,7 @@
       return seconds - Double(sign * (offset[0] * 3600 + offset[1] * 60))
     }
 
-    /// Parses `20260131T120000Z`, the form in a signature.
+    /// Parses `20260131T120000Z`, the form that Signature Version 4 uses.
     static func seconds(basic text: String) -> Double? {
       var rest = Array(text.utf8)[...]
       guard let fields = take("422T222Z", from: &rest), rest.isEmpty else { return nil }

@@ -1,7 +1,7 @@
 #if API
   import Foundation
 
-  /// Writes the responses of the query protocol.
+  /// Writes the XML responses of AWS's Query protocol.
   struct XMLWriter {
     private(set) var text = ""
 
@@ -28,7 +28,7 @@
       }
     }
 
-    /// Writes a value that `ServiceModel.output(_:as:)` has returned.
+    /// Writes a value, which `ServiceModel.output(_:as:)` must have validated against `shape`.
     mutating func element(_ name: String, _ value: AWSValue, as shape: Shape, in model: ServiceModel) {
       switch (value, model.aggregate(shape)) {
       case (.string(let string), _): element(name, text: string)

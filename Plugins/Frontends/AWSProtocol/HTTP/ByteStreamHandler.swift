@@ -1,7 +1,9 @@
 #if API
   import NIOCore
 
-  /// Applies TLS, if any, and lets the connection count the bytes before the HTTP parser buffers them.
+  /// Decrypts and encrypts a connection's bytes if it uses TLS, and reports the size of its input to `HTTPConnection`.
+  ///
+  /// The report precedes parsing, so that the size limits also cover the bytes that the HTTP parser buffers.
   final class ByteStreamHandler: ChannelDuplexHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer

@@ -23,12 +23,12 @@
     private var context: ChannelHandlerContext?
     private var state = State.idle
     private var request: HTTPRequest?
-    /// What the parser has delivered of later requests while a response was outstanding.
+    /// The parts of pipelined requests, which wait here until the previous response has been sent.
     private var backlog = CircularBuffer<Result<HTTPServerRequestPart, AWSError>>()
     private var timer: Scheduled<Void>?
     /// The bytes that have arrived since the last response, including the framing.
     private var receivedBytes = 0
-    /// This connection's part of `Shared.bodyBytes`.
+    /// The bytes that this connection has added to `Shared.bodyBytes`, the total of all request bodies in memory.
     private var reservedBytes = 0
 
     init(_ shared: HTTPServer.Shared, isBeyondLimit: Bool) {
@@ -113,7 +113,7 @@
     private func dispatch() {
       guard let request, let loop = context?.eventLoop else { return }
       enter(.responding, for: nil)
-      // The task keeps the body's reservation, because it continues even if the client disconnects.
+      // The task takes over `reservedBytes`, because it keeps the body in memory even if the client disconnects.
       let (shared, bytes, this) = (shared, reservedBytes, NIOLoopBound(self, eventLoop: loop))
       reservedBytes = 0
       shared.runningHandlers.add(1, ordering: .relaxed)

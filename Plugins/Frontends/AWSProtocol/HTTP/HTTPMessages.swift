@@ -50,7 +50,8 @@
     private var line: [String]
     private let headers: [[String]]
     private let body: Data
-    /// Whether the process that received the request has accepted the console's login link in it.
+    /// Whether the forwarding process has already verified and used up the web console's one-time login link in this
+    /// request.
     package var hasRedeemedLink = false
 
     package init(_ request: HTTPRequest) {

@@ -4,11 +4,11 @@
   import NIOPosix
   import Synchronization
 
-  /// The server's end of a TLS connection, on bytes in memory.
+  /// The server's end of a TLS connection, which performs no I/O: the caller moves the bytes.
   package protocol TLSFilter: AnyObject {
-    /// Returns the data in bytes from the client, or nil if TLS has failed.
+    /// Consumes bytes from the client and returns their plaintext, or nil if TLS has failed.
     func decrypt(_ bytes: [UInt8]) -> [UInt8]?
-    /// Encrypts data, and returns it after everything else that the client has yet to receive.
+    /// Returns the bytes to send to the client: any pending handshake messages, followed by `bytes` encrypted.
     func encrypt(_ bytes: [UInt8]) -> [UInt8]
   }
 
@@ -17,13 +17,14 @@
     package typealias Handler = @Sendable (HTTPRequest) async -> HTTPResponse
     package struct Limits: Sendable {
       var headBytes = 32 << 10
-      /// The maximum body size, which covers the Data API's 4 MiB plus the overhead of Base64 and escape sequences.
+      /// The maximum body size, which fits the RDS Data API's request limit of 4 MiB after Base64 encoding and
+      /// escaping.
       var bodyBytes = 6 << 20
       /// The maximum total size of the bodies of all requests that are being received or handled.
       var totalBodyBytes = 128 << 20
       var connections = 512
       var idleTime = TimeAmount.seconds(120)
-      /// The time for a new connection's first byte, for the rest of a request, and for sending a response.
+      /// The timeout that applies separately to a new connection's first byte, the rest of a request, and a response.
       var transferTime = TimeAmount.seconds(20)
 
       package init() {}

@@ -21,12 +21,12 @@
     }
   }
 
-  /// Checks a parsed document against a shape, and gives its values the types of the model.
+  /// Checks a parsed request against a shape of AWS's service model, and converts its values to the model's types.
   ///
   /// Messages name members but never repeat their values, which may be passwords.
   struct InputReader {
     private let model: ServiceModel
-    /// Whether the document is a query, in which all scalars are text and lists are structures with numbered members.
+    /// Whether the request uses AWS's Query protocol, in which scalars are text and list elements are numbered members.
     private let isQuery: Bool
     private let allowsNonFinite: Bool
     private var path: [String] = []

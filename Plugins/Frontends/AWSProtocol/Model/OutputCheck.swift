@@ -1,5 +1,5 @@
 #if API
-  /// A value in a handler's output that does not fit the model, which is a bug in the handler.
+  /// A value in the output of an API operation that does not fit AWS's service model, which is a bug in its handler.
   struct OutputError: Error {
     var path: [String] = []
     let problem: String

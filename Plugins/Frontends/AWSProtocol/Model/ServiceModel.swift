@@ -21,14 +21,15 @@
   /// The operations, shapes and errors of one service, parsed from a generated table on first use.
   ///
   /// A table consists of words, whose fields are separated by commas. A type is a letter for a scalar, or the index of
-  /// an aggregate in the order of the table.
+  /// an *aggregate* (a list, map, structure or union) in the order of the table.
   ///
   /// | Word | Meaning |
   /// |---|---|
   /// | `=VERSION,TARGET,NAMESPACE` | The API version, the prefix of `X-Amz-Target` and the XML namespace |
   /// | `@NAME,INPUT,OUTPUT[,PATH]` | An operation |
-  /// | `!CODE,STATUS[,SHAPE]` | An error whose status is not 400, or whose shape has another name |
-  /// | `[TYPE[,ELEMENT]` and `<TYPE` | A list, whose elements have no name in a request to EC2, and a map |
+  /// | `!CODE,STATUS[,SHAPE]` | An error whose status is not 400, or whose shape is not named CODE |
+  /// | `[TYPE[,ELEMENT]` | A list; ELEMENT is the name of its items on the wire, and is empty in requests to EC2 |
+  /// | `<TYPE` | A map from strings to TYPE |
   /// | `{` and `(` | A structure and a union, which the following members belong to |
   /// | `[*]NAME[,TYPE]` | A member, which is required if it has an asterisk, and by default a string |
   struct ServiceModel: Sendable {

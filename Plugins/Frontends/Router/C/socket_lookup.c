@@ -14,6 +14,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+// This file builds a BPF program that hands each new TCP connection to a server's listening socket. It uses three maps:
+// `addresses` maps a destination to a `choice` of server numbers, `servers` maps a number to a socket, and `counters`
+// holds each destination's round-robin position and its number of forwarded connections.
 struct address { uint32_t ipv4, port; };
 struct choice { uint32_t count, counter, servers[BOREALIS_LOOKUP_SERVERS]; };
 struct counts { uint64_t turn, led; };
@@ -34,8 +37,7 @@ static int element(int command, int map, const void *key, void *value) {
   return bpf(command, &a);
 }
 
-// The program's instructions, in the order of their operands: what the kernel's own macros (linux/filter.h) write, which are not
-// for programs like this one.
+// These macros encode BPF instructions, because the kernel's own (linux/filter.h) are not available in user space.
 #define INSTRUCTION(c, d, s, o, i) ((struct bpf_insn){.code = (c), .dst_reg = (d), .src_reg = (s), .off = (o), .imm = (i)})
 #define SET(d, i) INSTRUCTION(BPF_ALU64 | BPF_MOV | BPF_K, d, 0, 0, i)
 #define COPY(d, s) INSTRUCTION(BPF_ALU64 | BPF_MOV | BPF_X, d, s, 0, 0)
@@ -54,30 +56,30 @@ static int element(int command, int map, const void *key, void *value) {
 #define MAP(d, fd) INSTRUCTION(BPF_LD | BPF_DW | BPF_IMM, d, BPF_PSEUDO_MAP_FD, 0, fd), INSTRUCTION(0, 0, 0, 0, 0)
 #define EXIT INSTRUCTION(BPF_JMP | BPF_EXIT, 0, 0, 0, 0)
 
-/// Where a jump leads that ends the program.
+/// A placeholder for a jump offset, which `load` replaces with the distance to the program's last two instructions.
 #define PASS 0x7fff
 
-/// Loads the program; the kernel checks it whole (it can neither loop nor read beyond its tables).
+/// Loads the program, and returns its descriptor. The kernel verifies that it terminates and stays within its maps.
 static int load(const struct borealis_lookup *l) {
   enum { r0, r1, r2, r3, r4, r5, context, choice, found, stack = 10 };
-  // On the stack: what tables are asked for.
+  // These are the stack offsets of the keys for the three maps.
   enum { address = -8, server = -16, counter = -24 };
   struct bpf_insn code[] = {
     COPY(context, r1),
-    // Who is asked for; the port is in this machine's order here, the address in the network's.
+    // Look up the destination, whose port is in host byte order and whose address is in network byte order.
     LOAD(r1, context, offsetof(struct bpf_sk_lookup, local_ip4)),
     STORE(stack, address, r1),
     LOAD(r1, context, offsetof(struct bpf_sk_lookup, local_port)),
     STORE(stack, address + 4, r1),
     MAP(r1, l->addresses), COPY(r2, stack), ADD(r2, address), CALL(map_lookup_elem),
-    // Not that one address: any with its port?
+    // If there is no entry, try the wildcard address with the same port.
     UNLESS_ZERO(r0, 6),
     STORE_ZERO(stack, address),
     MAP(r1, l->addresses), COPY(r2, stack), ADD(r2, address), CALL(map_lookup_elem),
     IF_ZERO(r0, PASS),
     COPY(choice, r0),
 
-    // Whose turn it is.
+    // Select the next server in round-robin order.
     LOAD(r1, choice, offsetof(struct choice, counter)),
     STORE(stack, counter, r1),
     MAP(r1, l->counters), COPY(r2, stack), ADD(r2, counter), CALL(map_lookup_elem),
@@ -94,7 +96,7 @@ static int load(const struct borealis_lookup *l) {
     LOAD(r1, choice, offsetof(struct choice, servers)),
     STORE(stack, server, r1),
 
-    // Its socket, held until it is released; none where it was closed.
+    // Assign the server's socket unless it has been closed, and release the reference that the lookup has taken.
     MAP(r1, l->servers), COPY(r2, stack), ADD(r2, server), CALL(map_lookup_elem),
     IF_ZERO(r0, PASS),
     COPY(choice, r0),
@@ -105,7 +107,7 @@ static int load(const struct borealis_lookup *l) {
     SET(r1, 1),
     FETCH_ADD(found, offsetof(struct counts, led), r1),
 
-    // To the socket assigned, or, without one, to whoever listens at the address.
+    // The connection goes to the assigned socket or, if there is none, to the destination's own listener.
     SET(r0, SK_PASS), EXIT,
   };
   const int count = sizeof code / sizeof code[0];
@@ -135,7 +137,7 @@ int borealis_lookup_open(struct borealis_lookup *l) {
     l->link = bpf(BPF_LINK_CREATE, &a);
   }
   int reason = errno;
-  // The link keeps them.
+  // The link stays attached without these two descriptors.
   if (space >= 0) close(space);
   if (program >= 0) close(program);
   if (l->link >= 0) return 0;

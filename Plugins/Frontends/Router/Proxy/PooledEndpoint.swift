@@ -9,8 +9,10 @@
 
   /// A pooler in front of one endpoint, and the private route through which it reaches the endpoint's instances.
   ///
-  /// The route makes new server connections wait: while there is no instance, during a hold, and at the limit of
-  /// connections. The pooler is never paused, because one that abandons a login rejects clients until its next one.
+  /// The pooler has one *pool* of server connections for each pair of a database and a role. The route makes new server
+  /// connections wait while there is no instance, at the connection limit, and during a *hold*, which drains the server
+  /// connections before a planned change such as a failover. The pooler itself is never told to pause, because a pooler
+  /// that aborts a login to a server rejects its clients until another login succeeds.
   final class PooledEndpoint: Sendable {
     /// The server connections that no pool gets, so that logins and cancellations never wait.
     private static let spareConnections = 3
@@ -93,7 +95,8 @@
       let isStarved = state.withLock { state in
         (state.statistics, state.respondedAt, state.sent) = (statistics, SystemClock.now, nil)
         state.connectionsMax = max(2, Int(Double(state.offered.connections) * instances * share))
-        // A busy pool never has an idle connection that it could give up for a pool that has become active.
+        // If new server connections wait at the limit, reuse is turned off briefly. Busy pools would otherwise never
+        // close a connection, and a pool that has just become active would get none.
         state.isRebalancing = !state.isHeld && relay.waiting > 0 && relay.open >= state.connectionsMax
         return state.isRebalancing
       }
@@ -134,7 +137,7 @@
       // After a failure, the next review sends the limits again.
       _ = await withTimeLimit(milliseconds: 1000) { [self] in try? await sendLimits() }
     }
-    /// Sends the current limits until they have not changed during a call, so that concurrent calls end with the last.
+    /// Sends the limits to the pooler, and repeats that if they change meanwhile, so that it ends up with the newest.
     private func sendLimits() async throws(ProxyError) {
       while true {
         let limits = state.withLock { state -> Limits? in

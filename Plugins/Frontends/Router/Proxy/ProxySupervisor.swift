@@ -7,6 +7,9 @@
   import BorealisSystem
 
   /// Runs the poolers of one host, restarts them when they fail, and holds their clients during planned changes.
+  ///
+  /// During a *hold*, open transactions may finish but new ones wait, so that clients stay connected through a planned
+  /// failover or restart.
   package final class ProxySupervisor: ProxyFrontend {
     /// What a supervisor needs from the other hosts of its cluster.
     package struct Peers: Sendable {
@@ -19,7 +22,7 @@
     private struct State: Sendable {
       var settings: ProxySettings?
       var endpoints: [PooledEndpoint] = []
-      /// The holds by their identifiers; that of another host expires, because that host may fail.
+      /// The holds by their identifiers; one that another host has requested expires, because that host may fail.
       var holds: [String: (readersOnly: Bool, until: Instant?)] = [:]
       var discarded: [String: (state: String, at: Instant)] = [:]
       var problem: String?
@@ -27,7 +30,7 @@
       /// The last change that was begun; the next one waits for it.
       var lastTurn: Task<Void, Never>?
 
-      /// The reports of the last hour about roles that still have no session pooling.
+      /// The roles whose session state a pooler has discarded in the last hour, and that still lack session pooling.
       var recentlyDiscarded: [String: (state: String, at: Instant)] {
         discarded.filter { role, report in
           settings?.sessionRoles.contains(role) == false
@@ -56,7 +59,9 @@
       (self.cluster, self.proxy, self.peers) = (cluster, proxy, peers)
     }
 
-    /// Starts, changes or removes the proxy; only a change of an address, the mode or the logins disconnects clients.
+    /// Starts, changes or removes the proxy.
+    ///
+    /// Clients are disconnected only if it is removed, or if an address, the mode or `requiresIAM` changes.
     ///
     /// If `isRequired`, a failure is thrown and the earlier settings are restored. Otherwise the status shows it, and
     /// the start is repeated every second.
@@ -65,6 +70,7 @@
       let failure = await inTurn { [self] () -> ProxyError? in
         let old = state.withLock { $0.settings }
         guard let failure = await replace(old, with: settings), isRequired else { return nil }
+        // If the old settings fail too, `review` shows that in the status and retries every second.
         _ = await replace(settings, with: old)
         return failure
       }
@@ -229,7 +235,7 @@
       guard await releaseHere(hold) else { return }
       Task { await peers.send(hold, nil) }
     }
-    /// Holds the clients of this host, and waits for their open transactions as long as a planned failover does.
+    /// Holds the clients of this host, and waits for their open transactions up to the cluster's drain timeout.
     package func holdHere(_ hold: String, readersOnly: Bool, expires: Bool) async {
       let now = SystemClock.now
       state.withLock { $0.holds[hold] = (readersOnly, expires ? now.advanced(byMilliseconds: 10_000) : nil) }

@@ -13,7 +13,7 @@ static inline int borealis_x509_extend(X509 *certificate, X509 *issuer, int kind
   return is_added;
 }
 
-/// Fills in and signs a certificate, which belongs to an authority if it is its own issuer.
+/// Fills in and signs the certificate `made`, which becomes a CA certificate if it is its own issuer.
 static inline int borealis_x509_sign(
     X509 *made, EVP_PKEY *key, X509 *issuer, EVP_PKEY *signer, const char *name, const char *names, const char *usage, uint64_t serial,
     long days) {
@@ -33,7 +33,9 @@ static inline int borealis_x509_sign(
          X509_sign(made, signer, EVP_sha256());
 }
 
-/// Returns a new key, its certificate and that of the authority as PEM that the caller frees, or null after a failure.
+/// Returns a new key, its certificate and the CA certificate as PEM text that the caller frees, or null on failure.
+///
+/// `authority` is the CA's key and certificate as PEM text. If it is null, a self-signed CA is created.
 static inline char *borealis_x509_issue(const char *authority, const char *name, const char *names, const char *usage, uint64_t serial,
     long days) {
   BIO *in = authority ? BIO_new_mem_buf(authority, -1) : 0, *out = BIO_new(BIO_s_mem());

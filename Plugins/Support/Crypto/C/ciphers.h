@@ -13,7 +13,8 @@ enum { BOREALIS_XTS_UNIT = 4096, BOREALIS_BLOCK = 16 };
 /// Initializes OpenSSL without its exit handler, which would free what other threads still use.
 static inline int borealis_crypto_begin(void) { return OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, 0); }
 
-/// Encrypts or decrypts whole blocks of one data unit in place. `skipped` is their offset in the unit.
+/// Encrypts or decrypts whole 16-byte blocks of one AES-XTS data unit in place. `skipped` is their byte offset in the
+/// unit. The tweak consists of the unit's index and of `stream`, which distinguishes files that share a key.
 static inline int borealis_xts_unit(EVP_CIPHER_CTX *context, uint8_t *bytes, int count, int skipped, uint64_t unit, uint8_t stream) {
   uint8_t tweak[BOREALIS_BLOCK] = {0}, scratch[BOREALIS_XTS_UNIT];
   for (int i = 0; i < 8; i++) tweak[i] = (uint8_t)(unit >> (8 * i));
@@ -29,7 +30,8 @@ static inline int borealis_xts_unit(EVP_CIPHER_CTX *context, uint8_t *bytes, int
   return 1;
 }
 
-/// Encrypts or decrypts whole blocks at an offset of a file in place. A block of zeros decrypts to zeros.
+/// Encrypts or decrypts whole blocks at an offset of a file in place. A block of zeros decrypts to zeros, so that the
+/// unwritten parts of a sparse file still read as zeros.
 static inline int borealis_xts(EVP_CIPHER_CTX *context, int decrypts, uint8_t *bytes, size_t count, uint64_t offset, uint8_t stream) {
   while (count > 0) {
     int skipped = offset % BOREALIS_XTS_UNIT, room = BOREALIS_XTS_UNIT - skipped, length = count < (size_t)room ? (int)count : room;
