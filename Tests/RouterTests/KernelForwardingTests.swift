@@ -23,7 +23,7 @@
     private static let fail: @Sendable (RouterError) -> Void = { Issue.record($0) }
     private func forwarded(
       readers: Int, limits: RouterLimits = RouterLimits(), routesReaders: Bool = true,
-      onTrouble: @escaping @Sendable (RouterError) -> Void = KernelForwardingTests.fail,
+      onError: @escaping @Sendable (RouterError) -> Void = KernelForwardingTests.fail,
       _ body: @Sendable (Cluster, EndpointRouter) async throws -> Void
     ) async throws {
       let cluster = try await Cluster.start(
@@ -36,7 +36,7 @@
         let router = try await EndpointRouter.start(
           cluster, [Route(cluster.writer)] + (routesReaders ? [Route(cluster.reader)] : []), forwarding: .kernel,
           limits: limits,
-          onTrouble: onTrouble)
+          onError: onError)
         do { try await body(cluster, router) } catch {
           await router.stop()
           throw error
@@ -81,7 +81,7 @@
       let (relay, server) = (try Listener(), try Listener())
       let lookup = try SocketLookup()
       try lookup.add(3, server.socket)
-      try lookup.lead(relay.address, counter: 5, to: [3])
+      try lookup.forward(relay.address, counter: 5, to: [3])
       let address = EngineAddress(host: "127.0.0.1", port: relay.address.port)
       let clients = (0..<3).map { _ in LineClient(address) }
       #expect(clients.allSatisfy { $0 != nil } && lookup.count(5) == 3)
@@ -143,14 +143,14 @@
       .enabled(if: canForward, "needs root, Linux 5.9 and iproute2"))
     func withoutSocket() async throws {
       let isRefused = Mutex(false)
-      let troubles = Mutex(0)
+      let errors = Mutex(0)
       var limits = RouterLimits()
-      limits.take = { (socket) throws(RouterError) in
+      limits.duplicate = { (socket) throws(RouterError) in
         if isRefused.withLock({ $0 }) { throw SocketLookup.cannot("as a test wants it") }
         return try socket.open()
       }
       try await forwarded(
-        readers: 1, limits: limits, routesReaders: false, onTrouble: { _ in troubles.withLock { $0 += 1 } }
+        readers: 1, limits: limits, routesReaders: false, onError: { _ in errors.withLock { $0 += 1 } }
       ) {
         cluster, router in
         #expect(line(router, 0) == "orders-1 writer")
@@ -160,7 +160,7 @@
         // The old one's server goes on, and takes whoever is led there.
         try await cluster.chaos.killWriter()
         try await waitUntil("a failover") { await cluster.failoverReports.count == 1 }
-        try await waitUntil("somebody is told") { troubles.withLock { $0 } > 0 }
+        try await waitUntil("somebody is told") { errors.withLock { $0 } > 0 }
         try await waitUntil("the endpoint leads to the new writer") { line(router, 0) == "orders-2 writer" }
         #expect(router.statistics[0].accepted > 0, "the relay has seen nobody")
       }
@@ -173,14 +173,14 @@
       let isRefused = Mutex(false)
       let refusals = Mutex(0)
       var limits = RouterLimits()
-      limits.cut = { (filter) throws(RouterError) in
+      limits.terminate = { (filter) throws(RouterError) in
         if isRefused.withLock({ $0 }) {
           refusals.withLock { $0 += 1 }
           throw SocketLookup.cannot("as a test wants it")
         }
         try KernelForwarding.kill(filter)
       }
-      try await forwarded(readers: 1, limits: limits, routesReaders: false, onTrouble: { _ in }) { cluster, router in
+      try await forwarded(readers: 1, limits: limits, routesReaders: false, onError: { _ in }) { cluster, router in
         let old = try #require(LineClient(router.routes[0].address))
         #expect(old.line() == "orders-1 writer")
         // The cluster forgets it, and it would end.
@@ -250,7 +250,7 @@
         cluster, ["orders-1", "orders-3", "orders-2"].map { Route(cluster.instance($0)) }, forwarding: .relay)
       let routes = router.routes
       let last = routes[2]
-      let kernel = try KernelForwarding(balancesInTurn: true) { (socket) throws(RouterError) in
+      let kernel = try KernelForwarding(usesRoundRobin: true) { (socket) throws(RouterError) in
         // Whenever a server is about to be made known, somebody asks for orders-2.
         _ = LineClient(last.address)
         return try socket.open()

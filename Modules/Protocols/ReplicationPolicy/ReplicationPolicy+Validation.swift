@@ -171,28 +171,28 @@ extension ReplicationPolicy {
     let (newWrites, newReads) = (SubsetTable.writes(pending, count: count), SubsetTable.reads(pending, count: count))
     let both = oldWrites.and(newWrites)
     // A recovery with the old rule must find earlier writes and the proposal of the transition.
-    try meet(reads: oldReads, writes: oldWrites, step + ", begun")
+    try requireOverlap(reads: oldReads, writes: oldWrites, step + ", begun")
     // It must also find the writes during the transition, and its commit or revert.
-    try meet(reads: oldReads, writes: both, step + ", in progress")
-    try meet(writes: oldWrites, both, step + ", in progress")
+    try requireOverlap(reads: oldReads, writes: both, step + ", in progress")
+    try requireOverlap(writes: oldWrites, both, step + ", in progress")
     // After the commit, the new quorums must cover later writes, hydrated data and the writes of the transition.
-    try meet(reads: newReads, writes: newWrites, step + ", committed")
-    try meet(writes: newWrites, newWrites, step + ", committed")
-    try meet(reads: newReads, writes: both, step + ", committed")
-    try meet(writes: both, newWrites, step + ", committed")
+    try requireOverlap(reads: newReads, writes: newWrites, step + ", committed")
+    try requireOverlap(writes: newWrites, newWrites, step + ", committed")
+    try requireOverlap(reads: newReads, writes: both, step + ", committed")
+    try requireOverlap(writes: both, newWrites, step + ", committed")
     // In the handover, the new rule is in force but writes still need the old one too. Recovery then reads with both
     // rules, and must find whatever was committed under either.
     let bothReads = oldReads.and(newReads)
-    try meet(reads: bothReads, writes: oldWrites, step + ", handed over")
-    try meet(reads: bothReads, writes: newWrites, step + ", handed over")
+    try requireOverlap(reads: bothReads, writes: oldWrites, step + ", handed over")
+    try requireOverlap(reads: bothReads, writes: newWrites, step + ", handed over")
     // After a revert, the old write quorums must overlap those of the transition.
-    try meet(writes: both, oldWrites, step + ", reverted")
+    try requireOverlap(writes: both, oldWrites, step + ", reverted")
   }
 
   func checkSteady(_ rule: QuorumRule, count: Int, step: String) throws(ReplicationPolicyError) {
     let (writes, reads) = (SubsetTable.writes(rule, count: count), SubsetTable.reads(rule, count: count))
-    try meet(reads: reads, writes: writes, step)
-    try meet(writes: writes, writes, step)
+    try requireOverlap(reads: reads, writes: writes, step)
+    try requireOverlap(writes: writes, writes, step)
   }
 
   private func checkWellFormed(
@@ -217,12 +217,12 @@ extension ReplicationPolicy {
   }
 }
 
-private func meet(reads: SubsetTable, writes: SubsetTable, _ step: String) throws(ReplicationPolicyError) {
+private func requireOverlap(reads: SubsetTable, writes: SubsetTable, _ step: String) throws(ReplicationPolicyError) {
   // The write quorums are searched in order, so the error names the first one that fails.
   if let (w, r) = writes.miss(reads) { throw ReplicationPolicyError(.readMissesWrite, step: step, sets: [r, w]) }
 }
 
-private func meet(writes: SubsetTable, _ others: SubsetTable, _ step: String) throws(ReplicationPolicyError) {
+private func requireOverlap(writes: SubsetTable, _ others: SubsetTable, _ step: String) throws(ReplicationPolicyError) {
   if let (a, b) = writes.miss(others) { throw ReplicationPolicyError(.writeMissesWrite, step: step, sets: [a, b]) }
 }
 

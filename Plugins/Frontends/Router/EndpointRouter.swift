@@ -25,19 +25,19 @@
     private let group: MultiThreadedEventLoopGroup
     private let watch: Task<Void, Never>
     private let limits: RouterLimits
-    private let onTrouble: @Sendable (RouterError) -> Void
+    private let onError: @Sendable (RouterError) -> Void
     private let kernel: KernelForwarding?
     private let routesChanged: AsyncStream<Void>.Continuation
 
     private init(
       _ cluster: Cluster, threads: Int, limits: RouterLimits, _ kernel: KernelForwarding?,
-      onTrouble: @escaping @Sendable (RouterError) -> Void
+      onError: @escaping @Sendable (RouterError) -> Void
     ) {
       self.kernel = kernel
       let table = RouteTable()
       self.table = table
       self.limits = limits
-      self.onTrouble = onTrouble
+      self.onError = onError
       let loops = MultiThreadedEventLoopGroup(numberOfThreads: max(1, threads))
       group = loops
       let (changes, changed) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
@@ -47,14 +47,14 @@
       cluster.whenEndpointsNarrow { [weak table, weak kernel] in
         for relay in table?.relays ?? [] { relay.follow() }
         changed.yield()
-        await table?.lead(with: kernel, onTrouble)
+        await table?.updateForwarding(in: kernel, onError)
       }
       watch = Task {
         await withDiscardingTaskGroup { group in
-          group.addTask { await Self.monitorKernel(kernel, table, cluster, onTrouble) }
+          group.addTask { await Self.monitorKernel(kernel, table, cluster, onError) }
           group.addTask {
             for await _ in changes {
-              while await !Self.followRefusals(table, on: loops, limits, onTrouble) {
+              while await !Self.updateListeners(table, on: loops, limits, onError) {
                 guard (try? await Task.sleep(for: .seconds(1))) != nil else { return }
               }
             }
@@ -67,7 +67,7 @@
             for relay in table.relays { relay.follow() }
             changed.yield()
             table.forgetClosed()
-            await table.lead(with: kernel, onTrouble)
+            await table.updateForwarding(in: kernel, onError)
           }
           group.cancelAll()
         }
@@ -80,15 +80,15 @@
     /// It runs every second, because the next cluster event may be hours away. It also reports new clients to the
     /// cluster, which would otherwise miss those that connect only between two health checks, and pause.
     private static func monitorKernel(
-      _ kernel: KernelForwarding?, _ table: RouteTable, _ cluster: Cluster, _ onTrouble: @Sendable (RouterError) -> Void
+      _ kernel: KernelForwarding?, _ table: RouteTable, _ cluster: Cluster, _ onError: @Sendable (RouterError) -> Void
     ) async {
       guard let kernel else { return }
-      var led: UInt64 = 0
+      var lastCount: UInt64 = 0
       while (try? await Task.sleep(for: .seconds(1))) != nil {
         let now = await onThread { table.open.reduce(0) { $0 + kernel.count(of: $1.relay.route.address) } }
-        if now > led { cluster.noteClient() }
-        led = now
-        if kernel.hasStale.load(ordering: .relaxed) { await table.lead(with: kernel, onTrouble) }
+        if now > lastCount { cluster.noteClient() }
+        lastCount = now
+        if kernel.hasStale.load(ordering: .relaxed) { await table.updateForwarding(in: kernel, onError) }
       }
     }
 
@@ -114,18 +114,20 @@
       onTrouble: @escaping @Sendable (RouterError) -> Void = { _ in }
     ) async throws(RouterError) -> EndpointRouter {
       try await start(
-        cluster, routes, threads: threads, forwarding: forwarding, limits: RouterLimits(), onTrouble: onTrouble)
+        cluster, routes, threads: threads, forwarding: forwarding, limits: RouterLimits(), onError: onTrouble)
     }
     static func start(
       _ cluster: Cluster, _ routes: [Route], threads: Int = defaultThreads, forwarding: Forwarding = .automatic,
-      limits: RouterLimits, onTrouble: @escaping @Sendable (RouterError) -> Void = { _ in }
+      limits: RouterLimits, onError: @escaping @Sendable (RouterError) -> Void = { _ in }
     ) async throws(RouterError) -> EndpointRouter {
       var kernel: KernelForwarding?
       if forwarding != .relay {
-        let isInTurn = cluster.configuration.balancing is RoundRobinResolver
+        let usesRoundRobin = cluster.configuration.balancing is RoundRobinResolver
         let made: Result<KernelForwarding, RouterError> = await onThread {
           do throws(RouterError) {
-            return .success(try KernelForwarding(balancesInTurn: isInTurn, take: limits.take, cut: limits.cut))
+            return .success(
+              try KernelForwarding(
+                usesRoundRobin: usesRoundRobin, duplicate: limits.duplicate, terminate: limits.terminate))
           } catch {
             return .failure(error)
           }
@@ -133,7 +135,7 @@
         // In automatic mode, the relay handles all clients if kernel forwarding is unavailable.
         kernel = forwarding == .kernel ? try made.get() : try? made.get()
       }
-      let router = EndpointRouter(cluster, threads: threads, limits: limits, kernel, onTrouble: onTrouble)
+      let router = EndpointRouter(cluster, threads: threads, limits: limits, kernel, onError: onError)
       do throws(RouterError) { for route in routes { try await router.open(route) } } catch {
         await router.stop()
         throw error
@@ -169,17 +171,17 @@
     /// - Throws: `.cannotListen` if the address is unavailable, or `.stopped` if the router has stopped.
     @discardableResult
     public func open(_ route: Route) async throws(RouterError) -> Route {
-      let relay = RouteRelay(route, limits, onTrouble: onTrouble)
+      let relay = RouteRelay(route, limits, onError: onError)
       // The relay is registered before it listens, so that a role change also closes its earliest connections.
       guard table.add(relay) else { throw RouterError(.stopped, "\(route.host):\(route.port)", "") }
       do {
         let listener = try await Self.listen(for: relay, on: group, limits)
         let opened = route.opened(at: listener.localAddress?.port ?? Int(route.port))
-        guard table.listens(relay, listener, opened) else {
+        guard table.setListener(relay, listener, opened) else {
           try? await listener.close()
           throw RouterError(.stopped, "\(route.host):\(route.port)", "")
         }
-        await table.lead(with: kernel, onTrouble)
+        await table.updateForwarding(in: kernel, onError)
         if route.endpoint.refusesClients { routesChanged.yield() }
         return opened
       } catch {
@@ -212,9 +214,9 @@
     ///
     /// Every driver and load balancer tries its next host after a refused connection, but libpq does not after a
     /// connection that was accepted and then closed.
-    private static func followRefusals(
+    private static func updateListeners(
       _ table: RouteTable, on group: MultiThreadedEventLoopGroup, _ limits: RouterLimits,
-      _ onTrouble: @Sendable (RouterError) -> Void
+      _ onError: @Sendable (RouterError) -> Void
     ) async -> Bool {
       var isComplete = true
       for entry in table.open {
@@ -224,9 +226,9 @@
         } else if entry.listener?.isActive == false {
           do {
             let listener = try await listen(for: entry.relay, on: group, limits)
-            if !table.listens(entry.relay, listener, entry.relay.route) { try? await listener.close() }
+            if !table.setListener(entry.relay, listener, entry.relay.route) { try? await listener.close() }
           } catch {
-            onTrouble(RouterError(.cannotListen, "\(route.address)", "\(error)"))
+            onError(RouterError(.cannotListen, "\(route.address)", "\(error)"))
             isComplete = false
           }
         }
@@ -238,9 +240,9 @@
     /// Open connections are not affected.
     public func change(_ endpoint: ClusterEndpoint) async {
       for entry in table.open where "\(entry.relay.route.endpoint.endpoint)" == "\(endpoint.endpoint)" {
-        entry.relay.lead(to: endpoint)
+        entry.relay.setEndpoint(endpoint)
       }
-      await table.lead(with: kernel, onTrouble)
+      await table.updateForwarding(in: kernel, onError)
     }
     /// Sets the number of open connections per route at which new clients must wait.
     func limit(connections: Int) { for relay in table.relays { relay.limit(connections: connections) } }
@@ -254,7 +256,7 @@
         table.close(entry.relay)
         try? await entry.listener?.close()
       }
-      await table.lead(with: kernel, onTrouble)
+      await table.updateForwarding(in: kernel, onError)
     }
 
     /// Closes all routes and their connections.
@@ -277,9 +279,9 @@
     /// The size of each socket's send buffer, or nil for the kernel's default.
     var sendBufferBytes: SocketOptionValue?
     /// Obtains a server's listening socket for kernel forwarding.
-    var take: TakeSocket = { (socket) throws(RouterError) in try socket.open() }
+    var duplicate: DuplicateSocket = { (socket) throws(RouterError) in try socket.open() }
     /// Terminates kernel-forwarded connections.
-    var cut: CutSockets = KernelForwarding.kill
+    var terminate: TerminateConnections = KernelForwarding.kill
   }
 
   /// The routes of a router: those that are open, and those whose connections have not all ended.
@@ -292,7 +294,7 @@
     }
     private struct State: Sendable {
       var entries: [Entry] = []
-      var isOver = false
+      var isStopped = false
     }
     private let state = Mutex(State())
 
@@ -300,24 +302,24 @@
     var open: [Entry] { state.withLock { $0.entries.filter { $0.listener != nil && !$0.isClosed } } }
 
     /// Updates kernel forwarding to the current instances of the open routes.
-    func lead(with kernel: KernelForwarding?, _ onTrouble: @Sendable (RouterError) -> Void) async {
+    func updateForwarding(in kernel: KernelForwarding?, _ onError: @Sendable (RouterError) -> Void) async {
       guard let kernel else { return }
       let lastError: RouterError? = await onThread { [self] in
         do throws(RouterError) { try kernel.follow { open.map(\.relay.route) } } catch { return error }
         return nil
       }
-      if let lastError { onTrouble(lastError) }
+      if let lastError { onError(lastError) }
     }
     func add(_ relay: RouteRelay) -> Bool {
       state.withLock { state in
-        if !state.isOver { state.entries.append(Entry(relay: relay)) }
-        return !state.isOver
+        if !state.isStopped { state.entries.append(Entry(relay: relay)) }
+        return !state.isStopped
       }
     }
-    func listens(_ relay: RouteRelay, _ listener: any Channel, _ route: Route) -> Bool {
-      relay.isOpened(as: route)
+    func setListener(_ relay: RouteRelay, _ listener: any Channel, _ route: Route) -> Bool {
+      relay.didOpen(as: route)
       return state.withLock { state in
-        guard !state.isOver, let i = state.entries.firstIndex(where: { $0.relay === relay && !$0.isClosed }) else {
+        guard !state.isStopped, let i = state.entries.firstIndex(where: { $0.relay === relay && !$0.isClosed }) else {
           return false
         }
         state.entries[i].listener = listener
@@ -335,7 +337,7 @@
     }
     func end() -> ([any Channel], [RouteRelay]) {
       state.withLock { state in
-        defer { (state.entries, state.isOver) = ([], true) }
+        defer { (state.entries, state.isStopped) = ([], true) }
         return (state.entries.compactMap(\.listener), state.entries.map(\.relay))
       }
     }
@@ -352,27 +354,27 @@
     init(_ relay: RouteRelay) { self.relay = relay }
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
       context.fireChannelRead(data)
-      if !OpenFiles.sufficeToAccept { rest(context.channel, OpenFiles.none) }
+      if !OpenFiles.sufficeToAccept { suspend(context.channel, OpenFiles.none) }
     }
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
       guard let error = error as? IOError else { return context.fireErrorCaught(error) }
-      rest(context.channel, error)
+      suspend(context.channel, error)
     }
-    private func rest(_ listener: any Channel, _ error: IOError) {
+    private func suspend(_ listener: any Channel, _ error: IOError) {
       // One read can accept several clients, so the listener may already be paused.
       guard let options = listener.syncOptions, (try? options.getOption(.autoRead)) == true else { return }
       relay.note(.cannotAccept, error)
       try? options.setOption(.autoRead, value: false)
-      AcceptThrottle.wake(listener, relay)
+      AcceptThrottle.scheduleResume(listener, relay)
     }
-    private static func wake(_ listener: any Channel, _ relay: RouteRelay) {
+    private static func scheduleResume(_ listener: any Channel, _ relay: RouteRelay) {
       listener.eventLoop.scheduleTask(in: pause) {
         guard !OpenFiles.sufficeToAccept else {
           _ = listener.setOption(.autoRead, value: true)
           return
         }
         relay.note(.cannotAccept, OpenFiles.none)
-        if listener.isActive { AcceptThrottle.wake(listener, relay) }
+        if listener.isActive { AcceptThrottle.scheduleResume(listener, relay) }
       }
     }
   }

@@ -18,8 +18,8 @@
     /// The forwarding table, or nil after `end()`.
     ///
     /// The lock is held for a whole update, so that an older cluster state never overwrites a newer one.
-    private let leads: Mutex<KernelLeads?>
-    private let cut: CutSockets
+    private let table: Mutex<ForwardingTable?>
+    private let terminate: TerminateConnections
     /// Whether stale connections remain because terminating them has failed.
     let hasStale = Atomic(false)
 
@@ -27,40 +27,41 @@
     ///
     /// - Throws: `.cannotForward` if the process lacks the privileges or the kernel lacks support.
     init(
-      balancesInTurn: Bool, take: @escaping TakeSocket, cut: @escaping CutSockets = KernelForwarding.kill
+      usesRoundRobin: Bool, duplicate: @escaping DuplicateSocket,
+      terminate: @escaping TerminateConnections = KernelForwarding.kill
     ) throws(RouterError) {
-      leads = Mutex(try KernelLeads(balancesInTurn: balancesInTurn, take: take))
-      self.cut = cut
-      try checkCutting()
+      table = Mutex(try ForwardingTable(usesRoundRobin: usesRoundRobin, duplicate: duplicate))
+      self.terminate = terminate
+      try checkTermination()
     }
 
     /// Forwards new clients to the current instances and terminates stale connections; blocks for a few milliseconds.
     ///
     /// If the termination fails, the next call retries it.
     func follow(_ routes: () -> [Route]) throws(RouterError) {
-      try leads.withLock { leads throws(RouterError) in
-        guard leads != nil else { return }
-        let lastError = leads?.follow(routes())
+      try table.withLock { table throws(RouterError) in
+        guard table != nil else { return }
+        let lastError = table?.follow(routes())
         // The table is updated first, so that no new connection reaches a stale instance after the termination.
-        let stale = leads?.stale ?? []
+        let stale = table?.stale ?? []
         hasStale.store(!stale.isEmpty, ordering: .relaxed)
-        try cut(stale)
+        try terminate(stale)
         hasStale.store(false, ordering: .relaxed)
-        leads?.clearStale()
+        table?.clearStale()
         if let lastError { throw lastError }
       }
     }
     /// Stops forwarding and terminates all forwarded connections; blocks.
     func end() {
-      leads.withLock { leads in
-        let all = leads?.all ?? []
-        leads = nil
+      table.withLock { table in
+        let all = table?.all ?? []
+        table = nil
         // The router is stopping, and has no way to report a failure.
-        try? cut(all)
+        try? terminate(all)
       }
     }
     /// Returns the number of connections to an endpoint's address that the kernel has forwarded.
-    func count(of address: EngineAddress) -> UInt64 { leads.withLock { $0?.count(of: address) ?? 0 } }
+    func count(of address: EngineAddress) -> UInt64 { table.withLock { $0?.count(of: address) ?? 0 } }
 
     // MARK: Terminating connections
 
@@ -77,8 +78,8 @@
       }
     }
     /// Terminates connections on the server's side, which appears to clients as if the server had exited.
-    private func cut(_ connections: [Connections]) throws(RouterError) {
-      if !connections.isEmpty { try cut(connections.map(\.filter).joined(separator: " or ")) }
+    private func terminate(_ connections: [Connections]) throws(RouterError) {
+      if !connections.isEmpty { try terminate(connections.map(\.filter).joined(separator: " or ")) }
     }
     /// Terminates the connections that match an ss(8) filter.
     static func kill(_ filter: String) throws(RouterError) {
@@ -94,13 +95,13 @@
     /// Verifies with a test connection that the kernel can terminate connections.
     ///
     /// A kernel without that support reports no error, and clients would stay connected to a replaced writer.
-    private func checkCutting() throws(RouterError) {
+    private func checkTermination() throws(RouterError) {
       var ends: [Int32] = [-1, -1]
       var place = IPv4Address(host: 0, port: 0)
-      let mark = KernelLeads.marks.lowerBound
+      let mark = ForwardingTable.marks.lowerBound
       guard borealis_connect_marked(&ends, mark, &place.host, &place.port) == 0 else { throw SocketLookup.cannotMark() }
       defer { for end in ends { close(end) } }
-      try cut([Connections(address: place, mark: mark)])
+      try terminate([Connections(address: place, mark: mark)])
       guard borealis_is_connected(ends[1]) == 0 else {
         throw SocketLookup.cannot("this kernel cannot terminate connections (it lacks CONFIG_INET_DIAG_DESTROY)")
       }

@@ -3,9 +3,9 @@
   import Foundation
 
   /// Duplicates a server's listening socket into this process, or returns nil if the server has exited.
-  typealias TakeSocket = @Sendable (ListeningSocket) throws(RouterError) -> Int32?
+  typealias DuplicateSocket = @Sendable (ListeningSocket) throws(RouterError) -> Int32?
   /// Terminates the connections that match an ss(8) filter.
-  typealias CutSockets = @Sendable (String) throws(RouterError) -> Void
+  typealias TerminateConnections = @Sendable (String) throws(RouterError) -> Void
 
   /// A listening TCP socket of any process on this machine.
   struct ListeningSocket: Hashable {

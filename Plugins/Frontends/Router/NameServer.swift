@@ -75,7 +75,7 @@
       let udp = try await DatagramBootstrap(group: group)
         .channelInitializer { channel in
           channel.eventLoop.makeCompletedFuture {
-            try channel.pipeline.syncOperations.addHandler(DatagramAnswers(names))
+            try channel.pipeline.syncOperations.addHandler(UDPQueryHandler(names))
           }
         }
         .bind(host: host, port: Int(port)).get()
@@ -86,7 +86,7 @@
           .childChannelInitializer { channel in
             channel.eventLoop.makeCompletedFuture {
               try channel.pipeline.syncOperations.addHandler(IdleStateHandler(readTimeout: idle))
-              try channel.pipeline.syncOperations.addHandler(StreamAnswers(names))
+              try channel.pipeline.syncOperations.addHandler(TCPQueryHandler(names))
             }
           }
           .bind(host: host, port: chosen).get()
@@ -147,7 +147,7 @@
     /// Resumes a paused cluster, and then calls `body` on the channel's event loop.
     ///
     /// The response must wait, because a client connects as soon as it has an address.
-    func whenAwake(_ context: ChannelHandlerContext, _ body: @escaping () -> Void) {
+    func whenResumed(_ context: ChannelHandlerContext, _ body: @escaping () -> Void) {
       guard cluster.isDormant else { return body() }
       let bound = NIOLoopBound(body, eventLoop: context.eventLoop)
       context.eventLoop.makeFutureWithTask { [cluster] in try await cluster.resume() }.whenComplete { _ in bound.value()
@@ -174,14 +174,14 @@
   }
 
   /// DNS over UDP.
-  final class DatagramAnswers: ChannelInboundHandler {
+  final class UDPQueryHandler: ChannelInboundHandler {
     typealias InboundIn = AddressedEnvelope<ByteBuffer>
     typealias OutboundOut = AddressedEnvelope<ByteBuffer>
     private let names: ClusterNames
     init(_ names: ClusterNames) { self.names = names }
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
       let query = unwrapInboundIn(data)
-      names.whenAwake(context) { self.answer(query, context) }
+      names.whenResumed(context) { self.answer(query, context) }
     }
     private func answer(_ query: AddressedEnvelope<ByteBuffer>, _ context: ChannelHandlerContext) {
       guard let answer = DNSMessage.answer(to: Array(query.data.readableBytesView), names) else { return }
@@ -194,7 +194,7 @@
   }
 
   /// DNS over TCP: each message has its length in front (RFC 1035 §4.2.2).
-  final class StreamAnswers: ChannelInboundHandler {
+  final class TCPQueryHandler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
     private let names: ClusterNames
@@ -203,7 +203,7 @@
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
       var new = unwrapInboundIn(data)
       received.writeBuffer(&new)
-      names.whenAwake(context) { self.answer(context) }
+      names.whenResumed(context) { self.answer(context) }
     }
     private func answer(_ context: ChannelHandlerContext) {
       while let length = received.getInteger(at: received.readerIndex, as: UInt16.self),

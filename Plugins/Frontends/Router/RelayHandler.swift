@@ -33,14 +33,14 @@
     /// The input that arrived before there was a partner, or while `isHeld` returned true.
     ///
     /// Reading pauses meanwhile, so it is bounded by what the socket had buffered.
-    private var early: [NIOAny] = []
+    private var buffered: [NIOAny] = []
     private var hasInputEnded = false
     /// Whether nothing more will be written to this channel.
     private var isOutputEnding = false
     /// Whether the final output has been flushed.
     private var hasOutputEnded = false
     /// Whether the channel is closed in both directions.
-    private var isOver = false
+    private var isClosed = false
     private var isWatched = false
     private var received = 0
     private var written = 0
@@ -48,7 +48,7 @@
     private var refusal: (any RefusalDialogue)?
     /// Called once, when the channel has become active.
     var onActive: ((RelayHandler) -> Void)?
-    /// Whether incoming bytes must wait in `early`, because the server may no longer be the writer.
+    /// Whether incoming bytes must wait in `buffered`, because the server may no longer be the writer.
     var isHeld: () -> Bool = { false }
 
     init(_ side: Side, _ counter: ByteCounter, linger: TimeAmount) {
@@ -59,7 +59,7 @@
 
     /// Starts relaying between two handlers, or closes both channels if either is already closed.
     func join(_ other: RelayHandler) {
-      guard !isOver, !other.isOver else {
+      guard !isClosed, !other.isClosed else {
         context?.close(promise: nil)
         other.context?.close(promise: nil)
         return
@@ -73,14 +73,14 @@
     }
     /// Refuses the client with `dialogue`, and closes the channel after ten seconds at most.
     func refuse(with dialogue: any RefusalDialogue) {
-      guard let context, !isOver else { return }
+      guard let context, !isClosed else { return }
       refusal = dialogue
       let timeout = context.eventLoop.scheduleTask(in: .seconds(10)) { [channel = context.channel] in
         channel.close(promise: nil)
       }
       context.channel.closeFuture.whenComplete { _ in timeout.cancel() }
-      let bytes = early.flatMap { Array(unwrapInboundIn($0).readableBytesView) }
-      early = []
+      let bytes = buffered.flatMap { Array(unwrapInboundIn($0).readableBytesView) }
+      buffered = []
       answer(bytes, with: dialogue)
       readIfWanted()
     }
@@ -92,16 +92,16 @@
       if isOutputEnding { sent.whenComplete { [channel = context.channel] _ in channel.close(promise: nil) } }
     }
     private func forwardBuffered() {
-      guard early.isEmpty || !isHeld() else {
+      guard buffered.isEmpty || !isHeld() else {
         context?.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(5)) { [weak self] in
-          guard let self, !isOver else { return }
+          guard let self, !isClosed else { return }
           forwardBuffered()
-          if early.isEmpty { readIfWanted() }
+          if buffered.isEmpty { readIfWanted() }
         }
         return
       }
-      for data in early { partner?.write(data) }
-      early = []
+      for data in buffered { partner?.write(data) }
+      buffered = []
       partner?.context?.flush()
       if hasInputEnded { partner?.endOutput() }
     }
@@ -123,13 +123,13 @@
       received += bytes
       counter.add(bytes)
       if let refusal { return answer(Array(unwrapInboundIn(data).readableBytesView), with: refusal) }
-      if let partner, early.isEmpty, !isHeld() { return partner.write(data) }
-      early.append(data)
-      if partner != nil, early.count == 1 { forwardBuffered() }
+      if let partner, buffered.isEmpty, !isHeld() { return partner.write(data) }
+      buffered.append(data)
+      if partner != nil, buffered.count == 1 { forwardBuffered() }
     }
     func channelReadComplete(context: ChannelHandlerContext) { partner?.context?.flush() }
     func read(context: ChannelHandlerContext) {
-      let isWanted = refusal != nil || early.isEmpty && partner?.context?.channel.isWritable == true
+      let isWanted = refusal != nil || buffered.isEmpty && partner?.context?.channel.isWritable == true
       if isWanted { context.read() } else { isReadWanted = true }
     }
     func channelWritabilityChanged(context: ChannelHandlerContext) {
@@ -140,8 +140,8 @@
       if let event = event as? ChannelEvent, event == .inputClosed {
         hasInputEnded = true
         if let partner {
-          if early.isEmpty { partner.endOutput() }
-        } else if early.isEmpty {
+          if buffered.isEmpty { partner.endOutput() }
+        } else if buffered.isEmpty {
           // The peer sent nothing, so there is nothing to relay.
           context.close(promise: nil)
         }
@@ -149,7 +149,7 @@
       context.fireUserInboundEventTriggered(event)
     }
     func channelInactive(context: ChannelHandlerContext) {
-      isOver = true
+      isClosed = true
       partner?.end()
       context.fireChannelInactive()
     }
@@ -168,22 +168,22 @@
     }
     /// Closes this channel's output after all pending data has been written.
     private func endOutput() {
-      guard !isOutputEnding, !isOver, let context else { return }
+      guard !isOutputEnding, !isClosed, let context else { return }
       isOutputEnding = true
       // The close waits for an empty write, because it would drop pending output if the input is already closed.
-      let gone = context.eventLoop.makePromise(of: Void.self)
-      gone.futureResult.assumeIsolated().whenSuccess { [self] in
+      let flushed = context.eventLoop.makePromise(of: Void.self)
+      flushed.futureResult.assumeIsolated().whenSuccess { [self] in
         hasOutputEnded = true
-        self.context?.close(mode: partner?.isOver ?? true ? .all : .output, promise: nil)
+        self.context?.close(mode: partner?.isClosed ?? true ? .all : .output, promise: nil)
       }
-      context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: gone)
+      context.writeAndFlush(wrapOutboundOut(ByteBuffer()), promise: flushed)
       // A client that has finished sending may wait any length of time for its response, so the inactivity timeout
       // starts only when the server has finished.
       if side == .client { watch() }
     }
     /// Closes this channel after its pending output, because the partner's channel is fully closed.
     private func end() {
-      guard !isOver else { return }
+      guard !isClosed else { return }
       if hasOutputEnded {
         context?.close(promise: nil)
       } else {
@@ -207,7 +207,7 @@
     private func scheduleIdleCheck(_ before: Int) {
       guard let context else { return }
       context.eventLoop.assumeIsolated().scheduleTask(in: linger) { [weak self] in
-        guard let self, !isOver else { return }
+        guard let self, !isClosed else { return }
         let now = progress
         if now == before { self.context?.close(promise: nil) } else { scheduleIdleCheck(now) }
       }

@@ -31,7 +31,7 @@
     /// The address that clients connect to.
     public var address: EngineAddress { EngineAddress(host: host, port: port) }
     func opened(at port: Int) -> Route { copy(endpoint, port: UInt16(clamping: port)) }
-    func leading(to endpoint: ClusterEndpoint) -> Route { copy(endpoint, port: port) }
+    func routed(to endpoint: ClusterEndpoint) -> Route { copy(endpoint, port: port) }
     private func copy(_ endpoint: ClusterEndpoint, port: UInt16) -> Route {
       var route = Route(endpoint, host: host, port: port, waitMilliseconds: waitMilliseconds)
       (route.refusal, route.admission) = (refusal, admission)

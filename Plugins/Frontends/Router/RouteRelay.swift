@@ -19,7 +19,7 @@
     private static let reportInterval = TimeAmount.seconds(1)
 
     /// A client that is not connected to an instance yet.
-    private struct Arrival: Sendable {
+    private struct PendingClient: Sendable {
       let client: any Channel
       let relay: NIOLoopBound<RelayHandler>
       var deadline: NIODeadline
@@ -45,24 +45,24 @@
       /// The number of open connections at which new clients must wait.
       var linksMax = Int.max
       /// Whether the relay has stopped and rejects all clients.
-      var isOver = false
+      var isStopped = false
     }
     private let state: Mutex<State>
     private let limits: RouterLimits
-    private let onTrouble: @Sendable (RouterError) -> Void
+    private let onError: @Sendable (RouterError) -> Void
     private let toServers = ByteCounter()
     private let toClients = ByteCounter()
 
-    init(_ route: Route, _ limits: RouterLimits, onTrouble: @escaping @Sendable (RouterError) -> Void) {
+    init(_ route: Route, _ limits: RouterLimits, onError: @escaping @Sendable (RouterError) -> Void) {
       state = Mutex(State(route: route))
       self.limits = limits
-      self.onTrouble = onTrouble
+      self.onError = onError
     }
 
     var route: Route { state.withLock { $0.route } }
-    func isOpened(as route: Route) { state.withLock { $0.route = route } }
-    func lead(to endpoint: ClusterEndpoint) {
-      state.withLock { $0.route = $0.route.leading(to: endpoint) }
+    func didOpen(as route: Route) { state.withLock { $0.route = route } }
+    func setEndpoint(_ endpoint: ClusterEndpoint) {
+      state.withLock { $0.route = $0.route.routed(to: endpoint) }
       wake()
     }
     /// Sets the number of open connections at which new clients must wait, without closing any.
@@ -91,13 +91,13 @@
         // Routing waits for activation, because a channel that is not active yet would be mistaken for a closed one.
         relay.onActive = { relay in
           let wait = Int64(clamping: self.route.waitMilliseconds)
-          let arrival = Arrival(
+          let pending = PendingClient(
             client: client, relay: NIOLoopBound(relay, eventLoop: client.eventLoop),
             deadline: .now() + .milliseconds(wait))
           guard let refusal = self.route.admission?(client.remoteAddress?.ipAddress ?? "") else {
-            return self.find(arrival)
+            return self.find(pending)
           }
-          self.refuse(arrival, with: refusal)
+          self.refuse(pending, with: refusal)
         }
         try client.pipeline.syncOperations.addHandler(relay)
       }
@@ -111,21 +111,21 @@
       guard state.withLock({ $0.links.count < $0.linksMax - 1 }) else { return nil }
       let (endpoint, holder) = (route.endpoint, Holder())
       guard let target = endpoint.target(), let address = target.address,
-        enter(Link(target: target, cut: revoke), of: holder)
+        register(Link(target: target, cut: revoke), of: holder)
       else { return nil }
-      return ServerLease(address, isHeld: { endpoint.isHeld(target) }, release: { self.leave(holder) })
+      return ServerLease(address, isHeld: { endpoint.isHeld(target) }, release: { self.unregister(holder) })
     }
 
-    private func find(_ arrival: Arrival) {
-      let client = arrival.client
+    private func find(_ pending: PendingClient) {
+      let client = pending.client
       guard client.isActive else { return }
-      if state.withLock({ $0.isOver }) { return client.close(promise: nil) }
+      if state.withLock({ $0.isStopped }) { return client.close(promise: nil) }
       guard state.withLock({ $0.links.count < $0.linksMax }), let target = route.endpoint.target(),
         let address = target.address
-      else { return retryLater(arrival) }
+      else { return retryLater(pending) }
       guard OpenFiles.sufficeToConnect else {
         note(.cannotConnect, OpenFiles.none, address)
-        return retryLater(arrival)
+        return retryLater(pending)
       }
       let other = NIOLoopBound(
         RelayHandler(.server, toClients, linger: limits.linger), eventLoop: client.eventLoop)
@@ -137,19 +137,19 @@
           if let error = error as? IOError, RouteRelay.isResourceError(error) {
             self.note(.cannotConnect, error, address)
           }
-          return self.retryLater(arrival)
+          return self.retryLater(pending)
         }
         // Both channels are closed explicitly, because a server's channel would otherwise wait forever to flush its
         // output to an unreachable server. The guard handles a role change or a client disconnect during the connection
         // attempt.
         let link = Link(target: target) { for channel in [client, server] { channel.close(promise: nil) } }
-        guard client.isActive, self.enter(link, of: client) else {
+        guard client.isActive, self.register(link, of: client) else {
           server.close(promise: nil)
-          return client.isActive ? self.retryLater(arrival) : ()
+          return client.isActive ? self.retryLater(pending) : ()
         }
-        client.closeFuture.whenComplete { _ in self.leave(client) }
-        arrival.relay.value.isHeld = { [endpoint = self.route.endpoint] in endpoint.isHeld(target) }
-        arrival.relay.value.join(other.value)
+        client.closeFuture.whenComplete { _ in self.unregister(client) }
+        pending.relay.value.isHeld = { [endpoint = self.route.endpoint] in endpoint.isHeld(target) }
+        pending.relay.value.join(other.value)
       }
     }
     private func connect(
@@ -172,23 +172,23 @@
       }
       return bootstrap.connect(host: address.host, port: Int(address.port))
     }
-    private func retryLater(_ arrival: Arrival) {
-      var next = arrival
+    private func retryLater(_ pending: PendingClient) {
+      var next = pending
       if route.endpoint.isWaking {
         next.deadline = .now() + .milliseconds(max(1000, Int64(clamping: route.waitMilliseconds)))
       }
-      guard NIODeadline.now() < next.deadline, !shouldRefuseEarly(arrival) else {
-        return refuse(arrival, with: route.refusal)
+      guard NIODeadline.now() < next.deadline, !shouldRefuseEarly(pending) else {
+        return refuse(pending, with: route.refusal)
       }
-      next.waitMilliseconds = min(RouteRelay.retry.last, arrival.waitMilliseconds * 2)
+      next.waitMilliseconds = min(RouteRelay.retry.last, pending.waitMilliseconds * 2)
       let later = next
-      let ready = arrival.client.eventLoop.makePromise(of: Void.self)
-      let timer = arrival.client.eventLoop.scheduleTask(in: .milliseconds(arrival.waitMilliseconds)) {
+      let ready = pending.client.eventLoop.makePromise(of: Void.self)
+      let timer = pending.client.eventLoop.scheduleTask(in: .milliseconds(pending.waitMilliseconds)) {
         ready.succeed(())
       }
-      let isOver = state.withLock { state in
-        state.waiting[arrival.id] = ready
-        return state.isOver
+      let isStopped = state.withLock { state in
+        state.waiting[pending.id] = ready
+        return state.isStopped
       }
       OpenFiles.waiting.wrappingAdd(1, ordering: .relaxed)
       ready.futureResult.whenComplete { _ in
@@ -197,14 +197,14 @@
         _ = self.state.withLock { $0.waiting.removeValue(forKey: later.id) }
         self.find(later)
       }
-      if isOver { ready.succeed(()) }
+      if isStopped { ready.succeed(()) }
     }
     /// Returns whether a client should be refused before its deadline, so that it can try another host.
-    private func shouldRefuseEarly(_ arrival: Arrival) -> Bool {
+    private func shouldRefuseEarly(_ pending: PendingClient) -> Bool {
       let (route, now) = (route, NIODeadline.now())
       guard let since = noteEmptiness() else { return false }
       return now > since + .milliseconds(Int64(clamping: route.waitMilliseconds))
-        && now > arrival.arrivedAt + .seconds(1)
+        && now > pending.arrivedAt + .seconds(1)
     }
     /// Updates and returns the time since which the endpoint has had no instance, if clients can try other hosts.
     @discardableResult
@@ -217,12 +217,12 @@
         return state.emptySince
       }
     }
-    private func refuse(_ arrival: Arrival, with refusal: Route.Refusal?) {
+    private func refuse(_ pending: PendingClient, with refusal: Route.Refusal?) {
       state.withLock { $0.statistics.refused += 1 }
-      guard let refusal else { return arrival.client.close(promise: nil) }
+      guard let refusal else { return pending.client.close(promise: nil) }
       Task {
-        guard let dialogue = await refusal.dialogue() else { return arrival.client.close(promise: nil) }
-        arrival.client.eventLoop.execute { arrival.relay.value.refuse(with: dialogue) }
+        guard let dialogue = await refusal.dialogue() else { return pending.client.close(promise: nil) }
+        pending.client.eventLoop.execute { pending.relay.value.refuse(with: dialogue) }
       }
     }
     /// Makes all waiting clients retry immediately.
@@ -233,16 +233,16 @@
     /// Registers a connection, and returns false if the relay is stopped or full, or the instance is no longer current.
     ///
     /// The instance is checked after the registration, because `follow()` may already have processed its change.
-    private func enter(_ link: Link, of client: AnyObject) -> Bool {
+    private func register(_ link: Link, of client: AnyObject) -> Bool {
       let (endpoint, isAdmitted) = state.withLock { state in
         state.links[ObjectIdentifier(client)] = link
-        return (state.route.endpoint, !state.isOver && state.links.count <= state.linksMax)
+        return (state.route.endpoint, !state.isStopped && state.links.count <= state.linksMax)
       }
       if isAdmitted, endpoint.isCurrent(link.target) { return true }
-      leave(client)
+      unregister(client)
       return false
     }
-    private func leave(_ client: AnyObject) {
+    private func unregister(_ client: AnyObject) {
       let wasFull = state.withLock { state in
         state.links.removeValue(forKey: ObjectIdentifier(client)) != nil && state.links.count + 1 == state.linksMax
       }
@@ -258,7 +258,7 @@
     }
     /// Closes all connections, and rejects waiting and future clients.
     func end() {
-      state.withLock { $0.isOver = true }
+      state.withLock { $0.isStopped = true }
       cut { _ in true }
       wake()
     }
@@ -291,7 +291,7 @@
         if isDue { state.nextReport = now + RouteRelay.reportInterval }
         return (isDue, server ?? state.route.address)
       }
-      if isDue { onTrouble(RouterError(code, "\(address)", "\(error)")) }
+      if isDue { onError(RouterError(code, "\(address)", "\(error)")) }
     }
   }
 #endif

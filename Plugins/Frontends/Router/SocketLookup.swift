@@ -27,11 +27,11 @@
     }
 
     /// Forwards an address to `servers` in round-robin order, or to its own listener if `servers` is empty.
-    func lead(_ address: IPv4Address, counter: UInt32, to servers: [UInt32]) throws(RouterError) {
+    func forward(_ address: IPv4Address, counter: UInt32, to servers: [UInt32]) throws(RouterError) {
       var lookup = lookup
       let count = UInt32(servers.count)
       let result = servers.withUnsafeBufferPointer {
-        borealis_lookup_lead(&lookup, address.host, address.port, counter, $0.baseAddress, count)
+        borealis_lookup_forward(&lookup, address.host, address.port, counter, $0.baseAddress, count)
       }
       guard result == 0 else { throw Self.cannot("could not register an address (\(Self.reason))") }
     }

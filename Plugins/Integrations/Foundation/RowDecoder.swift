@@ -56,11 +56,11 @@ private struct Columns<Key: CodingKey>: KeyedDecodingContainerProtocol {
   }
   func nestedContainer<NestedKey: CodingKey>(
     keyedBy type: NestedKey.Type, forKey key: Key
-  ) throws -> KeyedDecodingContainer<NestedKey> { throw isFlat(key) }
-  func nestedUnkeyedContainer(forKey key: Key) throws -> any UnkeyedDecodingContainer { throw isFlat(key) }
+  ) throws -> KeyedDecodingContainer<NestedKey> { throw nestingError(key) }
+  func nestedUnkeyedContainer(forKey key: Key) throws -> any UnkeyedDecodingContainer { throw nestingError(key) }
   func superDecoder() throws -> any Decoder { RowDecoder(row: row) }
-  func superDecoder(forKey key: Key) throws -> any Decoder { throw isFlat(key) }
-  private func isFlat(_ key: Key) -> SQLError {
+  func superDecoder(forKey key: Key) throws -> any Decoder { throw nestingError(key) }
+  private func nestingError(_ key: Key) -> SQLError {
     SQLError(.mismatch, "column \(key.stringValue) holds a single value, which cannot be decoded as a nested type")
   }
 }
@@ -95,10 +95,10 @@ private struct Column: SingleValueDecodingContainer, Decoder {
     SQLError(.mismatch, "column \(name) holds \(value), which cannot be read as \(type)")
   }
 
-  func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> { throw isFlat }
-  func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw isFlat }
+  func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> { throw nestingError }
+  func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw nestingError }
   func singleValueContainer() throws -> any SingleValueDecodingContainer { self }
-  private var isFlat: SQLError {
+  private var nestingError: SQLError {
     SQLError(.mismatch, "column \(name) holds a single value, which cannot be decoded as a nested type")
   }
 }

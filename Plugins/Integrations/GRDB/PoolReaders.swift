@@ -73,7 +73,7 @@
       state.withLock { $0.waiters.append(Waiter(count: count, take: body)) }
       serve()
     }
-    func give(_ readers: [PoolReader]) {
+    func release(_ readers: [PoolReader]) {
       state.withLock { $0.free.append(contentsOf: readers) }
       serve()
     }

@@ -27,7 +27,7 @@
     let readers: PoolReaders
     let watch: ChangeWatch
     /// The dispatch key that identifies the connection on whose queue the caller runs.
-    let place = DispatchSpecificKey<ConnectionID>()
+    let connectionKey = DispatchSpecificKey<ConnectionID>()
 
     /// Opens a database on a volume; on the writer, a missing database is created.
     ///
@@ -37,7 +37,7 @@
     public init(_ vfs: SQLiteVFS, _ path: String, configuration: Configuration = Configuration()) throws {
       try SQLiteVFS.requireURIs()
       let configuration = configuration.onVolume()
-      let (place, uri) = (place, vfs.uri(path))
+      let (connectionKey, uri) = (connectionKey, vfs.uri(path))
       precondition(configuration.maximumReaderCount > 0, "maximumReaderCount must be at least 1")
       func queue(_ configuration: Configuration, _ name: String, _ here: ConnectionID) throws -> DatabaseQueue {
         var own = configuration
@@ -46,7 +46,7 @@
         if let outer = configuration.targetQueue, here != .writer || configuration.writeTargetQueue == nil {
           target.setTarget(queue: outer)
         }
-        target.setSpecific(key: place, value: here)
+        target.setSpecific(key: connectionKey, value: here)
         own.writeTargetQueue = nil
         own.targetQueue = target
         own.label = (configuration.label ?? "Borealis") + "." + name
@@ -80,7 +80,7 @@
     public func close() throws {
       watch.end()
       let all = readers.takeAll()
-      defer { readers.give(all) }
+      defer { readers.release(all) }
       try writer.close()
       readers.close()
       for reader in all { try reader.queue.close() }
@@ -98,7 +98,7 @@
     public func read<T>(_ value: (Database) throws -> T) throws -> T {
       requireOutsideReader()
       let reader = readers.take()
-      defer { readers.give([reader]) }
+      defer { readers.release([reader]) }
       try readers.requireOpen()
       return try reader.queue.read { db in
         try reader.refresh(db)
@@ -108,7 +108,7 @@
     /// Runs `value` on a snapshot; waits for a free connection, never for a writer.
     public func read<T: Sendable>(_ value: @Sendable (Database) throws -> T) async throws -> T {
       let reader = await readers.take()
-      defer { readers.give([reader]) }
+      defer { readers.release([reader]) }
       try readers.requireOpen()
       return try await reader.queue.read { db in
         try reader.refresh(db)
@@ -119,12 +119,12 @@
     public func asyncRead(_ value: @escaping @Sendable (Result<Database, any Error>) -> Void) {
       readers.take { [readers] reader in
         do { try readers.requireOpen() } catch {
-          readers.give([reader])
+          readers.release([reader])
           return value(.failure(error))
         }
         reader.queue.asyncRead { result in
           value(result.refreshed(reader))
-          readers.give([reader])
+          readers.release([reader])
         }
       }
     }
@@ -133,7 +133,7 @@
     public func unsafeRead<T>(_ value: (Database) throws -> T) throws -> T {
       requireOutsideReader()
       let reader = readers.take()
-      defer { readers.give([reader]) }
+      defer { readers.release([reader]) }
       try readers.requireOpen()
       return try reader.queue.unsafeRead { db in
         try reader.refresh(db)
@@ -143,7 +143,7 @@
     /// Runs `value` on a reading connection without a transaction: each statement uses its own snapshot.
     public func unsafeRead<T: Sendable>(_ value: @Sendable (Database) throws -> T) async throws -> T {
       let reader = await readers.take()
-      defer { readers.give([reader]) }
+      defer { readers.release([reader]) }
       try readers.requireOpen()
       return try await reader.queue.unsafeRead { db in
         try reader.refresh(db)
@@ -154,25 +154,25 @@
     public func asyncUnsafeRead(_ value: @escaping @Sendable (Result<Database, any Error>) -> Void) {
       readers.take { [readers] reader in
         do { try readers.requireOpen() } catch {
-          readers.give([reader])
+          readers.release([reader])
           return value(.failure(error))
         }
         reader.queue.asyncUnsafeRead { result in
           value(result.refreshed(reader))
-          readers.give([reader])
+          readers.release([reader])
         }
       }
     }
     /// Runs `value` on the connection that the caller is on already, or else on a reading one.
     public func unsafeReentrantRead<T>(_ value: (Database) throws -> T) throws -> T {
-      switch DispatchQueue.getSpecific(key: place) {
+      switch DispatchQueue.getSpecific(key: connectionKey) {
       case .reader(let number): return try readers.all[number].queue.unsafeReentrantRead(value)
       case .writer: return try writer.unsafeReentrantRead(value)
       case nil: return try unsafeRead(value)
       }
     }
     private func requireOutsideReader() {
-      if case .reader = DispatchQueue.getSpecific(key: place) {
+      if case .reader = DispatchQueue.getSpecific(key: connectionKey) {
         preconditionFailure("Database methods are not reentrant.")
       }
     }
@@ -208,7 +208,7 @@
     @_disfavoredOverload
     public func barrierWriteWithoutTransaction<T>(_ updates: (Database) throws -> T) throws -> T {
       let all = readers.takeAll()
-      defer { readers.give(all) }
+      defer { readers.release(all) }
       return try writer.writeWithoutTransaction(updates)
     }
     /// Runs `updates` on the writing connection while no connection of the pool reads.
@@ -216,7 +216,7 @@
       _ updates: @Sendable (Database) throws -> T
     ) async throws -> T {
       let all = await readers.takeAll()
-      defer { readers.give(all) }
+      defer { readers.release(all) }
       return try await writer.writeWithoutTransaction(updates)
     }
     /// Runs `updates` asynchronously on the writing connection while no connection of the pool reads.
@@ -226,7 +226,7 @@
       readers.takeAll { [readers, writer] all in
         writer.asyncWriteWithoutTransaction { db in
           updates(.success(db))
-          readers.give(all)
+          readers.release(all)
         }
       }
     }
@@ -242,7 +242,7 @@
     ///
     /// Must be called on the writing connection, outside of a transaction.
     public func spawnConcurrentRead(_ value: @escaping @Sendable (Result<Database, any Error>) -> Void) {
-      precondition(DispatchQueue.getSpecific(key: place) == .writer, "must be called on the writing connection")
+      precondition(DispatchQueue.getSpecific(key: connectionKey) == .writer, "must be called on the writing connection")
       writer.unsafeReentrantWrite { db in
         precondition(!db.isInsideTransaction, "must not be called from inside a transaction.")
       }
@@ -254,7 +254,7 @@
           let result = result.refreshed(reader)
           isolated.signal()
           value(result)
-          readers.give([reader])
+          readers.release([reader])
         }
       }
       isolated.wait()

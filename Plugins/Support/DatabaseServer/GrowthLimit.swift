@@ -11,9 +11,9 @@ import Synchronization
 package final class GrowthLimit: Sendable {
   /// The WAL's reserve is at most the capacity divided by this number; replication slots may retain as much again.
   package static let logPart: UInt64 = 16
-  /// The interval between checks of the disks, which are also checked after tables have grown by `freshBytes`.
-  private static let freshMilliseconds: UInt64 = 100
-  private static let freshBytes: UInt64 = 1 << 20
+  /// The interval between checks of the disks, which are also checked after tables have grown by `recheckBytes`.
+  private static let recheckMilliseconds: UInt64 = 100
+  private static let recheckBytes: UInt64 = 1 << 20
   /// The space that a storage node needs to continue with the default sizes: 16 MiB each for incoming records, for the
   /// next chunk of its log, and for the pages into which it coalesces a chunk.
   private static let nodeBytes: UInt64 = 48 << 20
@@ -23,7 +23,7 @@ package final class GrowthLimit: Sendable {
   /// with a cluster event each time.
   private static let (marginBytes, marginMilliseconds): (UInt64, UInt64) = (16 << 20, 10_000)
 
-  private struct Finding: Sendable {
+  private struct LastCheck: Sendable {
     var isShort = false
     var until = Instant.zero
     var marginEnd = Instant.zero
@@ -32,20 +32,20 @@ package final class GrowthLimit: Sendable {
   }
   /// The space that was granted to the writer's files, or nil for a reader.
   package let promised: PromisedRoom?
-  private let room: @Sendable () -> MountCapacity
+  private let freeSpace: @Sendable () -> MountCapacity
   private let reserve: ByteCount
   /// Receives the reason when growth stops, and nil when it resumes.
   private let onChange: @Sendable (String?) -> Void
   private let isOn = Atomic(false)
-  private let finding = Mutex(Finding())
+  private let lastCheck = Mutex(LastCheck())
 
   /// Fails if the free space is unknown.
   package init?(
     _ options: any ServerOptions, promised: PromisedRoom? = nil,
     onChange: @escaping @Sendable (String?) -> Void = { _ in }
   ) {
-    guard let room = options.freeSpace else { return nil }
-    self.room = room
+    guard let freeSpace = options.freeSpace else { return nil }
+    self.freeSpace = freeSpace
     self.promised = promised
     self.onChange = onChange
     reserve = options.reserve
@@ -57,32 +57,34 @@ package final class GrowthLimit: Sendable {
   package var refusesGrowth: Bool {
     guard isOn.load(ordering: .acquiring) else { return false }
     let now = SystemClock.now
-    return finding.withLock { finding in
+    return lastCheck.withLock { lastCheck in
       let granted = promised?.granted ?? 0
-      guard now >= finding.until || granted &- finding.granted >= Self.freshBytes else { return finding.isShort }
-      let wasShort = finding.isShort
+      guard now >= lastCheck.until || granted &- lastCheck.granted >= Self.recheckBytes else {
+        return lastCheck.isShort
+      }
+      let wasShort = lastCheck.isShort
       // The unwritten bytes are read before the free space, so that a page that is written in between counts twice
       // instead of not at all.
       let owed = promised?.bytes(now: now).value ?? 0
-      let capacity = room()
+      let capacity = freeSpace()
       // The space that replication slots may retain is added, because it can grow at any time.
       let part = capacity.total.value / Self.logPart
       let kept = min(reserve.value, part) + part + Self.nodeBytes
-      let margin = wasShort && now < finding.marginEnd ? Self.marginBytes : 0
-      finding.isShort = capacity.free.value < kept + owed + margin
-      finding.until = now.advanced(byMilliseconds: Self.freshMilliseconds)
-      finding.granted = granted
-      guard finding.isShort != wasShort else { return wasShort }
-      finding.marginEnd = now.advanced(byMilliseconds: Self.marginMilliseconds)
+      let margin = wasShort && now < lastCheck.marginEnd ? Self.marginBytes : 0
+      lastCheck.isShort = capacity.free.value < kept + owed + margin
+      lastCheck.until = now.advanced(byMilliseconds: Self.recheckMilliseconds)
+      lastCheck.granted = granted
+      guard lastCheck.isShort != wasShort else { return wasShort }
+      lastCheck.marginEnd = now.advanced(byMilliseconds: Self.marginMilliseconds)
       // `onChange` is called under the lock, so that its last call has the current state.
       onChange(
         wasShort
           ? nil
           : "free space for table growth: \(capacity.free) is free, accepted rows may still need "
             + "\(ByteCount(owed)), and \(ByteCount(kept)) is reserved for the WAL")
-      return finding.isShort
+      return lastCheck.isShort
     }
   }
   /// Rechecks the free space after growth has stopped, so that `onChange` is called even if no file tries to grow.
-  package func lookAgain() { if finding.withLock({ $0.isShort }) { _ = refusesGrowth } }
+  package func lookAgain() { if lastCheck.withLock({ $0.isShort }) { _ = refusesGrowth } }
 }

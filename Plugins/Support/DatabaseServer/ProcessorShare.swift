@@ -29,17 +29,17 @@ package final class ProcessorShare: Sendable {
     var pausedUntil = Instant.zero
   }
   private let state = Mutex(State())
-  private let tell: @Sendable (_ nice: Int) -> Void
+  private let setNice: @Sendable (_ nice: Int) -> Void
 
-  /// - Parameter tell: Sets the session's nice value, if that is possible.
-  package init(tell: @escaping @Sendable (_ nice: Int) -> Void) { self.tell = tell }
+  /// - Parameter setNice: Sets the session's nice value, if that is possible.
+  package init(setNice: @escaping @Sendable (_ nice: Int) -> Void) { self.setNice = setNice }
 
   /// Sets the session's nice value, unless it is unchanged or was recently reset.
   package func set(_ nice: Int, now: Instant = SystemClock.now) {
     state.withLock { state in
       guard state.nice != nice, nice >= 0 || now >= state.pausedUntil else { return }
       state.nice = nice
-      tell(nice)
+      setNice(nice)
     }
   }
   /// Resets the share for a while, because a server does not answer.
@@ -48,7 +48,7 @@ package final class ProcessorShare: Sendable {
       guard let nice = state.nice, nice < 0 else { return }
       state.nice = 0
       state.pausedUntil = now.advanced(byMilliseconds: Self.pauseMilliseconds)
-      tell(0)
+      setNice(0)
     }
   }
 }

@@ -19,7 +19,7 @@
 // holds each destination's round-robin position and its number of forwarded connections.
 struct address { uint32_t ipv4, port; };
 struct choice { uint32_t count, counter, servers[BOREALIS_LOOKUP_SERVERS]; };
-struct counts { uint64_t turn, led; };
+struct counts { uint64_t next, forwarded; };
 
 static int bpf(int command, union bpf_attr *attributes) {
   return (int)syscall(SYS_bpf, command, attributes, sizeof *attributes);
@@ -86,7 +86,7 @@ static int load(const struct borealis_lookup *l) {
     IF_ZERO(r0, PASS),
     COPY(found, r0),
     SET(r1, 1),
-    FETCH_ADD(found, offsetof(struct counts, turn), r1),
+    FETCH_ADD(found, offsetof(struct counts, next), r1),
     LOAD(r2, choice, offsetof(struct choice, count)),
     IF_ZERO(r2, PASS),
     REMAINDER(r1, r2),
@@ -105,7 +105,7 @@ static int load(const struct borealis_lookup *l) {
     COPY(r1, choice), CALL(sk_release),
     UNLESS_ZERO(context, PASS),
     SET(r1, 1),
-    FETCH_ADD(found, offsetof(struct counts, led), r1),
+    FETCH_ADD(found, offsetof(struct counts, forwarded), r1),
 
     // The connection goes to the assigned socket or, if there is none, to the destination's own listener.
     SET(r0, SK_PASS), EXIT,
@@ -153,7 +153,7 @@ void borealis_lookup_close(struct borealis_lookup *l) {
   }
 }
 
-int borealis_lookup_lead(
+int borealis_lookup_forward(
   const struct borealis_lookup *l, uint32_t ipv4, uint16_t port, uint32_t counter, const uint32_t *servers, uint32_t count) {
   struct address key = {ipv4, port};
   if (count == 0) return element(BPF_MAP_DELETE_ELEM, l->addresses, &key, NULL) == 0 || errno == ENOENT ? 0 : -1;
@@ -169,7 +169,7 @@ int borealis_lookup_add(const struct borealis_lookup *l, uint32_t number, int so
 int borealis_lookup_count(const struct borealis_lookup *l, uint32_t counter, uint64_t *count) {
   struct counts value = {0, 0};
   if (element(BPF_MAP_LOOKUP_ELEM, l->counters, &counter, &value) != 0) return -1;
-  *count = value.led;
+  *count = value.forwarded;
   return 0;
 }
 int borealis_lookup_reset(const struct borealis_lookup *l, uint32_t counter) {
@@ -224,7 +224,7 @@ int borealis_take_descriptor(int process, int descriptor) {
 
 int borealis_lookup_open(struct borealis_lookup *l) { return errno = ENOSYS, -1; }
 void borealis_lookup_close(struct borealis_lookup *l) {}
-int borealis_lookup_lead(
+int borealis_lookup_forward(
   const struct borealis_lookup *l, uint32_t ipv4, uint16_t port, uint32_t counter, const uint32_t *servers, uint32_t count) {
   return errno = ENOSYS, -1;
 }

@@ -28,7 +28,7 @@
       var problem: String?
       var tasks: [Task<Void, Never>] = []
       /// The last change that was begun; the next one waits for it.
-      var lastTurn: Task<Void, Never>?
+      var lastChange: Task<Void, Never>?
 
       /// The roles whose session state a pooler has discarded in the last hour, and that still lack session pooling.
       var recentlyDiscarded: [String: (state: String, at: Instant)] {
@@ -67,7 +67,7 @@
     /// the start is repeated every second.
     package func apply(_ settings: ProxySettings?, isRequired: Bool) async throws(ProxyError) {
       try settings?.validate()
-      let failure = await inTurn { [self] () -> ProxyError? in
+      let failure = await serialized { [self] () -> ProxyError? in
         let old = state.withLock { $0.settings }
         guard let failure = await replace(old, with: settings), isRequired else { return nil }
         // If the old settings fail too, `review` shows that in the status and retries every second.
@@ -81,7 +81,9 @@
     ///
     /// A pooler that has exited admits no client, and is restarted with the current ones.
     package func reload() async throws(ProxyError) {
-      let outcome = await withTimeLimit(milliseconds: 10_000) { [self] in await inTurn { [self] in await configure() } }
+      let outcome = await withTimeLimit(milliseconds: 10_000) { [self] in
+        await serialized { [self] in await configure() }
+      }
       guard let failure = outcome else { throw ProxyError(.failed, "the pooler has not responded for 10 s") }
       if let failure { throw failure }
     }
@@ -97,13 +99,13 @@
       return nil
     }
 
-    private func inTurn<T: Sendable>(_ body: @escaping @Sendable () async -> T) async -> T {
+    private func serialized<T: Sendable>(_ body: @escaping @Sendable () async -> T) async -> T {
       await state.withLock { state in
-        let task = Task { [before = state.lastTurn] in
+        let task = Task { [before = state.lastChange] in
           await before?.value
           return await body()
         }
-        state.lastTurn = Task { _ = await task.value }
+        state.lastChange = Task { _ = await task.value }
         return task
       }.value
     }
@@ -136,7 +138,7 @@
         guard (try? await Task.sleep(for: isBusy ? .milliseconds(250) : SystemClock.untilNextSecond)) != nil else {
           return
         }
-        _ = await inTurn { [self] in await review() }
+        _ = await serialized { [self] in await review() }
       }
     }
     /// Starts the poolers that are missing, checks all of them, and records the first failure.
@@ -191,12 +193,12 @@
     private func watchServerLog() async {
       for await entry in cluster.serverLog {
         guard let (role, discarded) = proxy.discardedState(in: entry.line) else { continue }
-        let isNews = state.withLock { state in
+        let isFirstReport = state.withLock { state in
           state.discarded = state.recentlyDiscarded
           guard state.settings?.sessionRoles.contains(role) == false, state.discarded.count < 100 else { return false }
           return state.discarded.updateValue((discarded, SystemClock.now), forKey: role) == nil
         }
-        guard isNews else { continue }
+        guard isFirstReport else { continue }
         cluster.post(
           "proxySessionState",
           "a client of role \(role) has set session state (\(discarded)), which the proxy discards after each "

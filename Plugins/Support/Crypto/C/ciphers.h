@@ -34,7 +34,7 @@ static inline int borealis_xts_unit(EVP_CIPHER_CTX *context, uint8_t *bytes, int
 /// unwritten parts of a sparse file still read as zeros.
 static inline int borealis_xts(EVP_CIPHER_CTX *context, int decrypts, uint8_t *bytes, size_t count, uint64_t offset, uint8_t stream) {
   while (count > 0) {
-    int skipped = offset % BOREALIS_XTS_UNIT, room = BOREALIS_XTS_UNIT - skipped, length = count < (size_t)room ? (int)count : room;
+    int skipped = offset % BOREALIS_XTS_UNIT, remaining = BOREALIS_XTS_UNIT - skipped, length = count < (size_t)remaining ? (int)count : remaining;
     uint16_t holes[BOREALIS_XTS_UNIT / BOREALIS_BLOCK];
     int hole_count = 0;
     for (int at = 0; decrypts && at < length; at += BOREALIS_BLOCK) {

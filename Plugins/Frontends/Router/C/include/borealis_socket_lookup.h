@@ -27,7 +27,7 @@ void borealis_lookup_close(struct borealis_lookup *lookup);
 ///
 /// `ipv4` is in network byte order, with 0 as the wildcard. `counter` is the index at which the connections are
 /// counted. It must be below BOREALIS_LOOKUP_ENTRIES, and must differ for each address.
-int borealis_lookup_lead(
+int borealis_lookup_forward(
   const struct borealis_lookup *lookup, uint32_t ipv4, uint16_t port, uint32_t counter, const uint32_t *servers, uint32_t count);
 
 /// Registers the listening socket of any process under `number`. The caller may then close its descriptor. Once the

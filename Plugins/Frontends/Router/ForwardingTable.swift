@@ -9,7 +9,7 @@
   ///
   /// The kernel's BPF program (`SocketLookup`) identifies each server's listening socket by a *number*. The socket also
   /// has a firewall *mark* (`SO_MARK`), which its connections inherit, so that they can be found and terminated.
-  struct KernelLeads: ~Copyable {
+  struct ForwardingTable: ~Copyable {
     /// The firewall marks that identify the connections of each server.
     ///
     /// They do not conflict with the routing rules of Kubernetes, Cilium, Calico and Tailscale, which use higher bits.
@@ -23,7 +23,7 @@
       var number: UInt32
       var mark: UInt32
     }
-    private struct Lead {
+    private struct Entry {
       let address: IPv4Address
       let counter: UInt32
       var endpoint: ClusterEndpoint
@@ -31,47 +31,47 @@
       var targets: [(target: EndpointTarget, mark: UInt32)] = []
     }
     private let lookup: SocketLookup
-    private let balancesInTurn: Bool
-    private let take: TakeSocket
-    private var leads: [Lead] = []
+    private let usesRoundRobin: Bool
+    private let duplicate: DuplicateSocket
+    private var entries: [Entry] = []
     /// The connections that must be terminated, because their instance has failed or changed its role.
     private(set) var stale: [KernelForwarding.Connections] = []
     private var servers: [IPv4Address: Server] = [:]
     /// The most recently assigned server number.
     private var lastNumber: UInt32 = 0
 
-    init(balancesInTurn: Bool, take: @escaping TakeSocket) throws(RouterError) {
+    init(usesRoundRobin: Bool, duplicate: @escaping DuplicateSocket) throws(RouterError) {
       lookup = try SocketLookup()
-      self.balancesInTurn = balancesInTurn
-      self.take = take
+      self.usesRoundRobin = usesRoundRobin
+      self.duplicate = duplicate
     }
 
     /// All connections that may have been forwarded.
     var all: [KernelForwarding.Connections] {
       stale
-        + leads.flatMap { lead in
-          lead.targets.map { KernelForwarding.Connections(address: lead.address, mark: $0.mark) }
+        + entries.flatMap { entry in
+          entry.targets.map { KernelForwarding.Connections(address: entry.address, mark: $0.mark) }
         }
     }
     /// Records that the stale connections were terminated, which allows their marks to be reused.
     mutating func clearStale() { stale = [] }
     func count(of address: EngineAddress) -> UInt64 {
       let address = IPv4Address(address)
-      return leads.first { $0.address == address }.map { lookup.count($0.counter) } ?? 0
+      return entries.first { $0.address == address }.map { lookup.count($0.counter) } ?? 0
     }
 
     /// Forwards each route to its current instances if possible, and otherwise leaves its clients to the relay.
     ///
     /// - Returns: The reason why some clients cannot be forwarded, or nil.
     mutating func follow(_ routes: [Route]) -> RouterError? {
-      for i in leads.indices {
-        let lead = leads[i]
+      for i in entries.indices {
+        let entry = entries[i]
         // Each instance is checked only once, because its role can change concurrently and it must end up in exactly
         // one of the two lists. The next update checks again.
-        let isCurrent = lead.targets.map { lead.endpoint.isCurrent($0.target) }
-        leads[i].targets = zip(lead.targets, isCurrent).filter { $1 }.map(\.0)
-        stale += zip(lead.targets, isCurrent).filter { !$1 }
-          .map { KernelForwarding.Connections(address: lead.address, mark: $0.0.mark) }
+        let isCurrent = entry.targets.map { entry.endpoint.isCurrent($0.target) }
+        entries[i].targets = zip(entry.targets, isCurrent).filter { $1 }.map(\.0)
+        stale += zip(entry.targets, isCurrent).filter { !$1 }
+          .map { KernelForwarding.Connections(address: entry.address, mark: $0.0.mark) }
       }
       var lastError: RouterError?
       var listening: [IPv4Address: ListeningSocket] = [:]
@@ -81,56 +81,57 @@
       for route in routes {
         guard let address = IPv4Address(route.address) else { continue }
         open.insert(address)
-        do throws(RouterError) { try lead(address, to: route.endpoint, listening) } catch {
+        do throws(RouterError) { try forward(address, to: route.endpoint, listening) } catch {
           lastError = error
           // The previous entry must be deleted, because it may point to a former writer. Deleting from a BPF hash map
           // allocates nothing, and a missing entry counts as success, so no error is expected here.
-          try? lookup.lead(address, counter: 0, to: [])
+          try? lookup.forward(address, counter: 0, to: [])
         }
       }
-      for lead in leads where !open.contains(lead.address) {
-        do throws(RouterError) { try lookup.lead(lead.address, counter: lead.counter, to: []) } catch {
+      for entry in entries where !open.contains(entry.address) {
+        do throws(RouterError) { try lookup.forward(entry.address, counter: entry.counter, to: []) } catch {
           lastError = error
         }
         // The address may be opened again for another endpoint.
-        lookup.reset(lead.counter)
+        lookup.reset(entry.counter)
       }
-      leads.removeAll { !open.contains($0.address) && $0.targets.isEmpty }
+      entries.removeAll { !open.contains($0.address) && $0.targets.isEmpty }
       return lastError
     }
 
-    private mutating func lead(
+    private mutating func forward(
       _ address: IPv4Address, to endpoint: ClusterEndpoint, _ listening: [IPv4Address: ListeningSocket]
     ) throws(RouterError) {
       let targets = endpoint.targets
       var chosen: [Server] = []
       for target in targets {
         // If any server's socket is unavailable, the relay handles all clients, so that they remain balanced.
-        guard let place = target.address.flatMap({ IPv4Address($0) }), let socket = listening[place],
-          let server = try server(at: place, socket)
+        guard let serverAddress = target.address.flatMap({ IPv4Address($0) }), let socket = listening[serverAddress],
+          let server = try server(at: serverAddress, socket)
         else { break }
         chosen.append(server)
       }
-      if chosen.count != targets.count || chosen.count > SocketLookup.serversMax || chosen.count > 1 && !balancesInTurn
+      if chosen.count != targets.count || chosen.count > SocketLookup.serversMax || chosen.count > 1 && !usesRoundRobin
       {
         chosen = []
       }
       let i = try index(of: address, endpoint)
-      leads[i].endpoint = endpoint
-      for (target, server) in zip(targets, chosen) where !leads[i].targets.contains(where: { $0.mark == server.mark }) {
-        leads[i].targets.append((target, server.mark))
+      entries[i].endpoint = endpoint
+      for (target, server) in zip(targets, chosen) where !entries[i].targets.contains(where: { $0.mark == server.mark })
+      {
+        entries[i].targets.append((target, server.mark))
       }
-      try lookup.lead(address, counter: leads[i].counter, to: chosen.map(\.number))
+      try lookup.forward(address, counter: entries[i].counter, to: chosen.map(\.number))
     }
     private mutating func index(of address: IPv4Address, _ endpoint: ClusterEndpoint) throws(RouterError) -> Int {
-      if let i = leads.firstIndex(where: { $0.address == address }) { return i }
-      let taken = Set(leads.map(\.counter))
+      if let i = entries.firstIndex(where: { $0.address == address }) { return i }
+      let taken = Set(entries.map(\.counter))
       guard let counter = SocketLookup.numbers.first(where: { !taken.contains($0) }) else {
         throw SocketLookup.cannot("the limit of \(SocketLookup.numbers.count) addresses is exceeded")
       }
       lookup.reset(counter)
-      leads.append(Lead(address: address, counter: counter, endpoint: endpoint))
-      return leads.count - 1
+      entries.append(Entry(address: address, counter: counter, endpoint: endpoint))
+      return entries.count - 1
     }
     /// Returns a mark that this table does not use, or a used one if none is free.
     private func newMark() -> UInt32 {
@@ -152,7 +153,7 @@
       guard let number = [lastNumber + 1..<all.upperBound, all].joined().first(where: { !taken.contains($0) }) else {
         throw SocketLookup.cannot("the limit of \(SocketLookup.numbers.count) servers is exceeded")
       }
-      guard let descriptor = try take(socket) else { return nil }
+      guard let descriptor = try duplicate(socket) else { return nil }
       defer { close(descriptor) }
       var mark = newMark()
       guard borealis_mark(descriptor, &mark) == 0 else { throw SocketLookup.cannotMark() }
