@@ -40,7 +40,9 @@ package struct AccessRules: Hashable, Sendable {
 package final class LiveAccess: Sendable {
   private let rules: Guarded<AccessRules>
   /// The rules that were last applied, by process ID; the lock is held while they are applied.
-  private let applied = Guarded<[Int32: AccessRules]>([:])
+  ///
+  /// A nil value means that the server's rules are unknown, because a change has failed and may be partly in effect.
+  private let applied: Guarded<[Int32: AccessRules?]> = Guarded([:])
   /// Returns whether an IAM token with which a client logs in to the proxy is valid for a role; blocks.
   package let checkProxyToken = Callback<@Sendable (_ role: String, _ token: String) -> Bool>()
 
@@ -57,7 +59,8 @@ package final class LiveAccess: Sendable {
       rules.withLock { $0 = new }
       applied = applied.filter { entry in servers.contains { $0.pid == entry.key } }
       var failure: ServerError?
-      for server in servers where applied[server.pid] ?? server.startAccess != new {
+      for server in servers where applied[server.pid, default: server.startAccess] != new {
+        applied.updateValue(nil, forKey: server.pid)
         do throws(ServerError) {
           try server.apply(new)
           applied[server.pid] = new
