@@ -135,8 +135,12 @@ extension DatabaseServerEngine {
         ("mysql", "MySQL", "mysql"), ("mariadb", "MariaDB", "mariadb"),
       ]
     for (path, title, name) in others where path != folder.description {
-      guard let other = try? files.attributes(at: "/" + path), other.size > 0 || other.type == .directory else {
-        continue
+      do throws(FileSystemError) {
+        let other = try files.attributes(at: "/" + path)
+        guard other.size > 0 || other.type == .directory else { continue }
+      } catch {
+        if error.code == .notFound { continue }
+        throw error
       }
       throw ServerError(
         .unusableData, "the volume of \(cluster)",
