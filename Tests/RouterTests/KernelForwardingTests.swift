@@ -166,6 +166,21 @@
       }
     }
 
+    @Test(.enabled(if: canForward, "needs root, Linux 5.9 and iproute2"))
+    func aFailedTerminationAtStopIsReported() async throws {
+      let isRefused = Mutex(false)
+      let errors = Mutex(0)
+      var limits = RouterLimits()
+      limits.terminate = { (filter) throws(RouterError) in
+        if isRefused.withLock({ $0 }) { throw SocketLookup.cannot("injected failure") }
+        try KernelForwarding.kill(filter)
+      }
+      try await forwarded(readers: 1, limits: limits, onError: { _ in errors.withLock { $0 += 1 } }) { _, _ in
+        isRefused.withLock { $0 = true }
+      }
+      #expect(errors.withLock { $0 } > 0)
+    }
+
     @Test(
       "clients of a writer that was replaced are cut as soon as that can be done, without another event",
       .enabled(if: canForward, "needs root, Linux 5.9 and iproute2"))
@@ -269,7 +284,7 @@
       try kernel.follow { [] }
       try kernel.follow { [routes[0]] }
       #expect(kernel.count(of: routes[0].address) == 0)
-      kernel.end()
+      try kernel.end()
       await router.stop()
       await cluster.stop()
     }

@@ -267,7 +267,9 @@
       await watch.value
       for listener in listeners { try? await listener.close() }
       for relay in relays { relay.end() }
-      await onThread { [kernel] in kernel?.end() }
+      await onThread { [kernel, onError] in
+        do throws(RouterError) { try kernel?.end() } catch { onError(error) }
+      }
       try? await group.shutdownGracefully()
     }
   }

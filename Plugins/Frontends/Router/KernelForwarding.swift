@@ -52,12 +52,11 @@
       }
     }
     /// Stops forwarding and terminates all forwarded connections; blocks.
-    func end() {
-      table.withLock { table in
+    func end() throws(RouterError) {
+      try table.withLock { table throws(RouterError) in
         let all = table?.all ?? []
         table = nil
-        // The router is stopping, and has no way to report a failure.
-        try? terminate(all)
+        try terminate(all)
       }
     }
     /// Returns the number of connections to an endpoint's address that the kernel has forwarded.
