@@ -112,8 +112,9 @@ test-only: export AWS_EC2_METADATA_DISABLED := true
 test-only: setup-server setup-rados $(if $(findstring BackupSinkTests,$(SUITES)),setup-s3) \
   $(if $(findstring RADOSTests,$(SUITES)),setup-ceph) $(if $(findstring EtcdTests,$(SUITES)),setup-etcd)
 	@targets=$(SUITES) && $(call test_build,.build-quick)
-	$(if $(findstring RADOSTests,$(SUITES)),Tests/Ceph/cluster.sh run) .build-quick/debug/borealisPackageTests.xctest \
-	  --testing-library swift-testing $(if $(findstring RADOSTests,$(SUITES)),--no-parallel) $(if $(FILTER),--filter '$(FILTER)')
+	$(if $(findstring RADOSTests,$(SUITES)),Tests/EndToEnd/Ceph/cluster.sh run) \
+	  .build-quick/debug/borealisPackageTests.xctest --testing-library swift-testing \
+	  $(if $(findstring RADOSTests,$(SUITES)),--no-parallel) $(if $(FILTER),--filter '$(FILTER)')
 
 test-list: ; @$(RUN) list
 # Compares the CPU time of each module's build and of each part with the baseline.
@@ -159,7 +160,8 @@ bench-targets: run-on-package ; @:
 # Starts a small Ceph cluster for the measurement.
 bench-ceph: setup-ceph
 	$(MAKE) tool CEPH=1
-	Tests/Ceph/cluster.sh run sh -ec 'for place in borealis coded "borealis --zone-pools zone-a,zone-b,zone-c"; do \
+	Tests/EndToEnd/Ceph/cluster.sh run sh -ec \
+	  'for place in borealis coded "borealis --zone-pools zone-a,zone-b,zone-c"; do \
 	  echo "== rados:$$place"; .build/release/borealis bench volume --storage rados:$$place; done'
 
 # Measures data that fits in memory, data that does not, 30 failovers, and readers of 5 GiB. It takes several hours,

@@ -535,95 +535,95 @@ let package = Package(
 
     // MARK: Tests
 
-    .target(name: "BorealisTestSupport", path: "Tests/Support"),
-    .target(name: "CBorealisAllocationCounter", path: "Tests/AllocationCounter"),
+    .target(name: "BorealisTestSupport", path: "Tests/Testing/Support"),
+    .target(name: "CBorealisAllocationCounter", path: "Tests/Testing/AllocationCounter"),
     // A program of its own, which the tests start: whoever serves a mount must not wait for it.
-    .executableTarget(name: "CBorealisMountProbe", path: "Tests/MountProbe"),
+    .executableTarget(name: "CBorealisMountProbe", path: "Tests/Testing/MountProbe"),
     .testTarget(
       name: "AWSProtocolTests",
       dependencies: [
         "BorealisAWSProtocol", .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["API"])),
         .product(name: "NIOHTTP1", package: "swift-nio", condition: .when(traits: ["API"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["API"])),
-      ], path: "Tests/AWSProtocolTests", resources: [.copy("Fixtures")]),
+      ], path: "Tests/Plugins/AWSProtocolTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "APITests", dependencies: ["Borealis", "BorealisAPI", "BorealisAWSProtocol", "BorealisDatabaseServer"],
-      path: "Tests/APITests"),
+      path: "Tests/Server/APITests"),
     .testTarget(
       name: "AllocationTests", dependencies: ["Borealis", "BorealisStorageNode", "CBorealisAllocationCounter"],
-      path: "Tests/AllocationTests"),
+      path: "Tests/Storage/AllocationTests"),
     .testTarget(
       name: "ArchiveTests", dependencies: ["BorealisArchive", "BorealisCore", "BorealisWire"],
-      path: "Tests/ArchiveTests"),
+      path: "Tests/Storage/ArchiveTests"),
     .testTarget(
       name: "BackupSinkTests",
       dependencies: [
         "BorealisBackupSink", "BorealisConformance", "BorealisDirectoryBackupSink", "BorealisS3", "BorealisSystem",
         "BorealisTestSupport",
-      ], path: "Tests/BackupSinkTests"),
+      ], path: "Tests/Protocols/BackupSinkTests"),
     .testTarget(
       name: "BackupTests",
       dependencies: ["Borealis", "BorealisArchive", "BorealisBackup", "BorealisSystem", "BorealisTestSupport"],
-      path: "Tests/BackupTests"),
+      path: "Tests/Storage/BackupTests"),
     .testTarget(
       name: "ClusterSeamTests",
       dependencies: ["Borealis", "BorealisConformance", "BorealisMachines", "BorealisParsing", "BorealisSystem"],
-      path: "Tests/ClusterSeamTests"),
+      path: "Tests/ControlPlane/ClusterSeamTests"),
     .testTarget(
       name: "ClusterTests",
       dependencies: ["Borealis", "BorealisCluster", "BorealisInstanceHost", "BorealisSystem", "BorealisTestSupport"],
-      path: "Tests/ClusterTests"),
+      path: "Tests/ControlPlane/ClusterTests"),
     .testTarget(
       name: "ControlTests",
       dependencies: [
         "Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisEncryption", "BorealisMachines",
         "BorealisService", "BorealisSystem", "BorealisTestSupport",
       ],
-      path: "Tests/ControlTests"),
-    .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/CoreTests"),
+      path: "Tests/Library/ControlTests"),
+    .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/Base/CoreTests"),
     .testTarget(
       name: "CrashTests",
       dependencies: ["BorealisCommandLine", "BorealisLaboratory", "BorealisMain", "BorealisTestSupport"],
-      path: "Tests/CrashTests"),
+      path: "Tests/Storage/CrashTests"),
     .testTarget(
       name: "EtcdTests",
       dependencies: [
         "BorealisConformance", "BorealisCore", "BorealisEtcd", "BorealisMetadataStore", "BorealisSystem",
-      ], path: "Tests/EtcdTests"),
+      ], path: "Tests/Plugins/EtcdTests"),
     .testTarget(
       name: "FeatureTests",
       dependencies: [
         "Borealis", "BorealisConformance", "BorealisMachines", "BorealisModelServices", "BorealisSystem",
         "BorealisTestSupport", "BorealisWire",
-      ], path: "Tests/FeatureTests", resources: [.copy("Fixtures")]),
+      ], path: "Tests/Library/FeatureTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "FileSystemTests",
       dependencies: [
         "Borealis", "BorealisCore", "BorealisFileSystem", "BorealisSystem", "BorealisTestSupport", "BorealisVolume",
       ],
-      path: "Tests/FileSystemTests", resources: [.copy("Fixtures")]),
+      path: "Tests/Storage/FileSystemTests", resources: [.copy("Fixtures")]),
     .testTarget(
-      name: "FoundationTests", dependencies: ["Borealis", "BorealisFoundation"], path: "Tests/FoundationTests"),
+      name: "FoundationTests", dependencies: ["Borealis", "BorealisFoundation"], path: "Tests/Plugins/FoundationTests"),
     .testTarget(
       name: "GRDBTests",
       dependencies: [
         "Borealis", "BorealisCore", "BorealisFileSystem", "BorealisGRDB", "BorealisSQLite", "BorealisSystem",
         "BorealisVolume", .product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["GRDB"])),
-      ], path: "Tests/GRDBTests"),
+      ], path: "Tests/Plugins/GRDBTests"),
     .testTarget(
       name: "LifecycleTests",
       dependencies: ["Borealis", "BorealisCluster", "BorealisClusterDirectory", "BorealisLifecycle", "BorealisSystem"],
-      path: "Tests/LifecycleTests", resources: [.copy("Fixtures")]),
+      path: "Tests/Server/LifecycleTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "MachinesTests",
       dependencies: [
         "BorealisGlobal", "BorealisLeadership", "BorealisMachines", "BorealisStorageNode", "BorealisSystem",
         "BorealisTCP", "BorealisTestSupport",
       ],
-      path: "Tests/MachinesTests", resources: [.copy("Fixtures")]),
+      path: "Tests/Library/MachinesTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "MetricsTests", dependencies: ["BorealisComputeEngine", "BorealisMetrics", "BorealisVolume"],
-      path: "Tests/MetricsTests",
+      path: "Tests/ControlPlane/MetricsTests",
       resources: [.copy("Fixtures")]),
     .testTarget(
       name: "MountTests",
@@ -631,13 +631,13 @@ let package = Package(
         "Borealis", "BorealisCommandLine", "BorealisFileSystem", "BorealisMain", "BorealisMount", "BorealisService",
         "BorealisTestSupport",
       ],
-      path: "Tests/MountTests"),
+      path: "Tests/Plugins/MountTests"),
     .testTarget(
       name: "MySQLTests",
       dependencies: [
         "Borealis", "BorealisConformance", "BorealisDatabaseServer", "BorealisMount", "BorealisMySQL", "BorealisSystem",
         "BorealisTestSupport",
-      ], path: "Tests/MySQLTests", resources: [.copy("Fixtures")]),
+      ], path: "Tests/Plugins/MySQLTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "ObservabilityTests",
       dependencies: [
@@ -645,11 +645,11 @@ let package = Package(
         .product(name: "CoreMetrics", package: "swift-metrics", condition: .when(traits: ["Observability"])),
         .product(name: "Logging", package: "swift-log", condition: .when(traits: ["Observability"])),
         .product(name: "MetricsTestKit", package: "swift-metrics", condition: .when(traits: ["Observability"])),
-      ], path: "Tests/ObservabilityTests"),
+      ], path: "Tests/Plugins/ObservabilityTests"),
     .testTarget(
       name: "PostgreSQLFailoverTests",
       dependencies: ["Borealis", "BorealisMount", "BorealisPostgreSQL", "BorealisTestSupport"],
-      path: "Tests/PostgreSQLFailoverTests"),
+      path: "Tests/Plugins/PostgreSQLFailoverTests"),
     .testTarget(
       name: "PostgreSQLTests",
       dependencies: [
@@ -657,76 +657,77 @@ let package = Package(
         "BorealisConformance", "BorealisControl", "BorealisCore", "BorealisFileSystem", "BorealisLaboratory",
         "BorealisMain", "BorealisMount", "BorealisPostgreSQL", "BorealisService", "BorealisSystem",
         "BorealisTestSupport",
-      ], path: "Tests/PostgreSQLTests"),
+      ], path: "Tests/Plugins/PostgreSQLTests"),
     .testTarget(
       name: "RADOSTests",
       dependencies: ["Borealis", "BorealisConformance", "BorealisRADOS", "BorealisSystem", "BorealisTestSupport"],
-      path: "Tests/RADOSTests"),
+      path: "Tests/Plugins/RADOSTests"),
     .testTarget(
       name: "ReplicationPolicyTests",
       dependencies: ["BorealisConformance", "BorealisCore", "BorealisReplicationPolicy", "BorealisWire"],
-      path: "Tests/ReplicationPolicyTests"),
+      path: "Tests/Protocols/ReplicationPolicyTests"),
     .testTarget(
       name: "RouterTests",
       dependencies: [
         "Borealis", "BorealisRouter", "BorealisSystem", "BorealisTestSupport",
         .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
-      ], path: "Tests/RouterTests"),
+      ], path: "Tests/Plugins/RouterTests"),
     .testTarget(
       name: "SQLiteTests",
       dependencies: [
         "Borealis", "BorealisCore", "BorealisFileSystem", "BorealisMetadataStore", "BorealisSQLite", "BorealisSystem",
         "BorealisVolume", "CBorealisSQLite",
-      ], path: "Tests/SQLiteTests"),
+      ], path: "Tests/Plugins/SQLiteTests"),
     .testTarget(
       name: "ShellTests",
       dependencies: [
         "Borealis", "BorealisClusterDirectory", "BorealisCommandLine", "BorealisControl", "BorealisCore",
         "BorealisLaboratory", "BorealisMain", "BorealisSQLShell", "BorealisSQLite", "BorealisService", "BorealisSystem",
         "CBorealisSQLite",
-      ], path: "Tests/ShellTests"),
+      ], path: "Tests/Library/ShellTests"),
     .testTarget(
       name: "SimulationTests",
       dependencies: [
         "BorealisArchive", "BorealisCore", "BorealisFileSystem", "BorealisGlobal", "BorealisLeadership",
         "BorealisReplicationPolicy", "BorealisSimulation", "BorealisStorageBackend", "BorealisVolume", "BorealisWire",
-      ], path: "Tests/SimulationTests", resources: [.copy("Fixtures")]),
+      ], path: "Tests/Testing/SimulationTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "SecurityTests",
       dependencies: [
         "Borealis", "BorealisClusterDirectory", "BorealisConformance", "BorealisEncryption", "BorealisKeyServices",
         "BorealisService", "BorealisSystem", "BorealisTestSupport",
-      ], path: "Tests/SecurityTests"),
+      ], path: "Tests/Plugins/SecurityTests"),
     .testTarget(
       name: "StorageBackendTests",
       dependencies: [
         "BorealisConformance", "BorealisCore", "BorealisEncryption", "BorealisFileStorageBackend",
         "BorealisStorageBackend", "BorealisSystem", "BorealisTestSupport", "CBorealisSystem",
-      ], path: "Tests/StorageBackendTests"),
+      ], path: "Tests/Protocols/StorageBackendTests"),
     .testTarget(
       name: "StorageNodeTests",
       dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisStorageNode", "BorealisWire"],
-      path: "Tests/StorageNodeTests", resources: [.copy("Fixtures")]),
+      path: "Tests/Storage/StorageNodeTests", resources: [.copy("Fixtures")]),
     .testTarget(name: "TidyTests", path: "Tests/TidyTests"),
     .testTarget(
       name: "TransportTests",
       dependencies: [
         "Borealis", "BorealisConformance", "BorealisCore", "BorealisSystem", "BorealisTCP", "BorealisTestSupport",
         "CBorealisCrypto", "CBorealisTCP",
-      ], path: "Tests/TransportTests", resources: [.copy("Fixtures")]),
+      ], path: "Tests/Protocols/TransportTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "VolumeHostTests",
       dependencies: [
         "Borealis", "BorealisCore", "BorealisMetadataStore", "BorealisSystem", "BorealisTestSupport",
         "BorealisTransport", "BorealisWire",
-      ], path: "Tests/VolumeHostTests"),
+      ], path: "Tests/Storage/VolumeHostTests"),
     .testTarget(
       name: "VolumeTests",
       dependencies: ["BorealisCore", "BorealisReplicationPolicy", "BorealisVolume", "BorealisWire"],
-      path: "Tests/VolumeTests"),
+      path: "Tests/Storage/VolumeTests"),
     .testTarget(
-      name: "WireTests", dependencies: ["BorealisCore", "BorealisTestSupport", "BorealisWire"], path: "Tests/WireTests",
+      name: "WireTests", dependencies: ["BorealisCore", "BorealisTestSupport", "BorealisWire"],
+      path: "Tests/Base/WireTests",
       resources: [.copy("Fixtures")]),
   ],
   cLanguageStandard: .c11
@@ -756,7 +757,7 @@ enum Profile: String, CaseIterable {
         "Plugins/StorageBackend/", "Plugins/ComputeEngine/SQLite", "Plugins/FileSystemMounter/", "Plugins/Transport/",
         "Plugins/Encryption/", "Plugins/Support/Crypto",
         // The first counts heap allocations, including its own, and the second scans every source file.
-        "Tests/AllocationTests", "Tests/TidyTests",
+        "Tests/Storage/AllocationTests", "Tests/TidyTests",
       ]
     case .tool:
       [

@@ -8,14 +8,14 @@ Tests/install-dependencies.sh linters
 # These scripts are older than the check. Remove a script from the list when you clean it up, and add none.
 exempt=(
   Modules/Server/Debian/{link.sh,make.sh}
-  Tests/Capacity/use.py
-  Tests/Ceph/{cluster.sh,proofs.py}
-  Tests/Large/{kills,memory}.py
-  Tests/Machines/{clients,fleet,hosts,nodes,proxy,regions,run}.py
-  Tests/Package/{first-hour,three-hosts}.sh
+  Tests/EndToEnd/Capacity/use.py
+  Tests/EndToEnd/Ceph/{cluster.sh,proofs.py}
+  Tests/EndToEnd/Large/{kills,memory}.py
+  Tests/EndToEnd/Machines/{clients,fleet,hosts,nodes,proxy,regions,run}.py
+  Tests/EndToEnd/Package/{first-hour,three-hosts}.sh
   Tests/Released/{cli-compat,client,run}.sh
-  Tests/Time/rounds.py
-  Tests/mount-stress.sh
+  Tests/EndToEnd/Time/rounds.py
+  Tests/EndToEnd/mount-stress.sh
 )
 scripts() {
   find Documentation Modules Plugins Examples Tests -name '.build*' -prune -o -name "$1" -print | sort |

@@ -17,7 +17,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 sys.dont_write_bytecode = True
-sys.path.insert(0, str(HERE.parent / "API"))
+sys.path.insert(0, str(HERE.parent / "EndToEnd/API"))
 from machine_fleet import Fleet, Machine, isolate, run
 from service import NO_ACCOUNT, POSTGRESQL, TIMEOUT, Login, equal, expect, run_chosen, wait_until
 

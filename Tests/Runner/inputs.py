@@ -14,6 +14,8 @@ from part import Part
 SETTINGS = re.compile(r"SEED|GIBIBYTES|CEPH|BOREALIS_(?!COMMIT$|RELEASE_CACHE$)\w+")
 # The two groups of files that are not a folder of Tests.
 PRODUCT, MANUAL = "the product", "the manual"
+# These folders of Tests only arrange other folders, each of which is a group of files with a unique name.
+CATEGORIES = {"Base", "Protocols", "Storage", "ControlPlane", "Library", "Server", "Plugins", "Testing", "EndToEnd"}
 # A component of a path, or a quoted word. Tests refer to other folders of Tests in these ways.
 FOLDER_NAME = re.compile(rb"""(?<=[/"'])[A-Z]\w+(?=[/"' ]|$)""")
 
@@ -37,8 +39,9 @@ def first_seed(root: pathlib.Path) -> int:
 def group_of(path: str) -> str:
     if path.startswith("Documentation/") or path.endswith(".md"):
         return MANUAL
-    components = path.split("/")
-    return components[1] if components[0] == "Tests" and len(components) > 2 else PRODUCT
+    if not path.startswith("Tests/"):
+        return PRODUCT
+    return next((folder for folder in path.split("/")[1:-1] if folder not in CATEGORIES), PRODUCT)
 
 
 class Inputs:

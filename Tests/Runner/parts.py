@@ -39,7 +39,7 @@ PG_RARE_CASES = PG + (
 )
 SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}|{PG_RARE_CASES}"
 PG_CLUSTERS = PG + r"PostgreSQLTests/(Cluster|Up|UpKill|LongFork)Tests"
-MYSQL_USE = 'Tests/Machines/mysql_engine.py "$BOREALIS"'
+MYSQL_USE = 'Tests/EndToEnd/Machines/mysql_engine.py "$BOREALIS"'
 MYSQL_BASICS = "clients privileges parameters dump readers kills repeated_ddl xa"
 MYSQL_SERVERS = r"^MySQLTests\.ServerTests/"
 KEY_SERVICES = r"^SecurityTests\.KeyServiceTests"
@@ -50,7 +50,7 @@ CEPH_FULL = r"^RADOSTests\.RADOSFullPoolTests"
 AWS_MYSQL = ("aws", "mysql", "mariadb")
 ON_A_SERVICE = '--seed "$SEED" --setup "service/*/*" --jobs 1'
 WITH_PROXY = ("aws", "postgresql17")
-WITH_CEPH = "Tests/Ceph/cluster.sh run"
+WITH_CEPH = "Tests/EndToEnd/Ceph/cluster.sh run"
 # The package is built without Ceph, so these scripts always use the tool of the test build.
 CEPH_TOOL = f'export BOREALIS="$BUILD/borealis"; {WITH_CEPH}'
 
@@ -68,11 +68,12 @@ def with_mysql(series: str) -> str:
 def aws(script: str, scenarios: str = "", folder: str = "API") -> str:
     """The command that runs a script with the pinned AWS CLI and boto3."""
     path = "$PWD/.build-aws/bin:$PATH:$PWD/.build-mysql-8.4/bin"
-    return f'env PATH="{path}" Tests/{folder}/{script} "$BOREALIS" {scenarios}'
+    parent = "Tests" if folder == "Released" else "Tests/EndToEnd"
+    return f'env PATH="{path}" {parent}/{folder}/{script} "$BOREALIS" {scenarios}'
 
 
 def scripts(folder: str, /, **scenarios: str) -> str:
-    """The command that runs scenarios of the scripts in a folder of Tests."""
+    """The command that runs scenarios of the scripts in a folder of Tests/EndToEnd."""
     return "; ".join(aws(f"{script}.py", names, folder) for script, names in scenarios.items())
 
 
@@ -82,8 +83,8 @@ security, operations, features = (partial(scripts, folder) for folder in ("Secur
 def combinations(name: str, tier: Tier, seconds: int, options: str) -> Part:
     """A run of the combination test on the installed package."""
     command = (
-        'Tests/Package/installed.sh "$PACKAGE" '
-        f".build-aws/bin/python3 Tests/Combinations/run.py /usr/bin/borealis {options}"
+        'Tests/EndToEnd/Package/installed.sh "$PACKAGE" '
+        f".build-aws/bin/python3 Tests/EndToEnd/Combinations/run.py /usr/bin/borealis {options}"
     )
     needs = (*WITH_PROXY, "mysql", "mariadb", "etcd", "nftables", "package")
     return Part(name, tier, seconds, 1500 + 3 * seconds, command, alone=True, needs=needs, needs_root=True)
@@ -91,7 +92,7 @@ def combinations(name: str, tier: Tier, seconds: int, options: str) -> Part:
 
 def containers(name: str, seconds: int, *needs: str) -> Part:
     """A test of the container image, which is built from the package."""
-    command = f'env PATH="$PWD/.build-aws/bin:$PATH" Tests/Containers/{name}.py "$PACKAGE"'
+    command = f'env PATH="$PWD/.build-aws/bin:$PATH" Tests/EndToEnd/Containers/{name}.py "$PACKAGE"'
     needs = ("aws", "package", "image", *needs)
     return Part(
         name, LONG, seconds, 1500 + 3 * seconds, command, alone=True, needs=needs, needs_root=True, reads_manual=True
@@ -100,7 +101,7 @@ def containers(name: str, seconds: int, *needs: str) -> Part:
 
 def upgrade(commit: str, script: str) -> str:
     """The command that runs a script with the current tool and that of a release, which is built on first use."""
-    return f"old=$(Tests/Upgrade/build-release.sh {commit}); " + aws(script, '"$old"', "Upgrade")
+    return f"old=$(Tests/EndToEnd/Upgrade/build-release.sh {commit}); " + aws(script, '"$old"', "Upgrade")
 
 
 def campaign(name: str, option: str, seeds: int, seconds: int) -> list[Part]:
@@ -157,7 +158,7 @@ PARTS = [
     Part("postgresql-engine", LONG, 180, 1500, tests=PG, skip=f"{SLOW_PG}|{PG_CLUSTERS}", width=4),
     Part("postgresql-stops", LONG, 50, 1500, tests=PG_STOPS),
     Part("postgresql-rare-cases", LONG, 70, 1500, tests=PG_RARE_CASES),
-    Part("postgresql-isolation", LONG, 40, 900, 'Tests/isolation.py "$BOREALIS"', needs_root=True),
+    Part("postgresql-isolation", LONG, 40, 900, 'Tests/EndToEnd/isolation.py "$BOREALIS"', needs_root=True),
     Part("postgresql-engine-long", LONG, 140, 1500, tests=SLOW_PG_ENGINE),
     Part("postgresql-readers-long", LONG, 200, 1800, tests=SLOW_PG_READERS),
     Part("mysql-units", PRODUCT, 5, 600, tests=targets("MySQL"), skip=MYSQL_SERVERS, width=1),
@@ -185,66 +186,72 @@ PARTS = [
 
     # The real programs, used from outside.
     Part("restore", PRODUCT, 30, 900,
-         'Tests/Time/rounds.py "$BOREALIS" sqlite 2; Tests/Time/rounds.py "$BOREALIS" postgresql 1'),
+         'Tests/EndToEnd/Time/rounds.py "$BOREALIS" sqlite 2; Tests/EndToEnd/Time/rounds.py "$BOREALIS" postgresql 1'),
     Part("restore-long", LONG, 110, 1800,
-         'Tests/Time/rounds.py "$BOREALIS" sqlite 15; Tests/Time/rounds.py "$BOREALIS" postgresql 5'),
+         'Tests/EndToEnd/Time/rounds.py "$BOREALIS" sqlite 15; Tests/EndToEnd/Time/rounds.py "$BOREALIS" postgresql 5'),
     Part("mysql-use", LONG, 110, 1500, f"{with_mysql('8.4')} {MYSQL_USE} mysql {MYSQL_BASICS}",
          needs=("mysql", "mysql-clients")),
     Part("mariadb-use", LONG, 90, 1500, f"{MYSQL_USE} mariadb {MYSQL_BASICS} acknowledged migration history serverless",
          needs=("mariadb", "mysql-clients")),
     Part("compare-readers", LONG, 50, 900,
-         f'{with_mysql("8.4")} Tests/Machines/compare.py "$BOREALIS" sqlite postgresql mysql mariadb',
+         f'{with_mysql("8.4")} Tests/EndToEnd/Machines/compare.py "$BOREALIS" sqlite postgresql mysql mariadb',
          needs=("mysql", "mariadb", "mysql-clients")),
     Part("compare-hosts", LONG, 90, 1200,
-         'Tests/Machines/compare.py "$BOREALIS" sqlite postgresql mariadb --hosts --rounds 1', alone=True,
+         'Tests/EndToEnd/Machines/compare.py "$BOREALIS" sqlite postgresql mariadb --hosts --rounds 1', alone=True,
          needs=("mariadb", "mysql-clients", "etcd")),
-    Part("s3-settings", LONG, 30, 900, 'Tests/Destinations/run.py "$BOREALIS" credentials stores'),
-    Part("late-mounts", LONG, 20, 900, 'unshare --mount Tests/Destinations/run.py "$BOREALIS" backup_disk data_disk',
+    Part("s3-settings", LONG, 30, 900, 'Tests/EndToEnd/Destinations/run.py "$BOREALIS" credentials stores'),
+    Part("late-mounts", LONG, 20, 900,
+         'unshare --mount Tests/EndToEnd/Destinations/run.py "$BOREALIS" backup_disk data_disk', needs_root=True),
+    Part("backup-commands", LONG, 40, 900, 'Tests/EndToEnd/Time/commands.py "$BOREALIS"'),
+    Part("disaster-sqlite", LONG, 20, 900, 'Tests/EndToEnd/Time/disaster.py "$BOREALIS" sqlite', needs=("minio",)),
+    Part("disaster-postgresql", LONG, 60, 1200, 'Tests/EndToEnd/Time/disaster.py "$BOREALIS" postgresql',
+         needs=("minio",)),
+    Part("backup-destination", LONG, 90, 1200, 'unshare --mount Tests/EndToEnd/Time/destination.py "$BOREALIS"',
          needs_root=True),
-    Part("backup-commands", LONG, 40, 900, 'Tests/Time/commands.py "$BOREALIS"'),
-    Part("disaster-sqlite", LONG, 20, 900, 'Tests/Time/disaster.py "$BOREALIS" sqlite', needs=("minio",)),
-    Part("disaster-postgresql", LONG, 60, 1200, 'Tests/Time/disaster.py "$BOREALIS" postgresql', needs=("minio",)),
-    Part("backup-destination", LONG, 90, 1200, 'unshare --mount Tests/Time/destination.py "$BOREALIS"',
-         needs_root=True),
-    Part("capacity", PRODUCT, 35, 900, 'Tests/Capacity/use.py "$BOREALIS" 1; Tests/Capacity/predict.py "$BOREALIS"'),
-    Part("idle", LONG, 15, 1200, 'Tests/Capacity/idle.py "$BOREALIS" sqlite paused postgresql'),
-    Part("capacity-long", LONG, 50, 900, 'Tests/Capacity/use.py "$BOREALIS"'),
-    Part("large-transactions", PRODUCT, 5, 600, 'Tests/Large/kills.py "$BOREALIS" 32 1'),
+    Part("capacity", PRODUCT, 35, 900,
+         'Tests/EndToEnd/Capacity/use.py "$BOREALIS" 1; Tests/EndToEnd/Capacity/predict.py "$BOREALIS"'),
+    Part("idle", LONG, 15, 1200, 'Tests/EndToEnd/Capacity/idle.py "$BOREALIS" sqlite paused postgresql'),
+    Part("capacity-long", LONG, 50, 900, 'Tests/EndToEnd/Capacity/use.py "$BOREALIS"'),
+    Part("large-transactions", PRODUCT, 5, 600, 'Tests/EndToEnd/Large/kills.py "$BOREALIS" 32 1'),
     Part("large-transactions-long", LONG, 90, 1500,
-         'Tests/Large/kills.py "$BOREALIS" 96 4; Tests/Large/memory.py "$BOREALIS" 256'),
-    Part("hosts", PRODUCT, 35, 900, 'Tests/Machines/run.py "$BOREALIS" machine_lost', alone=True,
+         'Tests/EndToEnd/Large/kills.py "$BOREALIS" 96 4; Tests/EndToEnd/Large/memory.py "$BOREALIS" 256'),
+    Part("hosts", PRODUCT, 35, 900, 'Tests/EndToEnd/Machines/run.py "$BOREALIS" machine_lost', alone=True,
          needs=("etcd",)),
-    Part("check", LONG, 90, 1200, 'Tests/Machines/check.py "$BOREALIS"', alone=True, needs=("etcd",)),
-    Part("status", LONG, 60, 1200, 'Tests/Machines/status.py "$BOREALIS"', alone=True, needs=("etcd",)),
-    Part("firewall", LONG, 60, 900, 'Tests/Machines/status.py "$BOREALIS" firewall', alone=True,
+    Part("check", LONG, 90, 1200, 'Tests/EndToEnd/Machines/check.py "$BOREALIS"', alone=True, needs=("etcd",)),
+    Part("status", LONG, 60, 1200, 'Tests/EndToEnd/Machines/status.py "$BOREALIS"', alone=True, needs=("etcd",)),
+    Part("firewall", LONG, 60, 900, 'Tests/EndToEnd/Machines/status.py "$BOREALIS" firewall', alone=True,
          needs=("etcd", "nftables"), needs_root=True),
-    Part("rolled-back-disks", LONG, 40, 900, 'Tests/Machines/copies.py "$BOREALIS" rolled_back lost_commits',
+    Part("rolled-back-disks", LONG, 40, 900, 'Tests/EndToEnd/Machines/copies.py "$BOREALIS" rolled_back lost_commits',
          alone=True),
-    Part("access", LONG, 60, 900, 'Tests/Machines/access.py "$BOREALIS"', needs=("etcd",), needs_root=True),
-    Part("changes", LONG, 60, 1200, 'Tests/Machines/changes.py "$BOREALIS" setup replace grow', alone=True,
+    Part("access", LONG, 60, 900, 'Tests/EndToEnd/Machines/access.py "$BOREALIS"', needs=("etcd",), needs_root=True),
+    Part("changes", LONG, 60, 1200, 'Tests/EndToEnd/Machines/changes.py "$BOREALIS" setup replace grow', alone=True,
          needs=("etcd",)),
-    Part("changes-long", LONG, 120, 1800, 'Tests/Machines/changes.py "$BOREALIS" certificates postgresql own_name',
+    Part("changes-long", LONG, 120, 1800,
+         'Tests/EndToEnd/Machines/changes.py "$BOREALIS" certificates postgresql own_name',
          alone=True, needs=("etcd",), needs_root=True),
-    Part("stale-readers", LONG, 60, 900, 'Tests/Machines/size.py "$BOREALIS" stale', alone=True, needs=("etcd",)),
-    Part("large-databases", LONG, 900, 6 * 3600,
-         f'{with_mysql("8.4")} Tests/Machines/size.py "$BOREALIS" --gibibytes "${{GIBIBYTES:-0.3}}" '
-         "move readers operations mysql_reader", alone=True, needs=("etcd", "mysql", "mysql-clients")),
-    Part("regions", PRODUCT, 40, 900, 'Tests/Machines/regions.py "$BOREALIS" --engine sqlite --rounds 1 --mebibytes 2'),
-    Part("regions-long", LONG, 100, 1800, 'Tests/Machines/regions.py "$BOREALIS"'),
-    Part("regions-of-hosts", LONG, 400, 2400,
-         'for engine in sqlite postgresql; do Tests/Machines/regions_of_hosts.py "$BOREALIS" --engine $engine; done',
-         alone=True, needs=("etcd",)),
-    Part("definition", LONG, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" single regions'),
-    Part("definition-hosts", LONG, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" hosts', alone=True,
+    Part("stale-readers", LONG, 60, 900, 'Tests/EndToEnd/Machines/size.py "$BOREALIS" stale', alone=True,
          needs=("etcd",)),
-    Part("settings", LONG, 50, 900, 'Tests/Machines/settings.py "$BOREALIS" listen plugins',
+    Part("large-databases", LONG, 900, 6 * 3600,
+         f'{with_mysql("8.4")} Tests/EndToEnd/Machines/size.py "$BOREALIS" --gibibytes "${{GIBIBYTES:-0.3}}" '
+         "move readers operations mysql_reader", alone=True, needs=("etcd", "mysql", "mysql-clients")),
+    Part("regions", PRODUCT, 40, 900,
+         'Tests/EndToEnd/Machines/regions.py "$BOREALIS" --engine sqlite --rounds 1 --mebibytes 2'),
+    Part("regions-long", LONG, 100, 1800, 'Tests/EndToEnd/Machines/regions.py "$BOREALIS"'),
+    Part("regions-of-hosts", LONG, 400, 2400,
+         'for engine in sqlite postgresql; '
+         'do Tests/EndToEnd/Machines/regions_of_hosts.py "$BOREALIS" --engine $engine; done',
+         alone=True, needs=("etcd",)),
+    Part("definition", LONG, 50, 900, 'Tests/EndToEnd/Machines/definition.py "$BOREALIS" single regions'),
+    Part("definition-hosts", LONG, 50, 900, 'Tests/EndToEnd/Machines/definition.py "$BOREALIS" hosts', alone=True,
+         needs=("etcd",)),
+    Part("settings", LONG, 50, 900, 'Tests/EndToEnd/Machines/settings.py "$BOREALIS" listen plugins',
          needs_root=True, builds=("CustomCommand",)),
-    Part("settings-long", LONG, 90, 1200, 'Tests/Machines/settings.py "$BOREALIS" listen_mariadb hosts', alone=True,
-         needs=("etcd", "mariadb", "mysql-clients"), needs_root=True),
-    Part("maintenance", LONG, 60, 900, 'Tests/Upgrade/commands.py "$BOREALIS"', alone=True, needs=("etcd",)),
+    Part("settings-long", LONG, 90, 1200, 'Tests/EndToEnd/Machines/settings.py "$BOREALIS" listen_mariadb hosts',
+         alone=True, needs=("etcd", "mariadb", "mysql-clients"), needs_root=True),
+    Part("maintenance", LONG, 60, 900, 'Tests/EndToEnd/Upgrade/commands.py "$BOREALIS"', alone=True, needs=("etcd",)),
     Part("ceph-proofs", LONG, 200, 1800,
          f"""{CEPH_TOOL} sh -ec '"$BOREALIS" bench volume --storage rados:borealis --trial
-         Tests/Ceph/proofs.py "$BOREALIS"'""", needs=("ceph",)),
+         Tests/EndToEnd/Ceph/proofs.py "$BOREALIS"'""", needs=("ceph",)),
     Part("benchmarks", LONG, 280, 1800,
          'for kind in volume sqlite postgresql time capacity fleet global encryption; do '
          '"$BOREALIS" bench $kind --trial; done',
@@ -257,7 +264,8 @@ PARTS = [
          'do echo "== $one"; "$BUILD/$(basename "$one")"; done', builds=(EVERYTHING,)),
 
     # Random sequences of all operations.
-    Part("combinations-driver", PRODUCT, 5, 600, ".build-aws/bin/python3 -m unittest discover -s Tests/Combinations",
+    Part("combinations-driver", PRODUCT, 5, 600,
+         ".build-aws/bin/python3 -m unittest discover -s Tests/EndToEnd/Combinations",
          needs=("aws",), builds=TOOL, reads_manual=True),
     combinations("combinations", CI, 180, '--seed "$SEED" --operations 40 --length 10 --shorten 0'),
     combinations("combinations-regressions", LONG, 600, "--regressions"),
@@ -368,18 +376,19 @@ PARTS = [
          needs=("aws", "mysql"), needs_root=True),
     Part("released-0.4-clusters", CI, 90, 1500, aws("clusters_6bff8be8.py", "", "Released"), alone=True,
          needs=("aws", "etcd"), needs_root=True),
-    Part("released-downgrades", CI, 5, 600, "Tests/Upgrade/downgrades.py", needs_root=True),
+    Part("released-downgrades", CI, 5, 600, "Tests/EndToEnd/Upgrade/downgrades.py", needs_root=True),
     Part("released-cli", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" cli'),
     Part("released-api", PRODUCT, 20, 600, 'Tests/Released/api.py "$BUILD"; Tests/Released/commands.py "$BOREALIS"',
          computes=True),
     Part("released-0.1-clusters", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-52eb01a backups'),
     Part("released-programs", CI, 60, 1200, 'Tests/Released/api_test.py; Tests/Released/programs.py "$BUILD"'),
     Part("package", CI, 70, 1500,
-         'Tests/Package/first-hour.sh "$PACKAGE"',
+         'Tests/EndToEnd/Package/first-hour.sh "$PACKAGE"',
          needs=("package", "etcd"), needs_root=True),
-    Part("stack-trace", CI, 15, 600, 'Tests/Package/installed.sh "$PACKAGE" Tests/Package/stack-trace.sh',
+    Part("stack-trace", CI, 15, 600,
+         'Tests/EndToEnd/Package/installed.sh "$PACKAGE" Tests/EndToEnd/Package/stack-trace.sh',
          needs=("package",), needs_root=True),
-    Part("chart", CI, 5, 300, ".build-schemas/bin/python3 Tests/Containers/chart.py", needs=("helm",)),
+    Part("chart", CI, 5, 300, ".build-schemas/bin/python3 Tests/EndToEnd/Containers/chart.py", needs=("helm",)),
     containers("image", 400, "compose", "mariadb"),
     containers("kubernetes", 1600, "helm", "kubernetes", "minio", "opentofu"),
     Part("released-client", LONG, 600, 3600, "Tests/Released/client.sh build; Tests/Released/client.sh run"),
@@ -401,8 +410,9 @@ PARTS = [
          "kills accounts acknowledged --kills 200 --all-statements; done",
          needs=("mysql", "mariadb", "mysql-clients"), needs_root=True),
     Part("mysql-machines", LONG, 600, 3600,
-         'for engine in mysql mariadb; do /usr/bin/python3 Tests/Machines/run.py "$BOREALIS" planned servers '
-         'machine_lost --engine $engine; /usr/bin/python3 Tests/Machines/regions.py "$BOREALIS" --engine $engine '
+         'for engine in mysql mariadb; do /usr/bin/python3 Tests/EndToEnd/Machines/run.py "$BOREALIS" planned servers '
+         'machine_lost --engine $engine; '
+         '/usr/bin/python3 Tests/EndToEnd/Machines/regions.py "$BOREALIS" --engine $engine '
          "--rounds 1; done", alone=True, needs=("mysql", "mariadb", "mysql-clients", "etcd")),
     Part("aws-targets", BENCH, 900, 3600, aws("targets.py"), alone=True, needs=("aws",)),
     Part("operations-targets", BENCH, 900, 3600,
@@ -413,19 +423,20 @@ PARTS = [
          needs=("aws", "chromium")),
     Part("screenshot", BENCH, 45, 900, aws("screenshot.py", '"$BUILD/console.png"', "Monitoring"),
          needs=("aws", "chromium")),
-    Part("hosts-all", LONG, 700, 3600, 'Tests/Machines/run.py "$BOREALIS" all', alone=True,
+    Part("hosts-all", LONG, 700, 3600, 'Tests/EndToEnd/Machines/run.py "$BOREALIS" all', alone=True,
          needs=("etcd",)),
-    Part("partitions", LONG, 300, 1800, 'Tests/Machines/run.py "$BOREALIS" partitions', alone=True,
+    Part("partitions", LONG, 300, 1800, 'Tests/EndToEnd/Machines/run.py "$BOREALIS" partitions', alone=True,
          needs=("etcd", "nftables"),
          needs_root=True),
-    Part("copies", LONG, 90, 1800, 'Tests/Machines/copies.py "$BOREALIS" returning slow_link', alone=True,
+    Part("copies", LONG, 90, 1800, 'Tests/EndToEnd/Machines/copies.py "$BOREALIS" returning slow_link', alone=True,
          needs=("nftables",), needs_root=True),
     Part("fresh-hosts", LONG, 600, 3600,
-         'Tests/Package/three-hosts.sh "$PACKAGE"',
+         'Tests/EndToEnd/Package/three-hosts.sh "$PACKAGE"',
          needs=("package", "hosts"), needs_root=True),
     Part("maintenance-soak", LONG, 900, 7200,
-         'old=$(Tests/Upgrade/build-release.sh 335734a); Tests/Soak/soak.py "$BOREALIS" --released "$old"', alone=True,
+         'old=$(Tests/EndToEnd/Upgrade/build-release.sh 335734a); '
+         'Tests/EndToEnd/Soak/soak.py "$BOREALIS" --released "$old"', alone=True,
          needs=("hosts",), needs_root=True),
-    Part("mount-stress", LONG, 300, 1800, 'Tests/mount-stress.sh "$BOREALIS"', needs=("stress",)),
+    Part("mount-stress", LONG, 300, 1800, 'Tests/EndToEnd/mount-stress.sh "$BOREALIS"', needs=("stress",)),
 ]
 # fmt: on

@@ -17,10 +17,12 @@ import history
 import run
 import times
 from execution import Executor, Result
-from inputs import MANUAL, Inputs
+from inputs import MANUAL, Inputs, group_of
 from part import EVERYTHING, Part, Tier
 from parts import PARTS
 from run import ROOT
+
+TEST_TARGETS = [*ROOT.glob("Tests/*Tests"), *ROOT.glob("Tests/*/*Tests")]
 
 
 class TableTests(unittest.TestCase):
@@ -33,17 +35,26 @@ class TableTests(unittest.TestCase):
             self.assertEqual({test.split(".")[0] for test in tests if part.selects(test)}, set(part.test_targets))
         quick = [part for part in PARTS if part.tier in (Tier.CORE, Tier.PRODUCT)]
         covered = {test.split(".")[0] for test in tests if any(part.selects(test) for part in quick)}
-        self.assertEqual({folder.name for folder in ROOT.glob("Tests/*Tests")}, covered)
+        self.assertEqual({folder.name for folder in TEST_TARGETS}, covered)
 
     def test_every_script_is_called_by_a_part(self) -> None:
-        files = [path for pattern in ("*.sh", "*/*.sh", "*/*.py") for path in (ROOT / "Tests").glob(pattern)]
-        tools = {ROOT / "Tests/Runner/run.py", ROOT / "Tests/Capacity/office_trace.py"}
+        patterns = ("*.sh", "*/*.sh", "*/*.py", "EndToEnd/*/*.sh", "EndToEnd/*/*.py")
+        files = [path for pattern in patterns for path in (ROOT / "Tests").glob(pattern)]
+        tools = {ROOT / "Tests/Runner/run.py", ROOT / "Tests/EndToEnd/Capacity/office_trace.py"}
         unreached = {path for path in files if os.access(path, os.X_OK)} - tools
         text = " ".join(part.command for part in PARTS) + " install-dependencies.sh lint-scripts.sh measure_build.py"
         while reached := {path for path in unreached if re.search(rf"\b{re.escape(path.name)}", text)}:
             unreached -= reached
             text = " ".join(path.read_text() for path in reached)
         self.assertEqual(unreached, set())
+
+    def test_every_path_in_a_command_exists(self) -> None:
+        paths = {path for part in PARTS for path in re.findall(r"\b(?:Tests|Documentation)/[\w./-]+", part.command)}
+        self.assertEqual({path for path in paths if not (ROOT / path).exists()}, set())
+
+    def test_every_test_target_is_a_group_of_inputs(self) -> None:
+        for folder in TEST_TARGETS:
+            self.assertEqual(group_of(f"{folder.relative_to(ROOT)}/Fixtures/file"), folder.name)
 
     def test_names_are_unique(self) -> None:
         self.assertEqual(len({part.name for part in PARTS} | {tier.value for tier in Tier}), len(PARTS) + len(Tier))
@@ -142,15 +153,16 @@ class HistoryTests(unittest.TestCase):
         self.assertEqual((self.executed(a="true"), self.executed(a="true; true")), (["a"], ["a"]))
 
     def test_a_commit_the_manual_and_other_tests_do_not_repeat_a_part(self) -> None:
-        self.shell("mkdir -p Documentation Tests/Aa Tests/Bb Tests/Cc; echo '. ../Bb/b.sh' >Tests/Aa/a.sh")
-        commands = {"a": "true Tests/Aa/a.sh", "manual": "true"}
+        self.shell("mkdir -p Documentation Tests/EndToEnd/Aa Tests/EndToEnd/Bb Tests/EndToEnd/Cc")
+        self.shell("echo '. ../Bb/b.sh' >Tests/EndToEnd/Aa/a.sh")
+        commands = {"a": "true Tests/EndToEnd/Aa/a.sh", "manual": "true"}
         self.executed(**commands)
         os.environ["BOREALIS_COMMIT"] = "another"
         for change, expected in [
             ("git add .; git commit -qm Second", []),
             ("echo 1 >README.md; echo 1 >Documentation/console.png", ["manual"]),
-            ("echo 1 >Tests/Cc/c.sh", []),
-            ("echo 1 >Tests/Bb/b.sh", ["a"]),
+            ("echo 1 >Tests/EndToEnd/Cc/c.sh", []),
+            ("echo 1 >Tests/EndToEnd/Bb/b.sh", ["a"]),
         ]:
             self.shell(change)
             self.assertEqual(self.executed(**commands), expected, change)

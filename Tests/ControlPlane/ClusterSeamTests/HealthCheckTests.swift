@@ -1,0 +1,114 @@
+import Borealis
+import Foundation
+import Testing
+
+@Suite struct HealthCheckTests {
+  private typealias Observation = HealthCheck.Observation
+  private static let second: UInt64 = 1_000_000_000
+
+  private func healthy() throws -> Observation {
+    func instance(_ role: String) -> String {
+      """
+      {"identifier": "\(role)", "role": "\(role)", "state": "available", "zone": "a", "size": "", "memoryBytes": 0,
+       "tier": 1, "connections": 0, "connectionsMax": 1, "commits": 0, "commitNanoseconds": 0, "queries": 0}
+      """
+    }
+    let status = """
+      {"identifier": "shop", "engine": "sqlite", "replication": "aurora", "epoch": 1, "vdl": 9, "groups": 1,
+       "instances": [\(instance("writer")), \(instance("reader"))], "endpoints": [], "failovers": [],
+       "nodes": [{"identifier": "n0", "zone": "a", "isRunning": true, "segments": 1, "usedBytes": 1, "lagRecords": 3,
+         "lagMilliseconds": 0, "diskFreeBytes": 2000000000, "diskTotalBytes": 10000000000}],
+       "redundancy": {"requiredCopies": 6, "availableCopies": 6, "hasWriteQuorum": true},
+       "backup": {"place": "/b", "windowSeconds": 86400, "earliest": 1, "latest": \(9990 * Self.second),
+         "verifiedAt": \(9940 * Self.second), "backlogBytes": 0, "gaps": 0, "bytes": 1}}
+      """
+    var seen = Observation(
+      try JSONDecoder().decode(ClusterStatus.self, from: Data(status.utf8)), now: 10_000 * Self.second)
+    var global = GlobalStatus(identifier: "shop", region: "eu")
+    global.primary = "eu"
+    global.regions = [
+      .init(name: "eu", address: "", state: .writing), .init(name: "us", address: "", state: .following),
+    ]
+    global.regions[1].lagMilliseconds = 80
+    seen.global = global
+    return seen
+  }
+  private func reasons(_ change: (inout Observation) -> Void) throws -> String {
+    var seen = try healthy()
+    change(&seen)
+    return HealthCheck().findings(in: seen).map(\.reason).joined(separator: " ")
+  }
+
+  @Test func aHealthyOrPausedClusterHasNoFindings() throws {
+    #expect(try reasons { _ in } == "")
+    #expect(try reasons { $0.status.instances[0].state = "paused" } == "")
+    #expect(try reasons { ($0.status.instances[0].state, $0.status.isPaused) = ("changing", true) } == "")
+    #expect(try reasons { $0.global?.areCommitsWaiting = true } == "")
+    #expect(try reasons { $0.status.backup?.latest = .max } == "")
+  }
+  @Test func eachFaultHasItsReason() throws {
+    let host = ProcessStatus(kind: "host", name: "a", release: "", highestFormatLevel: 1, droppedMessages: 0)
+    let endpoint = #"{"name": "reports", "kind": "reader", "members": [], "staticMembers": ["writer"]}"#
+    let empty = try JSONDecoder().decode(ClusterStatus.Endpoint.self, from: Data(endpoint.utf8))
+    let faults: [(String, (inout Observation) -> Void)] = [
+      ("no-writer", { $0.status.instances[0].state = "failed" }), ("no-writer", { $0.status.instances = [] }),
+      ("reader-unavailable", { $0.status.instances[1].state = "changing" }),
+      ("write-quorum-lost", { $0.status.redundancy?.hasWriteQuorum = false }),
+      ("write-quorum-lost", { $0.status.redundancy?.commitWaitSeconds = 5 }),
+      ("no-writer recovery-waiting", { ($0.status.instances, $0.status.awaitedNodes) = ([], ["n0"]) }),
+      ("reader-behind", { $0.status.instances[1].lagMilliseconds = 31_000 }),
+      ("index-memory-high", { ($0.status.nodes[0].indexBytes, $0.status.nodes[0].memoryLimitBytes) = (51, 100) }),
+      ("table-growth-refused", { $0.status.underWay = ["b: shop-1 waits for free space for table growth: … (9 s)"] }),
+      ("", { $0.status.underWay = ["shop-2 waits for crash recovery to finish (9 s)"] }),
+      ("endpoint-empty", { $0.status.endpoints = [empty] }),
+      ("copies-missing", { $0.status.redundancy?.availableCopies = 5 }),
+      ("copies-unknown", { $0.status.redundancy = nil }),
+      ("storage-node-down", { $0.status.nodes[0].isRunning = false }),
+      ("storage-node-problem", { $0.status.nodes[0].trouble = "damaged" }),
+      ("storage-node-behind", { $0.status.nodes[0].lagMilliseconds = 31_000 }),
+      ("storage-node-behind", { $0.status.nodes[0].lagRecords = 2_000_000 }),
+      ("disk-full", { $0.status.nodes[0].diskFreeBytes = 1000 }),
+      ("disk-nearly-full", { $0.status.nodes[0].diskFreeBytes = 999_000_000 }),
+      ("disk-space-unknown", { $0.status.nodes[0].diskFreeBytes = nil }),
+      ("backup-unknown", { $0.status.backup = nil }),
+      ("backup-disabled", { $0.status.backup?.place = nil }), ("backup-gap", { $0.status.backup?.gaps = 1 }),
+      ("backup-damaged", { $0.status.backup?.problems = ["a snapshot is damaged"] }),
+      ("definition-problem", { $0.clusterFileProblem = "invalid JSON" }),
+      ("backup-stalled", { $0.status.backup?.trouble = "denied" }),
+      ("backup-not-restorable", { $0.status.backup?.earliest = nil }),
+      ("backup-behind", { $0.now += 300 * Self.second }), ("backup-unverified", { $0.status.backup?.verifiedAt = nil }),
+      ("backup-behind backup-unverified", { $0.now += 900 * Self.second }),
+      ("host-unreachable", { $0.status.hostTroubles = ["host b has been unreachable for 4 s"] }),
+      ("host-problem", { $0.status.hostTroubles = ["a problem of a later release"] }),
+      ("too-few-hosts", { $0.status.processes = [host] }),
+      ("region-unreachable", { $0.global?.regions[1].state = .silent }),
+      ("region-behind", { $0.global?.regions[1].state = .copying }),
+      ("region-behind", { $0.global?.regions[1].lagMilliseconds = 31_000 }),
+      ("region-problem", { $0.global?.regions[0].trouble = "dropped messages" }),
+    ]
+    for (expected, fault) in faults { #expect(try reasons(fault) == expected) }
+  }
+  @Test func aSecondaryRegionNeedsTheWriterOfThePrimary() throws {
+    func secondary(_ primary: GlobalStatus.Region.State) throws -> String {
+      try reasons { seen in
+        seen.status.instances.removeFirst()
+        seen.global?.region = "us"
+        seen.global?.regions[0].state = primary
+      }
+    }
+    #expect(try secondary(.writing) == "")
+    #expect(try secondary(.silent) == "no-writer region-unreachable")
+    let waiting = try reasons { seen in
+      seen.global?.areCommitsWaiting = true
+      seen.global?.regions[1].state = .waiting
+    }
+    #expect(waiting == "commits-waiting region-behind")
+  }
+  @Test func theManualListsEveryRuleWithItsSeverity() throws {
+    let page = URL(filePath: #filePath + "/../../../../Documentation/Operating/Monitoring.md").standardized
+    let text = try String(contentsOf: page, encoding: .utf8)
+    for rule in HealthCheck.rules {
+      #expect(text.contains("| `\(rule.reason)` | \(rule.severity) |"), "\(rule.reason)")
+    }
+  }
+}

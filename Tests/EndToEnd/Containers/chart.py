@@ -1,0 +1,108 @@
+#!/usr/bin/env python3
+"""Lints the chart, validates its manifests, and checks the decisions of its pods without a Kubernetes.
+
+Run it with the Python of `Tests/install-dependencies.sh helm`, which is .build-schemas/bin/python3.
+"""
+
+import json
+import subprocess
+import sys
+import unittest
+from pathlib import Path
+from typing import Any
+
+import kubernetes_validate
+import yaml
+
+ROOT = Path(__file__).resolve().parents[3]
+sys.path.append(str(ROOT / "Modules/Server/Container/entrypoint"))
+
+from pod_endpoints import wanted_ports
+from pod_keys import choose_zone
+from release import Conflict
+
+KUBERNETES = "1.34"
+REQUIRED = {"image": "localhost/borealis", "backup": {"destination": "s3://backups/rds"}}
+TEXT = 'no: "a" #{{ b }}\n- $(POD_NAME)'
+EVERYTHING = {
+    "backup": {"claim": "123"},
+    "clusters": {"shop": {}, "no": {"engine": "aurora-mysql", "settings": {"Tags.Tag.1.Value": TEXT, "Port": 3307}}},
+    "allowedNetworks": [],
+    "environmentSecret": "true",
+    "imagePullSecrets": [{"name": "login"}],
+    "nodeSelector": {"disk": "1"},
+    "options": [TEXT],
+    "podAnnotations": {"note": TEXT},
+    "priorityClassName": "null",
+    "serviceMonitor": {"enabled": True, "labels": {"release": "1"}},
+    "storage": {"className": "1"},
+    "tolerations": [{"operator": "Exists"}],
+    "zones": {"required": True},
+}
+
+
+def helm(values: dict[str, Any], *arguments: str) -> subprocess.CompletedProcess[str]:
+    command = [ROOT / ".build-helm/bin/helm", *arguments, ROOT / "Modules/Server/Chart", "--values=-"]
+    command.append(f"--kube-version={KUBERNETES}.0")
+    return subprocess.run(command, input=json.dumps(REQUIRED | values), capture_output=True, text=True, check=False)
+
+
+class Chart(unittest.TestCase):
+    def render(self, values: dict[str, Any]) -> list[dict[str, Any]]:
+        done = helm(values, "template", "on", "--namespace=123")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return list(filter(None, yaml.safe_load_all(done.stdout)))
+
+    def test_manifests_are_valid(self) -> None:
+        for values in ({}, EVERYTHING):
+            done = helm(values, "lint", "--strict")
+            self.assertEqual(done.returncode, 0, done.stdout)
+            # Kubernetes has no schema for the resources of the Prometheus Operator.
+            manifests = [one for one in self.render(values) if one["kind"] != "ServiceMonitor"]
+            self.assertEqual(len(manifests), 10)
+            for manifest in manifests:
+                kubernetes_validate.validate(manifest, KUBERNETES, strict=True)
+
+    def test_values_stay_text(self) -> None:
+        kinds = {one["kind"]: one for one in self.render(EVERYTHING)}
+        settings, pod = (
+            json.loads(kinds["ConfigMap"]["data"]["settings.json"]),
+            kinds["StatefulSet"]["spec"]["template"],
+        )
+        self.assertEqual((settings["clusters"], settings["allowedNetworks"]), (EVERYTHING["clusters"], []))
+        self.assertEqual(pod["metadata"]["annotations"]["note"], TEXT)
+        self.assertEqual(pod["spec"]["containers"][0]["args"], ["pod", TEXT.replace("$", "$$")])
+        self.assertEqual(kinds["ServiceMonitor"]["metadata"]["labels"]["release"], "1")
+
+    def test_mistakes_are_refused(self) -> None:
+        for values, message in [
+            ({"image": ""}, "set image"),
+            ({"backup": {}}, "set either"),
+            ({"backup": {"destination": "/backups"}}, "destination"),
+            ({"replicas": 2}, "replicas"),
+            ({"replica": 4}, "replica"),
+            ({"clusters": {"-keys": {}}}, "-keys"),
+            ({"clusters": {"shop": {"settings": {"MasterUserPassword": "password"}}}}, "MasterUserPassword"),
+        ]:
+            self.assertIn(message, helm(values, "template", "rds").stderr)
+        self.assertIn("name of the release", helm({}, "template", "my.rds").stderr)
+
+
+class Pods(unittest.TestCase):
+    def test_a_further_pod_joins_the_zone_of_its_location(self) -> None:
+        founders = ["a", "b", "c"]
+        self.assertRaises(Conflict, choose_zone, "east", founders, {})
+        rows = [("a", "a", "east"), ("b", "b", "west"), ("c", "c", "north"), ("d", "a", "east")]
+        places = {pod: {"zone": zone, "location": location} for pod, zone, location in rows}
+        self.assertEqual([choose_zone(one, founders, places) for one in ("east", "north", "south")], ["a", "c", "b"])
+
+    def test_target_ports_are_unique_and_stable(self) -> None:
+        endpoints = {f"rds-{number}": ("198.18.0.1", None) for number in range(1000)}
+        first = wanted_ports(endpoints, {name: {"port": 3306, "targetPort": 10000} for name in ("rds-1", "rds-2")})
+        self.assertEqual(len({one["targetPort"] for one in first.values()}), 1000)
+        self.assertEqual(first["rds-1"]["port"], 3306)
+        self.assertEqual(wanted_ports(endpoints, first), first)
+
+
+if __name__ == "__main__":
+    unittest.main()

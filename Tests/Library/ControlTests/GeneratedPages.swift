@@ -1,0 +1,125 @@
+import Borealis
+import BorealisTestSupport
+import Foundation
+import Testing
+
+@testable import BorealisClusterDirectory
+
+/// The tables of the manual that follow from declarations; with `BOREALIS_UPDATE_PAGES=1`, the tests rewrite them.
+@Suite struct GeneratedPages {
+  static func settings(_ all: [ClusterSetting]) -> String {
+    let rows = all.map { setting in
+      let scopes: [ClusterSetting.Scope: String] = [.database: "All hosts and Regions", .region: "All hosts"]
+      let copies: [ClusterSetting.Copy: String] = [.replacement: "`--replace`", .restore: "Restores", .clone: "All"]
+      let change =
+        if case .command(let command) = setting.effect { "`\(command)`" } else { "A" + setting.effect.text.dropFirst() }
+      let values =
+        switch setting.values {
+        case .any: ""
+        case .range(let range): " It can be from \(range.lowerBound) to \(range.upperBound)."
+        case .words(let words): " It can be " + list(words().filter { !$0.hasPrefix("test-") }, "or")
+        case .members(let names): " The members are " + list(names, "and")
+        }
+      return [
+        "`\(setting.name)`", setting.unset, setting.effect == .bookkeeping ? "" : change, scopes[setting.scope] ?? "",
+        copies[setting.copy] ?? "", setting.help + values,
+      ]
+    }
+    return table(["Setting", "Default", "A change applies", "Shared by", "Kept by", "Meaning"], rows)
+  }
+  /// The settings that each release has added since 0.2.0, which is the earliest target of a downgrade.
+  static func downgrades(_ all: [ClusterSetting]) -> String {
+    func numbers(_ release: String) -> [Int] { release.split(separator: ".").compactMap { Int($0) } }
+    func precedes(_ one: String, _ other: String) -> Bool { numbers(one).lexicographicallyPrecedes(numbers(other)) }
+    func canChange(_ setting: ClusterSetting) -> Bool { setting.effect == .live || setting.effect == .restart }
+    func cell(_ settings: [ClusterSetting]) -> String { settings.map { "`\($0.name)`" }.joined(separator: ", ") }
+    let releases: [String] = Set(all.map(\.firstRelease)).sorted(by: precedes)
+    var rows: [[String]] = []
+    for release in releases where precedes("0.2.0", release) {
+      let added = all.filter { $0.firstRelease == release }
+      rows.append([release, cell(added.filter(canChange)), cell(added.filter { !canChange($0) })])
+    }
+    return table(["Added in", "Settings to reset", "Settings that `borealis set` cannot reset"], rows)
+  }
+  private static func list(_ words: [String], _ last: String) -> String {
+    words.dropLast().map { "`\($0)`" }.joined(separator: ", ") + " \(last) `\(words.last ?? "")`."
+  }
+  private static func table(_ titles: [String], _ rows: [[String]]) -> String {
+    ([titles, titles.map { _ in "---" }] + rows).map { "| \($0.joined(separator: " | ")) |\n" }.joined()
+  }
+
+  private static func cause(_ feature: Feature, _ engine: String, _ layout: Feature.Layout, _ front: Feature.FrontEnd)
+    -> Feature.Refusal.Cause?
+  {
+    do { try feature.check(engine: engine, layout, from: front) } catch { return error.cause }
+    return nil
+  }
+  private static func combinations() -> String {
+    let layouts = ["One machine", "Remote storage", "Ceph", "Multi-host", "Global"]
+    let rows = Feature.allCases.map { feature in
+      func works(
+        _ engines: [EngineKind] = EngineKind.all, _ layouts: [Feature.Layout] = Feature.Layout.allCases,
+        _ front: Feature.FrontEnd = .commandLine
+      ) -> Bool {
+        engines.contains { engine in layouts.contains { cause(feature, engine.name, $0, front) == nil } }
+      }
+      func cell(_ parts: [(name: String, works: Bool)]) -> String {
+        let (having, lacking) = (parts.filter(\.works).map(\.name), parts.filter { !$0.works }.map(\.name))
+        if lacking.isEmpty { return "All" }
+        return having.count <= lacking.count
+          ? having.joined(separator: ", ") : "All but " + lacking.joined(separator: ", ")
+      }
+      let name = String(feature.rawValue.trimmingPrefix(#/an? /#))
+      let fronts = zip(["Swift", "Command line", "API"], Feature.FrontEnd.allCases)
+      return [
+        name.prefix(1).uppercased() + name.dropFirst(), cell(EngineKind.all.map { ($0.title, works([$0])) }),
+        cell(zip(layouts, Feature.Layout.allCases).map { ($0, works(EngineKind.all, [$1])) }),
+        cell(fronts.map { ($0, works(EngineKind.all, Feature.Layout.allCases, $1)) }),
+      ]
+    }
+    let exceptions = rows.filter { row in row.dropFirst().contains { $0 != "All" } }
+    return table(["Feature", "Engines", "Deployments", "Front ends"], exceptions)
+  }
+
+  private func expect(_ page: String, has table: String) throws {
+    let url = repositoryURL("Documentation/" + page)
+    let parts = try String(contentsOf: url, encoding: .utf8).components(separatedBy: "<!-- generated -->\n")
+    try #require(parts.count == 3)
+    guard environment("BOREALIS_UPDATE_PAGES", default: 0) == 1 else {
+      return #expect(parts[1] == "\n" + table + "\n", "run this test with BOREALIS_UPDATE_PAGES=1 to update \(page)")
+    }
+    let text = [parts[0], "\n" + table + "\n", parts[2]].joined(separator: "<!-- generated -->\n")
+    try text.write(to: url, atomically: true, encoding: .utf8)
+  }
+  @Test func theReferenceHasEverySetting() throws {
+    try expect("Reference/ClusterFile.md", has: Self.settings(ClusterSetting.builtIn))
+  }
+  @Test func theStepsOfADowngradeHaveEveryLaterSetting() throws {
+    try expect("Operating/Upgrades.md", has: Self.downgrades(ClusterSetting.builtIn))
+  }
+  /// A release gains no settings, so a new setting must name the version of this build.
+  @Test func newSettingsNameTheNextRelease() {
+    let next = String(ProcessStatus.currentRelease.prefix { $0 != "+" })
+    var counts: [String: Int] = [:]
+    for setting in ClusterSetting.builtIn where setting.firstRelease != next {
+      counts[setting.firstRelease, default: 0] += 1
+    }
+    let released: [String: Int] = ["0.1.0": 11, "0.2.0": 11, "0.3.0": 16, "0.4.0": 9]
+    #expect(counts == released)
+  }
+  @Test func theManualHasEveryCombination() throws {
+    try expect("Concepts/ChoosingADeployment.md", has: Self.combinations())
+  }
+  @Test func swiftAndTheCommandLineSupportNearlyAllCombinations() {
+    let causes = Feature.allCases.flatMap { feature in
+      EngineKind.all.flatMap { engine in
+        Feature.Layout.allCases.flatMap { layout in
+          [.swift, .commandLine].map { Self.cause(feature, engine.name, layout, $0) }
+        }
+      }
+    }
+    let (supported, missing) = (causes.count { $0 == nil }, causes.count { $0 == .missing })
+    print("\(supported) of \(supported + missing) combinations are supported")
+    #expect(supported * 100 >= 95 * (supported + missing))
+  }
+}
