@@ -72,10 +72,11 @@ package: setup-package tool
 image: setup-image package
 	Modules/Server/Container/make.sh $(PACKAGE_FILE) '$(IMAGE)'
 
-# Builds and runs every example. Each one ends by itself, and fails if what it shows is not true.
+# Builds every example, and runs those that need no arguments. Each one fails if what it shows is not true.
 examples: setup-server
 	$(call release_build,$(EXAMPLES))
-	@set -e; for name in $(EXAMPLES); do echo "== $$name"; .build/release/$$name; done
+	@set -e; for name in $(filter-out CustomCommand SemanticSearch,$(EXAMPLES)); do \
+	  echo "== $$name"; .build/release/$$name; done
 
 # MARK: Tests
 
