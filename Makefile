@@ -39,6 +39,7 @@ tiers.test-release := core product ci long
 tiers.test-long := $(tiers.test-release)
 tiers.soak := soak
 tiers.bench-targets := bench
+tiers.docs := api-reference
 PARTS := $(or $(PART),$(strip $(foreach goal,$(MAKECMDGOALS),$(tiers.$(goal)))),$(tiers.test-release))
 # $(call server_plugin,DIRECTORY) builds the library that the database servers load. It must not link Swift's runtime.
 server_plugin = $(or $(shell command -v cc),clang) -O2 -Wall -Werror -shared -fPIC -o $(1)/borealis_access.so \
@@ -46,7 +47,7 @@ server_plugin = $(or $(shell command -v cc),clang) -O2 -Wall -Werror -shared -fP
 
 .PHONY: demo tool package image examples test test-product test-ci test-release test-long soak test-build test-list \
   test-only test-times test-baseline test-package test-hosts run-on-test-build run-on-package fleet-test mount-stress \
-  sim planted-bugs lint format bench bench-ceph bench-mysql bench-postgresql bench-targets clean \
+  docs sim planted-bugs lint format bench bench-ceph bench-mysql bench-postgresql bench-targets clean \
   setup setup-server setup-rados setup-ceph setup-etcd setup-image setup-package setup-s3 setup-sysbench
 
 # MARK: Using Borealis
@@ -77,6 +78,15 @@ examples: setup-server
 	$(call release_build,$(EXAMPLES))
 	@set -e; for name in $(filter-out CustomCommand SemanticSearch,$(EXAMPLES)); do \
 	  echo "== $$name"; .build/release/$$name; done
+
+# Builds the API reference of every library product, and the references of the command line, from the test build.
+docs: test-build
+	rm -rf .build-docs
+	SWIFT=$(SWIFT) Documentation/Tools/docc.sh .build-tests/debug .build-docs
+	Documentation/Tools/references.sh .build-tests/debug .build-docs
+	@echo "The references of the command line are:" .build-docs/*.md
+	@echo "To browse the API reference, run this command and open http://127.0.0.1:8000/"
+	@echo "  python3 -m http.server --bind 127.0.0.1 --directory .build-docs 8000"
 
 # MARK: Tests
 

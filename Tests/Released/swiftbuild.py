@@ -1,8 +1,4 @@
-#!/usr/bin/env python3
-"""Reads an existing SwiftPM build directory, so that checks can use its modules without building them again.
-
-swiftbuild.py BUILD_DIR MODULE prints the compiler arguments that import MODULE, one on each line.
-"""
+"""Reads an existing SwiftPM build directory, so that checks can use its modules without building them again."""
 
 import json
 import re
@@ -62,11 +58,3 @@ class Build:
                 for source in self.commands.get(one, {}).get("sources", []):
                     pending += re.findall(r"(?m)^\s*@_exported (?:public )?import (\w+)$", Path(source).read_text())
         return found
-
-
-if __name__ == "__main__":
-    if len(sys.argv) != 3:
-        sys.exit(__doc__)
-    build = Build(sys.argv[1])
-    build.require([sys.argv[2]])
-    print("\n".join(build.import_arguments([sys.argv[2]])))

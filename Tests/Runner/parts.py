@@ -365,7 +365,8 @@ PARTS = [
     Part("tutorial-aws", LONG, 150, 1800,
          'PATH="$PWD/.build-aws/bin:$PATH" Tests/Documentation/tutorials.py "$BUILD" --only aws',
          needs=AWS_MYSQL, needs_root=True, reads_manual=True),
-    Part("api-reference", LONG, 20, 900, 'Tests/Documentation/docc.sh "$BUILD"', computes=True, reads_manual=True),
+    Part("api-reference", LONG, 150, 1500, 'Documentation/Tools/docc.sh "$BUILD"', computes=True,
+         reads_repository=True),
     Part("runner", PRODUCT, 5, 600, "python3 -m unittest discover -s Tests/Runner", builds=(EVERYTHING,),
          reads_repository=True),
 
