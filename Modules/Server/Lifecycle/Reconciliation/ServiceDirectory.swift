@@ -158,8 +158,19 @@ final class ServiceDirectory: Sendable {
       || cluster.phase == .created && !hasVolume(cluster)
   }
   /// Returns whether the directory of a cluster has storage nodes, or the record of its volume in Ceph.
-  func hasVolume(_ cluster: ClusterRecord) -> Bool {
-    Files.names(in: directory(of: cluster.id)).contains { $0.hasPrefix("zone-") || $0 == "stored.json" }
+  func hasVolume(_ cluster: ClusterRecord) -> Bool { Self.mayHaveVolume(in: directory(of: cluster.id)) }
+  /// Returns false only if a cluster directory is known to have no volume.
+  ///
+  /// Such a directory is deleted and restored from its backup, so an error must not be taken for an empty listing.
+  static func mayHaveVolume(in directory: String) -> Bool {
+    guard let stream = opendir(directory) else { return errno != ENOENT && errno != ENOTDIR }
+    defer { closedir(stream) }
+    while true {
+      errno = 0
+      guard let entry = readdir(stream) else { return errno != 0 }
+      let name = withUnsafeBytes(of: &entry.pointee.d_name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
+      if name.hasPrefix("zone-") || name == "stored.json" { return true }
+    }
   }
   /// Returns the directories of the clusters that a catalog does not have.
   func unlistedClusters(_ catalog: Catalog) -> [String] {
