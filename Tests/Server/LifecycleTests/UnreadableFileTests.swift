@@ -25,4 +25,17 @@ final class UnreadableFileTests {
     try Files.makeDirectory(directory + "/zone-a", mode: 0o700)
     #expect(ServiceDirectory.mayHaveVolume(in: directory))
   }
+
+  @Test func anUnreadableFileStaysInTheReplica() throws {
+    try makeUnreadable("credentials")
+    let previous = ServiceReplica(version: "1", files: ["credentials": "keys", "metrics-token": "deleted"])
+    #expect(try Fleet.filesBesideCatalog(in: directory, previous: previous) == ["credentials": "keys"])
+    #expect(throws: LifecycleError.self) { try Fleet.filesBesideCatalog(in: self.directory, previous: nil) }
+  }
+
+  @Test func anUnreadableIdentityIsAnError() throws {
+    #expect(try ServiceIdentity.load(from: directory) == nil)
+    try makeUnreadable("service.json")
+    #expect(throws: ControlError.self) { try ServiceIdentity.load(from: self.directory) }
+  }
 }

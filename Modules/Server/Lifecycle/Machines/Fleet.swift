@@ -121,8 +121,7 @@ final class Fleet: Sendable {
   func publish(catalog: String? = nil, revision: UInt64? = nil) throws(LifecycleError) {
     try publishing.withLock { _ throws(LifecycleError) in
       let old = state.withLock { $0.replica }
-      var files: [String: String] = [:]
-      for name in ServiceReplica.fileNames.dropLast() { files[name] = Files.text(of: "\(directory)/\(name)") }
+      var files = try Self.filesBesideCatalog(in: directory, previous: old)
       files["catalog.json"] =
         catalog ?? old?.files["catalog.json"] ?? Files.text(of: directory + "/catalog.json", bytesMax: 1 << 30)
       guard files != old?.files else { return }
@@ -139,6 +138,22 @@ final class Fleet: Sendable {
       changed.raise()
     }
   }
+  /// Reads the files of a replica other than `catalog.json`.
+  ///
+  /// An unreadable file keeps its text from `previous`, because the next leader deletes the files that a replica lacks.
+  static func filesBesideCatalog(in directory: String, previous: ServiceReplica?) throws(LifecycleError)
+    -> [String: String]
+  {
+    var files: [String: String] = [:]
+    for name in ServiceReplica.fileNames.dropLast() {
+      do { files[name] = try Files.textIfPresent(of: "\(directory)/\(name)") } catch {
+        guard let previous else { throw LifecycleError(.unavailable, nil, "\(error)") }
+        files[name] = previous.files[name]
+      }
+    }
+    return files
+  }
+
   private func storeInTwoZones(_ replica: ServiceReplica, keeping current: String?) throws(LifecycleError) {
     let (results, arrived) = (Guarded<[String?]>([]), ThreadSignal())
     let machines = reports.recent().map(\.report.machine)

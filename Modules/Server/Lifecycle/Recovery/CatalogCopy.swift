@@ -13,7 +13,9 @@ struct ServiceIdentity: Codable, Equatable, Sendable {
   private static func path(in directory: String) -> String { directory + "/service.json" }
   /// Reads the file, or returns nil if there is none; blocks.
   static func load(from directory: String) throws(ControlError) -> ServiceIdentity? {
-    guard let text = Files.text(of: path(in: directory)) else { return nil }
+    var text: String?
+    do { text = try Files.textIfPresent(of: path(in: directory)) } catch { throw ControlError("\(error)") }
+    guard let text else { return nil }
     return try StoredJSON.decode(text, at: path(in: directory)) as ServiceIdentity
   }
   /// Writes the file; durable on return.
