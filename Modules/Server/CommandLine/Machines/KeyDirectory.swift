@@ -122,7 +122,9 @@ struct KeyDirectory {
       guard !Files.exists(next) else {
         throw ControlError("the new authority signs nothing yet; continue with --rotate-authority switch")
       }
-      unlink(previous)
+      guard unlink(previous) == 0 || errno == ENOENT else {
+        throw ControlError("cannot delete \(previous), so the old authority is still trusted: \(Files.reason())")
+      }
       try Files.syncDirectory(of: previous)
     }
   }
