@@ -35,7 +35,7 @@ extension AuditedCommand {
   mutating func runAudited() throws {
     let text = "borealis " + auditText
     let audit = CommandAudit(in: source.source)
-    let isRecorded = audit?.add("request", text) ?? true
+    let isRecorded = audit?.add("request", text) ?? !Files.exists(ClusterFile.path(in: source.source))
     do { try run() } catch {
       audit?.add("failed", text, error: self is AtCommand ? nil : "\(error)")
       throw error

@@ -106,6 +106,7 @@ extension BackupSource {
   fileprivate static func removeAll(at location: String) throws {
     guard location.contains("://") else {
       for path in [location + "/histories", location] { Files.removeAll(path) }
+      if Files.exists(location) { throw ControlError("\(location) could not be removed; check its permissions") }
       return
     }
     let sink = try BackupDestination(saved: location).sink

@@ -19,6 +19,7 @@ final class ClusterWorker: Sendable {
     var failures: [ClusterStep.Subject: Failures] = [:]
     var failedSince: [String: ContinuousClock.Instant] = [:]
     var lastEvent: UInt64
+    var hasReportedUnreadableFile: Bool = false
     /// Whether a machine has reported a change of the cluster's hosts.
     var isOutdated = false
     var window: (times: ClosedRange<UInt64>?, until: ContinuousClock.Instant)?
@@ -150,7 +151,15 @@ final class ClusterWorker: Sendable {
   }
   private func observeDirectory(_ record: ClusterRecord) -> ClusterObservation {
     var seen = ClusterObservation(process: process.observe())
-    seen.file = try? ClusterFile.load(from: process.directory)
+    do {
+      seen.file = try ClusterFile.load(from: process.directory)
+      state.withLock { $0.hasReportedUnreadableFile = false }
+    } catch {
+      // If the cluster is not running, the attempt to start it reports the error.
+      if seen.status != nil, !state.withLock({ exchange(&$0.hasReportedUnreadableFile, with: true) }) {
+        supervisor.log.add("Changes of settings and security groups cannot be applied: \(error)", "failure", of: record)
+      }
+    }
     seen.isLost = seen.isAbsent && supervisor.layout.hasLostDirectory(record)
     seen.network = try? ManagedNetwork.load(from: process.directory)
     seen.isInDeployment = ManagedBlueGreen.isJoined(process.directory)

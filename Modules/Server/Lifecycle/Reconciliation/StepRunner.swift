@@ -181,7 +181,10 @@ struct StepRunner {
   private func destroy() throws {
     try removeDirectory()
     // A backup that cannot be read now must not prevent the deletion, and `borealis restore` can still try it.
-    let last = record.firstAvailable == nil ? nil : try? ClusterBackup(of: record, supervisor).lastCommit()
+    var last: ClusterBackup.Found?
+    do { if record.firstAvailable != nil { last = try ClusterBackup(of: record, supervisor).lastCommit() } } catch {
+      post("The backup cannot be read now, so only `borealis restore` will be able to restore it: \(error)", "backup")
+    }
     var source = record
     source.instances = []
     source.pendingPassword = nil

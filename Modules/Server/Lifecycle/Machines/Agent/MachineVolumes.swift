@@ -13,6 +13,8 @@
       var etcd: [String] = []
       var threads: [String: ThreadSignal] = [:]
       var states: [String: MachineReport.Volume] = [:]
+      /// The number of consecutive failures of `takeOver` for each volume.
+      var takeoverFailures: [String: Int] = [:]
       var isStopped = false
     }
     /// The time within which the nodes verify all data during a scrub, in nanoseconds.
@@ -123,8 +125,17 @@
         }
       } catch { return .failed("\(error)") }
       guard let others = order.rebuildFrom else { return .open }
-      // The other machines may be restarting, so the next round tries again.
-      return (try? takeOver(editor(of: order, others), at: listening)) == true ? .complete : .open
+      do {
+        let isComplete = try takeOver(editor(of: order, others), at: listening)
+        state.withLock { $0.takeoverFailures[order.name] = nil }
+        return isComplete ? .complete : .open
+      } catch {
+        // The other machines may only be restarting. `run` calls this again, and a lasting failure is logged once.
+        let count = state.withLock { $0.takeoverFailures[order.name, default: 0] } + 1
+        state.withLock { $0.takeoverFailures[order.name] = count }
+        if count == 10 { log("volume \(order.name): the rebuild of its copies keeps failing: \(error)") }
+        return .open
+      }
     }
 
     // MARK: Copies from other machines
