@@ -68,12 +68,12 @@ struct PutCommand: ParsableCommand {
     try checkLength(at, ofFileWith: Array(first.prefix(100)))
   }
   /// How every SQLite database begins.
-  private static let mark = Array("SQLite format 3\0".utf8)
+  private static let sqliteMagic = Array("SQLite format 3\0".utf8)
   /// Refuses a SQLite database that is shorter than its header says: no cluster would start with it.
   ///
   /// Source: SQLite's "Database File Format", section 1.3.
   private func checkLength(_ length: UInt64, ofFileWith header: [UInt8]) throws {
-    guard header.starts(with: Self.mark) else { return }
+    guard header.starts(with: Self.sqliteMagic) else { return }
     func refusal(_ why: String) -> ControlError {
       ControlError("\(source) is an incomplete SQLite database: \(why); copy it again from its source")
     }
@@ -88,12 +88,12 @@ struct PutCommand: ParsableCommand {
   }
   /// Refuses to put something else in the place of a database, as a misspelt call would.
   private func checkReplaced(_ path: String, _ first: Data, _ files: VolumeFileSystem) throws {
-    let mark = Self.mark
-    guard !first.starts(with: mark), let old = try? files.attributes(at: path), old.type == .file else { return }
+    let sqliteMagic = Self.sqliteMagic
+    guard !first.starts(with: sqliteMagic), let old = try? files.attributes(at: path), old.type == .file else { return }
     let file = try files.open(old.inode)
-    let head = try files.read(file, at: 0, count: mark.count)
+    let head = try files.read(file, at: 0, count: sqliteMagic.count)
     try files.close(file)
-    guard head.starts(with: mark) else { return }
+    guard head.starts(with: sqliteMagic) else { return }
     throw ControlError(
       """
       cannot replace the SQLite database \(path): \(source) is \

@@ -23,7 +23,7 @@ struct MountCommand: AsyncParsableCommand {
         borealis mount /srv/volume /mnt/data
       """)
   /// The interval between checks for an unmount by another process.
-  private static let lookMilliseconds = 200
+  private static let pollMilliseconds = 200
 
   @Argument(help: "The volume directory.") var directory: String
   @Argument(help: "The mount point, which must be an empty directory.") var point: String
@@ -74,10 +74,10 @@ struct MountCommand: AsyncParsableCommand {
     options.threadsMax = max(options.threadsMax, threads)
     let disk = directory
     let (copies, reserved) = (mounted.copies, mounted.files.reservedBytes)
-    options.leaveRoom {
-      var room = MountCapacity(ofDiskWith: disk, copies: copies)
-      room.free = ByteCount(room.free.value - min(room.free.value, reserved()))
-      return room
+    options.reserveSpace {
+      var space = MountCapacity(ofDiskWith: disk, copies: copies)
+      space.free = ByteCount(space.free.value - min(space.free.value, reserved()))
+      return space
     }
     // Mounting blocks briefly, which is acceptable because nothing else runs in this process yet.
     let mount = try FUSEMounter().mount(mounted.files, at: point, options: options)
@@ -92,7 +92,7 @@ struct MountCommand: AsyncParsableCommand {
     fflush(nil)
     let watcher = Task { [mounts] in
       while !Task.isCancelled, mounts[0].isMounted {
-        try? await Task.sleep(for: .milliseconds(MountCommand.lookMilliseconds))
+        try? await Task.sleep(for: .milliseconds(MountCommand.pollMilliseconds))
       }
       stop.raise()
     }
@@ -125,10 +125,10 @@ struct MountCommand: AsyncParsableCommand {
   }
   /// Has `body` called when the volume no longer keeps what a view of it shows, if `isShown` then.
   static func onEnd(
-    ofViewIn volume: Volume, while isShown: @escaping @Sendable () -> Bool, _ body: @escaping @Sendable () -> Void
+    ofViewIn volume: Volume, while isMounted: @escaping @Sendable () -> Bool, _ body: @escaping @Sendable () -> Void
   ) {
     volume.onEvent { event in
-      guard case .readPointsExpired = event, isShown() else { return }
+      guard case .readPointsExpired = event, isMounted() else { return }
       // The volume's thread must not block on a slow consumer of the output.
       Task { body() }
     }
@@ -139,20 +139,20 @@ extension MountOptions {
   /// Reports only the free space above a reserve, and refuses growth when only the reserve is left.
   ///
   /// On full disks every change waits, including those that would free some space.
-  mutating func leaveRoom(of room: @escaping @Sendable () -> MountCapacity) {
+  mutating func reserveSpace(of space: @escaping @Sendable () -> MountCapacity) {
     growingFreely = MountOptions.logSegment
     capacity = {
-      var now = room()
+      var now = space()
       now.free = ByteCount(now.free.value - min(now.free.value, MountOptions.reserve(in: now).value))
       return now
     }
     refusesGrowth = {
-      let now = room()
+      let now = space()
       return now.free < MountOptions.reserve(in: now)
     }
   }
-  private static func reserve(in room: MountCapacity) -> ByteCount {
-    min(reserveMax, ByteCount(room.total.value / reservePart))
+  private static func reserve(in space: MountCapacity) -> ByteCount {
+    min(reserveMax, ByteCount(space.total.value / reserveDivisor))
   }
   /// A segment of PostgreSQL's log: the server fills each new one with zeros, and ends where it cannot.
   ///
@@ -161,5 +161,5 @@ extension MountOptions {
   /// As for PostgreSQL: the nodes' logs need room until they are folded.
   private static let reserveMax = ByteCount.gibibytes(1)
   /// The reserve is this part of all the room at most.
-  private static let reservePart: UInt64 = 16
+  private static let reserveDivisor: UInt64 = 16
 }

@@ -49,8 +49,8 @@ struct SQLCommand: ParsableCommand {
     if (cluster == nil) == (volume == nil) { throw ValidationError("specify either --cluster DIR or --volume DIR") }
   }
   func run() throws {
-    let isFine = try cluster.map { try onCluster($0) } ?? volume.map { try onVolume($0) } ?? false
-    if !isFine { throw ExitCode(1) }
+    let succeeded = try cluster.map { try onCluster($0) } ?? volume.map { try onVolume($0) } ?? false
+    if !succeeded { throw ExitCode(1) }
   }
 
   private func onVolume(_ directory: String) throws -> Bool {
@@ -65,11 +65,11 @@ struct SQLCommand: ParsableCommand {
 
   /// How long a cluster is waited for that is being started, and one that was killed and may be started again, in
   /// seconds.
-  private static let (startPatience, restartPatience) = (60, 15)
+  private static let (startTimeout, restartTimeout) = (60, 15)
 
   private func onCluster(_ directory: String) throws -> Bool {
     let begin = ContinuousClock.now
-    var isTold = false
+    var hasReportedWait = false
     var killedSince: ContinuousClock.Instant?
     while true {
       let obstacle: any Error
@@ -84,11 +84,11 @@ struct SQLCommand: ParsableCommand {
       let waited = ContinuousClock.now - begin
       let isKilled = (obstacle as? ControlError)?.reason == .killed
       killedSince = isKilled ? killedSince ?? .now : nil
-      guard waited < .seconds(Self.startPatience),
-        killedSince.map({ ContinuousClock.now - $0 < .seconds(Self.restartPatience) }) ?? true
+      guard waited < .seconds(Self.startTimeout),
+        killedSince.map({ ContinuousClock.now - $0 < .seconds(Self.restartTimeout) }) ?? true
       else { throw obstacle }
-      if !isTold, waited > .seconds(2) {
-        isTold = true
+      if !hasReportedWait, waited > .seconds(2) {
+        hasReportedWait = true
         tell("waiting: \(obstacle)")
       }
       Thread.sleep(forTimeInterval: 0.05)
@@ -104,17 +104,17 @@ struct SQLCommand: ParsableCommand {
     if kind.isServer, let database, !database.hasPrefix("/") {
       target?.database = database
       target?.isCSV = mode == .csv
-      guard mode == .table || mode == .csv, let isFine = try target?.client?.run(sql) else {
+      guard mode == .table || mode == .csv, let succeeded = try target?.client?.run(sql) else {
         throw ControlError(
           """
           cannot connect to database '\(database)': --database requires an available endpoint, and either psql with \
           the output format table or csv, or the mysql client with the output format table
           """)
       }
-      return isFine
+      return succeeded
     }
     let client = target?.client
-    if mode == .table, let isFine = try client?.run(sql) { return isFine }
+    if mode == .table, let succeeded = try client?.run(sql) { return succeeded }
     let executor = try ControlExecutor(directory: directory, endpoint: endpoint)
     let name = file?.identifier ?? "cluster"
     return ShellRun.run(
@@ -179,17 +179,17 @@ enum ShellRun {
       shell.dump = { try client.dump($0, hasData: $1) }
     }
     if isInteractive { print("\(greeting); enter .help to list the shell commands") }
-    let isFine: Bool
+    let succeeded: Bool
     if sql.isEmpty {
-      isFine = StandardInput.withInterrupts(of: executor) { shell.run(StandardInput(isInteractive: isInteractive)) }
+      succeeded = StandardInput.withInterrupts(of: executor) { shell.run(StandardInput(isInteractive: isInteractive)) }
     } else {
-      isFine = sql.allSatisfy { shell.run(TextInput($0)) }
+      succeeded = sql.allSatisfy { shell.run(TextInput($0)) }
     }
     // A dump that is cut off must not look like one.
     guard borealis_output_failed() == 0 else {
       tell("error: the output is incomplete because writing to standard output failed")
       return false
     }
-    return isFine
+    return succeeded
   }
 }

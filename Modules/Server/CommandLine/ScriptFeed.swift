@@ -40,14 +40,14 @@ private enum ScriptFeed {
     signal(SIGPIPE, SIG_IGN)
     var lines = ScriptLines()
     var part = [UInt8](repeating: 0, count: 1 << 18)
-    var isOver = false
-    while !isOver {
+    var isAtEnd = false
+    while !isAtEnd {
       guard Self.waitForInput() else { return false }
       let count = read(STDIN_FILENO, &part, part.count)
       if count < 0, errno == EINTR { continue }
       guard count >= 0 else { throw ExitCode(1) }
-      isOver = count == 0
-      if isOver { lines.end() } else { lines.add(Array(part[..<count])) }
+      isAtEnd = count == 0
+      if isAtEnd { lines.end() } else { lines.add(Array(part[..<count])) }
       var out: [UInt8] = []
       while let line = lines.next() { out += translate(line) }
       guard Self.write(out) else { return false }

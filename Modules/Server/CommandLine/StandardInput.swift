@@ -10,7 +10,7 @@ final class StandardInput: ShellInput {
   private let isInteractive: Bool
   private var lines = ScriptLines()
   private var part = [UInt8](repeating: 0, count: 1 << 18)
-  private var isOver = false
+  private var isAtEnd = false
   /// Why there is no more, where that is not the end.
   private(set) var failure: String?
 
@@ -43,7 +43,7 @@ final class StandardInput: ShellInput {
     StandardInput.isInterrupted = 0
     while true {
       if let line = lines.next() { return String(validating: line, as: UTF8.self).map { .line($0) } ?? .damaged }
-      guard !isOver else {
+      guard !isAtEnd else {
         if isInteractive { print("") }
         return .end
       }
@@ -57,7 +57,7 @@ final class StandardInput: ShellInput {
         return .interrupted
       } else {
         if count < 0 { failure = "cannot read standard input: \(String(cString: strerror(errno)))" }
-        isOver = true
+        isAtEnd = true
         lines.end()
       }
     }

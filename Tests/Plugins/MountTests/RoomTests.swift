@@ -52,7 +52,7 @@ struct RoomTests {
   /// zeros first.
   @Test func theCommandHasRoomForLogs() throws {
     let mounted = try Mounted { options in
-      options.leaveRoom { MountCapacity(total: .gibibytes(64), free: .mebibytes(1023)) }
+      options.reserveSpace { MountCapacity(total: .gibibytes(64), free: .mebibytes(1023)) }
     }
     let segment = mounted.path("segment")
     #expect(try Mounted.shell("dd if=/dev/zero of=\(segment) bs=256K count=64 status=none"))
@@ -65,7 +65,7 @@ struct RoomTests {
     for (total, kept) in [(64, 1024), (8, 512)] as [(UInt64, UInt64)] {
       let room = Mutex(MountCapacity(total: .gibibytes(total), free: .mebibytes(kept + 100)))
       var options = MountOptions()
-      options.leaveRoom { room.withLock { $0 } }
+      options.reserveSpace { room.withLock { $0 } }
       let refusesGrowth = try #require(options.refusesGrowth)
       #expect(options.capacity?() == MountCapacity(total: .gibibytes(total), free: .mebibytes(100)))
       room.withLock { $0.free = .mebibytes(kept) }

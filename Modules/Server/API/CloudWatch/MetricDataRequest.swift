@@ -70,12 +70,12 @@
 
     /// Reads the histories and returns the response; blocks.
     func page() -> AWSValue {
-      var (results, room, next) = ([AWSValue](), limit, String?.none)
+      var (results, remaining, next) = ([AWSValue](), limit, String?.none)
       for (index, one) in series.enumerated().dropFirst(start.series) where next == nil {
         let all = one.query.points(during: times)
         let skipped = index == start.series ? start.points : 0
-        let points = (isAscending ? all : all.reversed()).dropFirst(skipped).prefix(room)
-        room -= points.count
+        let points = (isAscending ? all : all.reversed()).dropFirst(skipped).prefix(remaining)
+        remaining -= points.count
         if skipped + points.count < all.count { next = "\(index):\(skipped + points.count)" }
         results.append([
           "Id": .string(one.id), "Label": .string(one.label), "StatusCode": next == nil ? "Complete" : "PartialData",

@@ -222,7 +222,7 @@ struct DownCommand: ParsableCommand {
     let client: ControlClient
     do throws(ControlError) { client = try ControlClient(directory: directory, duringStart: true) } catch {
       guard error.reason == .killed else { throw error }
-      return try clearUp()
+      return try cleanUp()
     }
     try client.ask(ControlRequest(.stop), within: ControlClient.patience)
     try awaitEnd(client)
@@ -252,7 +252,7 @@ struct DownCommand: ParsableCommand {
     }
   }
   /// Cleans up after a cluster whose process exited without doing so.
-  private func clearUp() throws {
+  private func cleanUp() throws {
     guard let lease = try ClusterLease.take(directory) else {
       throw ControlError(
         """

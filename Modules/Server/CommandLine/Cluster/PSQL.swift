@@ -11,9 +11,9 @@ import Foundation
 /// PostgreSQL's own programs on an endpoint of a running cluster: psql for a prompt, for scripts and for what only it
 /// can do (`\d`, `\copy`, `COPY … FROM stdin`, `\gx`), and pg_dump.
 struct PSQL: DatabaseClient {
-  private static let places = ["/usr/bin", "/usr/local/bin", "/opt/homebrew/bin"]
+  private static let searchPath = ["/usr/bin", "/usr/local/bin", "/opt/homebrew/bin"]
   let target: ClientTarget
-  private let folders = PostgreSQLInstallation.all().map(\.directory) + PSQL.places
+  private let folders = PostgreSQLInstallation.all().map(\.directory) + PSQL.searchPath
   private var engine: ServerEngine { target.engine }
 
   init(target: ClientTarget) { self.target = target }
@@ -69,8 +69,8 @@ struct PSQL: DatabaseClient {
       setenv("PGPASSWORD", try engine.password(), 0)
       return endpointTarget
     }
-    let question = "SELECT current_setting('unix_socket_directories'), current_setting('port')"
-    let row = try ControlExecutor(directory: target.directory, endpoint: target.endpoint).rows(question).first
+    let query = "SELECT current_setting('unix_socket_directories'), current_setting('port')"
+    let row = try ControlExecutor(directory: target.directory, endpoint: target.endpoint).rows(query).first
     guard case .text(let folder)? = row?.first, case .text(let port)? = row?.last else {
       throw ControlError(
         "could not determine the socket directory of endpoint '\(target.endpoint)'; "

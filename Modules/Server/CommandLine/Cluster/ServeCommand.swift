@@ -222,10 +222,10 @@ struct ServeCommand: AsyncParsableCommand {
       options.machine = machine.map(Self.absolute)
       options.endpointNames = endpointNames
       if let replaceAfter {
-        guard machine != nil, let patience = DurationParser.duration(replaceAfter), patience >= .seconds(10) else {
+        guard machine != nil, let delay = DurationParser.duration(replaceAfter), delay >= .seconds(10) else {
           throw ValidationError("--replace-after needs --machine, and a duration of at least 10s, such as 30min")
         }
-        options.replaceAfter = patience
+        options.replaceAfter = delay
       }
       options.storageLimit = try storageLimit.map { text in
         guard let bytes = SizeParser.bytes(text) else {

@@ -133,7 +133,7 @@ struct ServiceOptions: ParsableArguments {
         try file.apply([listen] + assignments, in: directory)
         try protection.apply(to: &file, in: directory)
         if file != known, file.isBegun != true { _ = try file.save(in: directory, since: known) }
-        if !file.engineKind.isServer { tellUnused(forServers, file, in: directory) }
+        if !file.engineKind.isServer { warnOfUnused(forServers, file, in: directory) }
         return file
       }
       try await deployment?.waitUntilStopped()
@@ -143,7 +143,7 @@ struct ServiceOptions: ParsableArguments {
     }
   }
   /// Warns of options that have no effect on SQLite.
-  private func tellUnused(_ options: [String], _ file: ClusterFile, in directory: String) {
+  private func warnOfUnused(_ options: [String], _ file: ClusterFile, in directory: String) {
     let parameters = file.parameters?.isEmpty == false ? ["\"parameters\" in \(ClusterFile.path(in: directory))"] : []
     for option in options + parameters {
       LineWriter.errors.add(

@@ -18,7 +18,7 @@ struct GlobalCommand: ParsableCommand {
   private static func ask(_ directory: String, _ request: GlobalRequest, json: Bool = false) throws {
     let text = try ControlClient(directory: directory).ask(ControlRequest(.global(request))) { reply in
       switch reply {
-      case .reply(.global(let status)): print(json ? encoded(status) : status.picture)
+      case .reply(.global(let status)): print(json ? encoded(status) : status.formatted)
       case .reply(.regionChange(let change)): print(json ? encoded(change) : change.description)
       default: break
       }
@@ -93,7 +93,7 @@ struct GlobalCommand: ParsableCommand {
 
 extension GlobalStatus {
   /// For a terminal.
-  fileprivate var picture: String {
+  fileprivate var formatted: String {
     let bound = recoveryPointMilliseconds.map { "\($0) ms" } ?? "none"
     let rows = regions.map { region in
       [

@@ -44,7 +44,7 @@ struct NodeCommand: AsyncParsableCommand {
       })
     }
     var options = NodeServer.Options(directory, listening: listen, zone: zone, security: security.security)
-    (options.replacesLostDisk, options.onEvent) = (replace, tellEvent)
+    (options.replacesLostDisk, options.onEvent) = (replace, printEvent)
     let revocation = Guarded<(error: KeyProviderError?, stopping: StopSignal?)>((nil, nil))
     options.keyProvider = { try? KeyName.provider($0) }
     options.onRevoked = { error in
@@ -147,7 +147,7 @@ struct ControlCommand: AsyncParsableCommand {
   func run() async throws {
     let control = try FailoverController(
       name, nodes: listed(nodes), store: try etcdStore(listed(etcd), bundle: security.bundle),
-      security: security.security, onEvent: tellEvent)
+      security: security.security, onEvent: printEvent)
     let stopping = StopSignal()
     LineWriter.output.add("The failover controller is monitoring the hosts of '\(name)'. Ctrl-C stops it.")
     await stopping.wait()

@@ -67,6 +67,6 @@ struct ServerNamesOption: ParsableArguments {
 }
 
 /// Tells the terminal of a long-running command what happens, with the time.
-@Sendable func tellEvent(_ level: LogLevel, _ text: String) {
+@Sendable func printEvent(_ level: LogLevel, _ text: String) {
   LineWriter.output.add(line(time: SystemClock.wallClock, level: level.rawValue, text: text))
 }

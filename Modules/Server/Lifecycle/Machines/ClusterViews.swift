@@ -45,8 +45,8 @@ final class ClusterViews: Sendable {
   }
 
   private func report(of host: ClusterPlacement.Host) -> MachineReport.Host? {
-    guard let heard = fleet.reports.all[host.machine], heard.silence < .seconds(3) else { return nil }
-    return heard.report.hosts.first { $0.name == host.name }
+    guard let received = fleet.reports.all[host.machine], received.silence < .seconds(3) else { return nil }
+    return received.report.hosts.first { $0.name == host.name }
   }
   /// Returns the host that runs the writer, or else any that responds.
   private func leadHost(of id: String) -> ClusterPlacement.Host? {

@@ -96,8 +96,8 @@ final class Fleet: Sendable {
   private func fetchReplica() -> ServiceReplica? {
     func fetch(_ version: String?) -> ServiceReplica? {
       guard let version else { return nil }
-      for heard in reports.recent() {
-        if case .replica(let found)? = try? reports.ask(heard.report.machine.name, .fetch(version: version)) {
+      for received in reports.recent() {
+        if case .replica(let found)? = try? reports.ask(received.report.machine.name, .fetch(version: version)) {
           return found
         }
       }

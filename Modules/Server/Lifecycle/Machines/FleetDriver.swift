@@ -64,13 +64,13 @@ struct FleetDriver: Sendable {
   func view(of catalog: Catalog) -> FleetView {
     var view = FleetView(now: SystemClock.wallClock)
     for machine in catalog.machines { view.machines[machine.name] = .init(silence: .now - fleet.began) }
-    for (name, heard) in fleet.reports.all {
+    for (name, received) in fleet.reports.all {
       // A process with the name of another machine is ignored.
-      let (own, known) = (heard.report.machine, catalog.machine(name))
+      let (own, known) = (received.report.machine, catalog.machine(name))
       guard known.map({ $0.state == .removed || ($0.address, $0.zone) == (own.address, own.zone) }) ?? true else {
         continue
       }
-      view.machines[name] = .init(report: heard.report, silence: heard.silence, uptime: .now - heard.since)
+      view.machines[name] = .init(report: received.report, silence: received.silence, uptime: .now - received.since)
     }
     let used = Set(fleet.reports.recent().flatMap(\.report.used))
     let running = catalog.clusters.filter { $0.placement?.activity == .running }
@@ -98,11 +98,11 @@ struct FleetDriver: Sendable {
   }
 
   func status(of catalog: Catalog, countsClusters: Bool = true) -> ServiceStatus {
-    let heard = fleet.reports.all
+    let received = fleet.reports.all
     let placements = countsClusters ? catalog.clusters.compactMap { one in one.placement.map { (one, $0) } } : []
-    func responds(_ name: String) -> Bool { (heard[name]?.silence ?? .now - fleet.began) < FleetView.hostTimeout }
+    func responds(_ name: String) -> Bool { (received[name]?.silence ?? .now - fleet.began) < FleetView.hostTimeout }
     let machines = catalog.machines.filter { $0.state != .removed }.map { machine in
-      let report = responds(machine.name) ? heard[machine.name]?.report : nil
+      let report = responds(machine.name) ? received[machine.name]?.report : nil
       var problems = (report?.problems ?? []).map { "Machine \(machine.name): \($0)" }
       if !responds(machine.name) { problems.append("Machine \(machine.name) does not respond") }
       if let other = report?.machine, (other.address, other.zone) != (machine.address, machine.zone) {
@@ -161,15 +161,15 @@ struct FleetDriver: Sendable {
     var sent: (peer: PeerID?, orders: String?, replica: String?)
     while !fleet.hasEnded {
       signal.wait(milliseconds: 1000)
-      guard let heard = fleet.reports.all[name], heard.silence < FleetView.hostTimeout else { continue }
-      if sent.peer != heard.peer { sent = (heard.peer, nil, nil) }
+      guard let received = fleet.reports.all[name], received.silence < FleetView.hostTimeout else { continue }
+      if sent.peer != received.peer { sent = (received.peer, nil, nil) }
       let (orders, replica) = fleet.state.withLock { ($0.orders[name], $0.replica) }
       if let orders, sent.orders != orders.id,
         (try? fleet.reports.ask(name, .orders(term: fleet.term, id: orders.id, orders.orders))) != nil
       {
         sent.orders = orders.id
       }
-      if let replica, heard.report.replica ?? "" < replica.version, sent.replica == nil,
+      if let replica, received.report.replica ?? "" < replica.version, sent.replica == nil,
         (try? fleet.reports.ask(name, .store(term: fleet.term, replica, keeping: replica.version))) != nil
       {
         sent.replica = replica.version

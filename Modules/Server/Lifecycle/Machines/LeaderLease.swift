@@ -30,7 +30,7 @@ final class LeaderLease: Sendable {
   /// The time without a renewal after which another machine takes over.
   static let duration = Duration.seconds(3)
   /// The time for which a leader tries to reach etcd before it gives up.
-  private static let patience = Duration.seconds(5)
+  private static let renewalTimeout = Duration.seconds(5)
 
   private let store: any ClusterStore
   private let key: String
@@ -77,7 +77,7 @@ final class LeaderLease: Sendable {
       record.renewals += 1
       record.version = version ?? record.version
       record.revision = revision ?? record.revision
-      let (new, deadline) = (StoredJSON.encode(record), ContinuousClock.now + Self.patience)
+      let (new, deadline) = (StoredJSON.encode(record), ContinuousClock.now + Self.renewalTimeout)
       // A swap whose reply was lost may have happened, so each failure is followed by a read.
       while (try? store.replace(key, expecting: expected, with: new)) != true {
         let found = try? read()

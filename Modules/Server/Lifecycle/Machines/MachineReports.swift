@@ -4,7 +4,7 @@ import BorealisSystem
 
 /// The last report of each machine, for a machine, the leader or a command; it dials every machine that it hears of.
 final class MachineReports: Sendable {
-  struct Heard: Sendable {
+  struct Received: Sendable {
     let peer: PeerID
     let report: MachineReport
     let time: ContinuousClock.Instant
@@ -18,7 +18,7 @@ final class MachineReports: Sendable {
   let bundle: String
   /// Is called with a report that differs from the one before, on the thread of a connection.
   let onChange = Callback<@Sendable (_ old: MachineReport?, _ new: MachineReport) -> Void>()
-  private let heard = Guarded<[String: Heard]>([:])
+  private let received = Guarded<[String: Received]>([:])
 
   /// Reads the folder of `borealis join`, and begins to dial; blocks.
   init(folder: String, isListening: Bool) throws {
@@ -26,13 +26,13 @@ final class MachineReports: Sendable {
     bundle = MachineIdentity.bundle(in: folder)
     let own = address(identity.own.address, MachineIdentity.Port.machine)
     link = try ServiceLink(service: identity.service, bundle: bundle, listening: isListening ? own : nil)
-    link.onReport { [weak self] (peer, report: MachineReport) in self?.hear(report, from: peer) }
+    link.onReport { [weak self] (peer, report: MachineReport) in self?.receive(report, from: peer) }
     dial(identity.members.map(\.address))
   }
 
-  var all: [String: Heard] { heard.withLock { $0 } }
+  var all: [String: Received] { received.withLock { $0 } }
   /// Returns the reports that are younger than `age`, in the order of the machines' names.
-  func recent(_ age: Duration = FleetView.hostTimeout) -> [Heard] {
+  func recent(_ age: Duration = FleetView.hostTimeout) -> [Received] {
     all.values.filter { $0.silence < age }.sorted { $0.report.machine.name < $1.report.machine.name }
   }
   /// The client addresses of the etcd members.
@@ -44,11 +44,11 @@ final class MachineReports: Sendable {
 
   func dial(_ machines: [String]) { for host in machines { link.dial(address(host, MachineIdentity.Port.machine)) } }
 
-  func hear(_ report: MachineReport, from peer: PeerID) {
-    let old = heard.withLock { heard in
-      let old = heard[report.machine.name]
+  func receive(_ report: MachineReport, from peer: PeerID) {
+    let old = received.withLock { received in
+      let old = received[report.machine.name]
       let since = old.flatMap { $0.peer == peer && $0.silence < FleetView.hostTimeout ? $0.since : nil }
-      heard[report.machine.name] = Heard(peer: peer, report: report, time: .now, since: since ?? .now)
+      received[report.machine.name] = Received(peer: peer, report: report, time: .now, since: since ?? .now)
       return old?.report
     }
     if old?.peers != report.peers { dial(report.peers) }
@@ -58,9 +58,9 @@ final class MachineReports: Sendable {
   /// Sends a request to a machine, and returns its reply unless that is a refusal; blocks.
   @discardableResult
   func ask(_ machine: String, _ request: MachineRequest) throws(LifecycleError) -> MachineReply {
-    let reply: MachineReply? = all[machine].flatMap { heard in
+    let reply: MachineReply? = all[machine].flatMap { received in
       // The error says nothing that the caller could use.
-      blocking { [link] in try? await link.call(heard.peer, request) }
+      blocking { [link] in try? await link.call(received.peer, request) }
     }
     guard let reply else { throw LifecycleError(.unavailable, nil, "machine \(machine) does not respond") }
     if case .refused(let reason) = reply { throw LifecycleError(.unavailable, nil, reason) }

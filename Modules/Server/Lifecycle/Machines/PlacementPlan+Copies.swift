@@ -103,11 +103,11 @@ extension Catalog {
           != true
     }
     guard candidates.count > 1 else { return candidates.first?.name }
-    func room(_ machine: MachineRecord) -> UInt64 {
+    func freeBytesPerVolume(_ machine: MachineRecord) -> UInt64 {
       let volumes = clusters.count { $0.placement?.machines.contains(machine.name) == true }
       return (view.report(of: machine.name)?.freeBytes ?? 0) / UInt64(volumes + 1)
     }
-    return candidates.max { (room($0), $1.name) < (room($1), $0.name) }?.name
+    return candidates.max { (freeBytesPerVolume($0), $1.name) < (freeBytesPerVolume($1), $0.name) }?.name
   }
 
   /// Places a new volume, and has the machines delete the one that it replaces.

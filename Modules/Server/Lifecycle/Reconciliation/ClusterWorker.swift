@@ -121,17 +121,17 @@ final class ClusterWorker: Sendable {
   }
   private func note(_ error: any Error, of step: ClusterStep, _ runner: StepRunner) {
     guard !supervisor.isStopped else { return }
-    let (count, isNews) = state.withLock { state in
+    let (count, shouldReport) = state.withLock { state in
       var failures = state.failures[step.subject] ?? Failures()
       failures.count += 1
       failures.nextAttempt = .now + .seconds(min(60, 1 << min(6, failures.count - 1)))
-      let isNews = failures.message != "\(error)" && failures.count <= Failures.limit
+      let shouldReport = failures.message != "\(error)" && failures.count <= Failures.limit
       failures.message = "\(error)"
       state.failures[step.subject] = failures
-      return (failures.count, isNews)
+      return (failures.count, shouldReport)
     }
     let reason = step.subject == .deployment ? StepRunner.explanation(of: error) : "\(error)"
-    if isNews { runner.post("\(step.subject.title) has failed: \(reason)", "failure") }
+    if shouldReport { runner.post("\(step.subject.title) has failed: \(reason)", "failure") }
     if count >= Failures.limit { try? runner.giveUp(step, error) }
   }
 

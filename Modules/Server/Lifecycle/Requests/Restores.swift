@@ -67,9 +67,9 @@ extension LifecycleService {
     if point != .latest { try await checkRestorable(point, of: current) }
     return try await submit { [self] catalog in
       var source = try catalog.restorable(source)
-      let keeper = try point == .latest ? keeperOfLatestData(of: source, in: catalog) : source
-      source.pendingPassword = keeper.pendingPassword
-      let origin = point == .latest && keeper.hasNoData ? nil : keeper.backup.origin(at: point, isCopied: isCopied)
+      let backupOwner = try point == .latest ? ownerOfLatestBackup(of: source, in: catalog) : source
+      source.pendingPassword = backupOwner.pendingPassword
+      let origin = point == .latest && backupOwner.hasNoData ? nil : backupOwner.backup.origin(at: point, isCopied: isCopied)
       return try addCluster(identifier, in: source.region, like: source, origin: origin, settings, to: &catalog)
     }
   }

@@ -44,11 +44,11 @@ extension LifecycleService {
   func addSnapshot(
     _ identifier: String, of cluster: ClusterRecord, _ annotations: Annotations, to catalog: inout Catalog
   ) throws(LifecycleError) -> SnapshotRecord {
-    let keeper = try keeperOfLatestData(of: cluster, in: catalog)
+    let backupOwner = try ownerOfLatestBackup(of: cluster, in: catalog)
     var snapshot = try catalog.newSnapshot(identifier, in: cluster.region, source: cluster, time: Catalog.requestTime)
-    (snapshot.annotations, snapshot.isEmpty) = (annotations, keeper.hasNoData)
-    snapshot.primaryBackup = keeper.id == cluster.id ? nil : keeper.backup
-    snapshot.source.pendingPassword = keeper.pendingPassword
+    (snapshot.annotations, snapshot.isEmpty) = (annotations, backupOwner.hasNoData)
+    snapshot.primaryBackup = backupOwner.id == cluster.id ? nil : backupOwner.backup
+    snapshot.source.pendingPassword = backupOwner.pendingPassword
     catalog.snapshots.append(snapshot)
     return snapshot
   }
@@ -56,7 +56,7 @@ extension LifecycleService {
   /// Returns the cluster whose backup gets every commit that the database of `cluster` has acknowledged; blocks.
   ///
   /// For a secondary cluster, which may be behind, this is its primary.
-  func keeperOfLatestData(of cluster: ClusterRecord, in catalog: Catalog) throws(LifecycleError) -> ClusterRecord {
+  func ownerOfLatestBackup(of cluster: ClusterRecord, in catalog: Catalog) throws(LifecycleError) -> ClusterRecord {
     try cluster.checkHasNotFailed()
     if let global = catalog.globalCluster(of: cluster), catalog.promotion(in: global) != nil {
       throw cluster.stateError("is a part of a global cluster that is changing its primary. Try again after that.")
@@ -64,12 +64,12 @@ extension LifecycleService {
     guard !cluster.commands.contains(.detach) else {
       throw cluster.stateError("is leaving its global cluster. Wait until it is available.")
     }
-    let keeper = catalog.primary(of: cluster) ?? cluster
-    try keeper.checkHasNotFailed()
-    guard keeper.isRecovering != true, !supervisor.layout.hasLostDirectory(keeper) else {
-      throw keeper.stateError("has lost its directory, and has not been recovered yet. Check its status and events.")
+    let backupOwner = catalog.primary(of: cluster) ?? cluster
+    try backupOwner.checkHasNotFailed()
+    guard backupOwner.isRecovering != true, !supervisor.layout.hasLostDirectory(backupOwner) else {
+      throw backupOwner.stateError("has lost its directory, and has not been recovered yet. Check its status and events.")
     }
-    return keeper
+    return backupOwner
   }
 }
 

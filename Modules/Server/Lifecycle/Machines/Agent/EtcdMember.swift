@@ -73,11 +73,11 @@
       }
     }
     private func note(_ problem: String) {
-      let isNews = state.withLock { state in
+      let shouldReport = state.withLock { state in
         defer { state.problem = state.problem ?? problem }
         return state.problem == nil
       }
-      if isNews { log(problem) }
+      if shouldReport { log(problem) }
     }
 
     private func start(discardingData: Bool, _ machines: [MachineRecord]?) throws {

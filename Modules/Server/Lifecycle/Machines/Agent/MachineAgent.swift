@@ -121,7 +121,7 @@
         (report.volumes, report.collected) = volumes.report
         report.used = gateway.usedNetworks
         report.problems += hosts.problems + volumes.problems + [etcd.problem].compactMap(\.self)
-        reports.hear(report, from: PeerID(rawValue: 0))
+        reports.receive(report, from: PeerID(rawValue: 0))
         reports.link.announce(report)
         gateway.disconnectFromLostMachines()
         changed.wait(milliseconds: 500)

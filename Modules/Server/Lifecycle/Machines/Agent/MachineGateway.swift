@@ -19,9 +19,9 @@
       var problems: [String] = []
     }
     /// The silence after which a machine gets no new clients, and that after which its clients are disconnected.
-    private static let routingSilence = Duration.milliseconds(1500)
-    private static let lostSilence = Duration.seconds(4)
-    private static let patience = Duration.seconds(30)
+    private static let routingTimeout = Duration.milliseconds(1500)
+    private static let disconnectTimeout = Duration.seconds(4)
+    private static let clientWaitTimeout = Duration.seconds(30)
 
     private let reports: MachineReports
     private let table = Guarded(Table())
@@ -78,12 +78,12 @@
     }
     /// Closes the connections to machines that have stopped reporting, because no reset would ever arrive from them.
     func disconnectFromLostMachines() {
-      let heard = reports.all.values
+      let received = reports.all.values
       // After a suspension of this process, its own report is old too.
-      guard heard.contains(where: { $0.silence < Self.routingSilence && .now - $0.since > Self.lostSilence }) else {
+      guard received.contains(where: { $0.silence < Self.routingTimeout && .now - $0.since > Self.disconnectTimeout }) else {
         return
       }
-      let lost = heard.filter { $0.silence > Self.lostSilence }.map(\.report.machine.address)
+      let lost = received.filter { $0.silence > Self.disconnectTimeout }.map(\.report.machine.address)
       guard !lost.isEmpty else { return }
       let addresses = table.withLock { table in lost.compactMap { table.resolved[$0] } }
       gateway.disconnect { $0.server.map { addresses.contains($0.host) } == true }
@@ -109,13 +109,13 @@
           return refusal("the address \(client.address) is not in the cluster's allow-list", isDenied: true)
         }
       }
-      let isNews = table.withLock { $0.lastUse.updateValue(.now, forKey: route.network) == nil }
-      if isNews { changed.raise() }
-      let machines = reports.recent(routingSilence).map(\.report)
+      let wasIdle = table.withLock { $0.lastUse.updateValue(.now, forKey: route.network) == nil }
+      if wasIdle { changed.raise() }
+      let machines = reports.recent(routingTimeout).map(\.report)
       if !route.isPaused, let (machine, port) = route.choose(among: machines), let host = resolved[machine] {
         return .connect(EngineAddress(host: host, port: port))
       }
-      guard .now - client.arrival > patience else { return .wait }
+      guard .now - client.arrival > clientWaitTimeout else { return .wait }
       return refusal("the endpoint has no available instance", isDenied: false)
     }
   }
