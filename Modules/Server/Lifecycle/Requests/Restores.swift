@@ -69,7 +69,8 @@ extension LifecycleService {
       var source = try catalog.restorable(source)
       let backupOwner = try point == .latest ? ownerOfLatestBackup(of: source, in: catalog) : source
       source.pendingPassword = backupOwner.pendingPassword
-      let origin = point == .latest && backupOwner.hasNoData ? nil : backupOwner.backup.origin(at: point, isCopied: isCopied)
+      let origin =
+        point == .latest && backupOwner.hasNoData ? nil : backupOwner.backup.origin(at: point, isCopied: isCopied)
       return try addCluster(identifier, in: source.region, like: source, origin: origin, settings, to: &catalog)
     }
   }

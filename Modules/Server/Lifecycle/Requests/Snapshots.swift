@@ -67,7 +67,8 @@ extension LifecycleService {
     let backupOwner = catalog.primary(of: cluster) ?? cluster
     try backupOwner.checkHasNotFailed()
     guard backupOwner.isRecovering != true, !supervisor.layout.hasLostDirectory(backupOwner) else {
-      throw backupOwner.stateError("has lost its directory, and has not been recovered yet. Check its status and events.")
+      throw backupOwner.stateError(
+        "has lost its directory, and has not been recovered yet. Check its status and events.")
     }
     return backupOwner
   }

@@ -80,7 +80,8 @@
     func disconnectFromLostMachines() {
       let received = reports.all.values
       // After a suspension of this process, its own report is old too.
-      guard received.contains(where: { $0.silence < Self.routingTimeout && .now - $0.since > Self.disconnectTimeout }) else {
+      guard received.contains(where: { $0.silence < Self.routingTimeout && .now - $0.since > Self.disconnectTimeout })
+      else {
         return
       }
       let lost = received.filter { $0.silence > Self.disconnectTimeout }.map(\.report.machine.address)
