@@ -1,6 +1,6 @@
 import Borealis
 
-/// What a cluster was recently observed to do, compared with what the catalog asks of it.
+/// The state of a cluster as users see it, derived from its latest observation and from the catalog.
 public struct ClusterState: Equatable, Sendable {
   /// The status of a cluster, an instance or an endpoint; the raw values are the words of RDS.
   public enum Status: String, Sendable {
@@ -9,7 +9,7 @@ public struct ClusterState: Equatable, Sendable {
     case failingOver = "failing-over"
     case incompatibleParameters = "incompatible-parameters"
 
-    /// Whether the status ends without a further request.
+    /// Whether the status describes a change in progress, which completes without a further request.
     public var isTransitional: Bool { ![.available, .stopped, .failed, .incompatibleParameters].contains(self) }
   }
   /// The state of one instance.
@@ -40,9 +40,9 @@ public struct ClusterState: Equatable, Sendable {
   public var restorableTimes: ClosedRange<UInt64>?
   /// The size of the database in bytes, if it is known.
   public var dataBytes: UInt64?
-  /// The proxy, once the cluster runs it with the requested settings.
+  /// The status of the connection proxy, or nil until the cluster runs it with the requested settings.
   package var proxy: ClusterStatus.Proxy?
-  /// The Regions of the global cluster that this cluster sees applying the primary's log.
+  /// The secondary Regions that are applying the primary's log, according to this cluster.
   package var followingRegions: [String] = []
 }
 

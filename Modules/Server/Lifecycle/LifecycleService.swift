@@ -18,7 +18,8 @@ public final class LifecycleService: Sendable {
     public var memory = ByteCount(SystemInfo.memoryBytes / 4 * 3)
     /// A directory or `s3://bucket/prefix` for the backups of the catalog and of new clusters.
     ///
-    /// The default is the folder `backups`. A new directory becomes the service whose catalog is there.
+    /// The default is the folder `backups`. If the service's directory is new and the destination has a catalog, the
+    /// service is rebuilt from that catalog.
     public var backupDestination: String?
     /// The IPv4 network, of size /24 or larger, of which each new cluster gets 256 addresses.
     ///
@@ -45,10 +46,10 @@ public final class LifecycleService: Sendable {
     public var endpointNames: String?
     /// The size at which the tables of each cluster stop growing; the tag `borealis:storage-limit` overrides it.
     public var storageLimit: ByteCount?
-    /// The folder that `borealis join` has written, if the directory is that of one machine of a service.
+    /// The configuration folder that `borealis join` has written, for a service on several machines.
     ///
-    /// `borealis serve` must run there. This process then is the leader until it closes the service, and the API is
-    /// unavailable for that time.
+    /// The machine's agent (`borealis serve`) must be running. The process that opens the `LifecycleService` becomes
+    /// the leader until it closes it. If that is your own program, no process serves the RDS API meanwhile.
     public var machine: String?
     /// The time after which the copies of a machine that does not respond are rebuilt on another one of its zone.
     public var replaceAfter = Duration.seconds(600)
@@ -98,7 +99,7 @@ public final class LifecycleService: Sendable {
     } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
   }
 
-  /// The machines and the degraded clusters, or nil if the service has one machine.
+  /// The machines and the clusters that lack a copy of their volume, or nil if the service has one machine.
   package var status: ServiceStatus? { supervisor.driver?.status(of: catalog) }
   /// Answers the HTTP requests that the machines forward, and calls `onLoss` when this process stops being the leader.
   package func serveMachines(
@@ -112,16 +113,17 @@ public final class LifecycleService: Sendable {
   package func fetchFiles(of cluster: ClusterRecord, unlessWithin age: Duration = .seconds(1)) {
     supervisor.views?.mirror(cluster.id, unlessWithin: age)
   }
-  /// Returns the use of an instance's machine since the last call, or nil if that is unknown; blocks.
+  /// Returns the resource usage of an instance's machine since the last call, or nil if it is unknown; blocks.
   package func systemSample(of instance: InstanceRecord, in cluster: ClusterRecord) -> SystemSample? {
     guard let views = supervisor.views else {
       return sampler.sample(for: instance.id, ofClusterIn: directory(of: cluster))
     }
     return cluster.placement?.hosts.first { $0.instance == instance.id }.flatMap(views.systemSample)
   }
-  /// Whether a cluster has no process until a client connects.
+  /// Returns whether a serverless cluster is paused with all its processes ended, which happens only on several
+  /// machines.
   package func isPaused(_ cluster: ClusterRecord) -> Bool { catalog.isPaused(cluster) }
-  /// Throws if the service has several machines, which do not support a feature.
+  /// Refuses a feature if the service runs on several machines; `instead` is the advice in the error.
   func requireOneMachine(for feature: String, instead: String) throws(LifecycleError) {
     guard options.machine != nil else { return }
     throw LifecycleError(
@@ -172,7 +174,8 @@ public final class LifecycleService: Sendable {
   func backupLocation(ofCluster id: String) -> String { supervisor.layout.backupLocation(of: id) }
   /// Throws `.invalidValue` unless the backup of a cluster can restore `point`.
   ///
-  /// A backtrack, which `isInPlace`, cannot return to a time before a recovery.
+  /// `isInPlace` is for a backtrack, which can use only the current backup history. A new history begins when a lost
+  /// cluster is restored from its backup.
   func checkRestorable(_ point: PointInTime, of cluster: ClusterRecord, isInPlace: Bool = false)
     async throws(LifecycleError)
   {

@@ -13,16 +13,18 @@ package struct LogTail: Sendable {
     /// Whether the entry reports a slow statement.
     package let isSlowQuery: Bool
   }
-  /// A search looks at no more than the last mebibyte of each file.
+  /// A line limit that is never reached, because `LogFile.read` returns at most 1 MiB at a time.
   private static let linesMax = 1 << 20
 
   private let directory: String
-  /// Where each file continues, by its inode, which stays the same when the file is rotated; nil before the first call.
+  /// The read position and the last known size of each file, or nil before the first call of `next`.
+  ///
+  /// The key is the inode, which stays the same when a file is rotated.
   private var positions: [UInt64: (marker: String, size: Int)]?
 
   package init(ofClusterIn directory: String) { self.directory = directory }
 
-  /// Returns the end of the logs at the first call, and what has been added since at each later call.
+  /// Returns the last mebibyte of each log at the first call, and the new entries at each later call.
   package mutating func next() throws -> [Entry] {
     guard let cluster = try ClusterFile.load(from: directory) else {
       throw ControlError("\(directory) does not contain a cluster; check the path")
@@ -51,7 +53,8 @@ package struct LogTail: Sendable {
   package static func entries(in text: String, of instance: String, isSlowLog: Bool) -> [Entry] {
     var entries: [Entry] = []
     for line in text.utf8.split(separator: 10).map({ String(Substring($0)) }) {
-      // MySQL repeats its banner in the slow query log at each start, and gives the time twice.
+      // Skip the banner that MySQL writes at each start, and the `# Time:` lines, because `SET timestamp=` has the
+      // time.
       if isSlowLog, line.hasPrefix("# Time: ") || isBanner(line) { continue }
       let time = isSlowLog ? nil : time(atStartOf: line)
       if isSlowLog ? line.hasPrefix("# User@Host: ") : time != nil || entries.isEmpty {

@@ -1,9 +1,11 @@
-/// A blue/green deployment: a copy of a cluster that follows it, and can take over its names and addresses.
+/// A blue/green deployment, in which a copy of a cluster follows it and can take over its names and addresses.
+///
+/// Blue is the original cluster and green is the copy. Production is the one that serves the clients.
 package struct BlueGreenRecord: Codable, Equatable, Sendable {
   enum Phase: String, Codable, Sendable {
-    /// Blue does not publish its changes yet.
+    /// Blue is being set up to publish its changes for logical replication.
     case publishing
-    /// Green is being copied, upgraded and subscribed.
+    /// Green is being restored from blue's backup, upgraded, and subscribed to blue's changes.
     case copying
     case following
     /// A switchover was requested, and blue is still production.
@@ -11,7 +13,7 @@ package struct BlueGreenRecord: Codable, Equatable, Sendable {
     /// Green is production, and does not accept clients at its new addresses yet.
     case moving
     case switched
-    /// Green could not be made to follow.
+    /// The replication to green could not be set up.
     case failed
   }
 
@@ -42,7 +44,7 @@ package struct BlueGreenRecord: Codable, Equatable, Sendable {
 extension Catalog {
   package var blueGreenDeployments: [BlueGreenRecord] { storedDeployments ?? [] }
 
-  /// Returns the deployment that still has work for a cluster.
+  /// Returns the deployment of which a cluster is a part, unless it has completed its switchover or has failed.
   func deployment(of cluster: ClusterRecord) -> BlueGreenRecord? {
     blueGreenDeployments.first {
       ($0.isReplicating || $0.phase == .moving) && [$0.blue, $0.green].contains(cluster.id)

@@ -21,19 +21,20 @@ public struct Catalog: Codable, Equatable, Sendable {
   var storedMachines: [MachineRecord]?
   /// The size at which the tables of a cluster stop growing, in bytes, unless the cluster has a limit of its own.
   var storageLimit: UInt64?
-  /// The keys by the names that requests use, and the keys that they have replaced, which old backups may need.
+  /// The references to the encryption keys, such as `file:/etc/borealis.key`, by the names that requests use.
   var keys: [String: String]?
+  /// The references to replaced keys, which old backups may still need.
   var formerKeys: [String]?
-  /// The part of the DNS names that tells this service from others; nil if it has never had a hosts file.
+  /// The random label that makes the service's DNS names unique, or nil if it has never run with `--hosts-file`.
   var nameLabel: String?
   /// The pattern of the DNS names, or nil for the form of RDS.
   var nameTemplate: String?
   /// The backups of deleted clusters that still exist.
   var retainedBackups: [RetainedBackup] = []
-  /// The resources that only a front end interprets, such as subnet groups, by kind and key.
+  /// The resources that only the API module interprets, such as subnet groups, as JSON by kind and key.
   package var documents: [String: [String: String]] = [:]
 
-  /// All keys that may open a backup.
+  /// The references to all keys that may be needed to decrypt a backup.
   var allKeys: [String] { (formerKeys ?? []) + (keys ?? [:]).values.sorted() }
 
   /// Returns the cluster with a resource ID.
@@ -50,11 +51,11 @@ public struct Catalog: Codable, Equatable, Sendable {
   }
 }
 
-/// The tags and the settings of a resource that have no effect on it.
+/// The tags of a resource, and the settings that only the API module interprets.
 public struct Annotations: Codable, Equatable, Sendable {
   /// The tags by key.
   public var tags: [String: String] = [:]
-  /// The settings that a front end stores and returns, as JSON by name.
+  /// The API module's settings, as JSON by name.
   package var attributes: [String: String] = [:]
 
   /// Creates annotations with tags.
@@ -69,13 +70,14 @@ struct RetainedBackup: Codable, Equatable, Sendable {
   /// The location of the backup in which the cluster has a hold, if it was a clone or a restore.
   var sourceLocation: String?
   var expires: UInt64
-  /// The cluster without its instances, and the time of its last commit; nil if it cannot be restored through the API.
+  /// The record of the deleted cluster without its instances, or nil if it cannot be restored through the API.
   var source: ClusterRecord?
+  /// The time of the last restorable commit, or nil if the API knows none.
   var lastCommit: UInt64?
 }
 
 extension Catalog {
-  /// Has the database get a master password that it has had before, unless another one is pending.
+  /// Requests that a master password is set in the database again, unless another password is pending.
   package mutating func reapply(password: String, toCluster id: String) {
     update(cluster: id) {
       if $0.pendingPassword == nil { ($0.pendingPassword, $0.pendingOverlapSeconds) = (password, nil) }

@@ -1,6 +1,9 @@
 public import Borealis
 
 /// The desired state of one cluster.
+///
+/// Times are in nanoseconds since the Unix epoch. Some flags are optional, with nil for false, so that catalogs without
+/// them can be decoded.
 public struct ClusterRecord: Codable, Equatable, Sendable {
   /// The capacity range of the cluster's Serverless v2 instances.
   public struct ServerlessRange: Codable, Equatable, Sendable {
@@ -28,11 +31,11 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   }
   /// How far the creation of the database has come.
   enum Phase: String, Codable, Sendable {
-    /// The directory does not have a cluster yet.
+    /// The cluster directory has not been set up yet.
     case new
-    /// The directory has a cluster, which has never been available.
+    /// The cluster directory is set up, but the database has never been available.
     case prepared
-    /// The database has been available, so a directory without it is an error.
+    /// The database has been available, so missing data must be recovered instead of being created again.
     case created
   }
   /// A change of the engine version, with the parameter groups that take effect together with a major upgrade.
@@ -104,7 +107,7 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   /// The backtracks that were requested, the oldest first.
   public internal(set) var backtracks: [BacktrackRecord] = []
 
-  /// The change that waits for the maintenance window.
+  /// The version change that waits for the maintenance window.
   package internal(set) var deferredVersion: VersionChange?
   /// The major upgrade that is in progress.
   var upgrade: VersionChange?
@@ -114,7 +117,9 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   /// Whether transactions are read-only by default, as on the side of a blue/green deployment that is not production.
   var isReadOnly: Bool?
   var origin: Origin?
-  /// Whether the cluster is meant to replace its origin, so that it needs none of the precautions of a copy.
+  /// Whether the cluster is meant to replace the one that it was copied from.
+  ///
+  /// Otherwise, a copy starts with its subscriptions and similar actions on other systems disabled.
   var continuesSource: Bool?
   var phase = Phase.new
   /// The time at which the database first had its master user; no earlier time can be restored.
@@ -131,10 +136,10 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   var isRecovering: Bool?
   /// Whether the last attempts to start the cluster have failed; nil for no.
   var cannotStart: Bool?
-  /// Where the cluster runs, once it has a volume in a service of several machines.
+  /// The machines that store and run the cluster, or nil unless it has a volume in a service on several machines.
   var placement: ClusterPlacement?
 
-  /// The backup with which a new directory begins; a secondary cluster copies its primary instead.
+  /// The backup from which the cluster is created, or nil if it starts empty or copies a primary cluster.
   var startingPoint: Origin? { replication?.sourceAddress == nil ? origin : nil }
   /// Whether the cluster is neither a restore nor a clone, and its database has not been created yet.
   var hasNoData: Bool { phase != .created && origin == nil }
@@ -224,7 +229,7 @@ enum ClusterCommand: Codable, Equatable, Sendable {
   case backtrack(id: String)
   /// Restarts the servers if a newer minor version is installed.
   case patch
-  /// Upgrades to the major version of this engine version, which the record then gets.
+  /// Upgrades to the major version of the given engine version, and then stores that in `engineVersion`.
   case upgrade(to: String)
   /// Makes this secondary cluster the primary of its global cluster.
   case promote(allowsDataLoss: Bool)
@@ -234,7 +239,7 @@ enum ClusterCommand: Codable, Equatable, Sendable {
 
 /// The settings with which a cluster runs as a Region of a global database.
 struct RegionReplication: Codable, Equatable, Sendable {
-  /// The name in `cluster.json`, which all Regions of a database share: the resource ID of its first cluster.
+  /// The cluster name in the `cluster.json` of every Region, which is the resource ID of the database's first cluster.
   var databaseID: String
   /// The writer address of the cluster that this one has copied, or nil if it has created the database.
   var sourceAddress: String?

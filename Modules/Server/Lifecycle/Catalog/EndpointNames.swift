@@ -1,15 +1,16 @@
 import Borealis
 import BorealisClusterDirectory
 
-/// The DNS names of the endpoints of one Region, in the form that AWS's drivers recognize or in that of a template.
+/// The DNS names of the endpoints in one Region.
 ///
-/// A name depends only on an identifier, so it leads to whichever resource has that identifier now.
+/// They follow a `NameTemplate`, or else the form of RDS, which AWS's database drivers recognize. A name is derived
+/// from an identifier and not from a resource ID, so it leads to whichever resource has that identifier now.
 struct EndpointNames {
   private let domain: String
   private let region: String
   private let template: NameTemplate?
 
-  /// Returns nil if the service has never had names, or if the Region's name cannot be part of a DNS name.
+  /// Returns nil if DNS names were never enabled, or if the Region's name is not a valid DNS label.
   init?(in region: String, of catalog: Catalog) {
     guard let label = catalog.nameLabel, NameTemplate.isLabel(region) else { return nil }
     domain = "\(label).\(region)\(ManagedNetwork.nameSuffix)"
@@ -36,7 +37,7 @@ struct EndpointNames {
   }
 }
 
-/// A pattern such as `rds-*.shop.svc`, for a name server that allows one label for each endpoint.
+/// A pattern such as `rds-*.shop.svc`, for name servers in which only the first label of a name can be chosen.
 struct NameTemplate {
   static let defaultRegion = "eu-west-1"
   private let prefix: String
@@ -56,7 +57,9 @@ struct NameTemplate {
       && text.utf8.allSatisfy("abcdefghijklmnopqrstuvwxyz0123456789-".utf8.contains)
   }
 
-  /// Replaces the star; a label that would be too long ends with its FNV-1a hash.
+  /// Returns the name with `text` in place of the star.
+  ///
+  /// A label above the limit of 63 bytes is truncated, and ends with its FNV-1a hash so that it stays unique.
   func name(_ text: String) -> String {
     let label = prefix + text
     guard label.utf8.count > 63 else { return "\(label).\(domain)" }
@@ -66,7 +69,7 @@ struct NameTemplate {
 }
 
 extension ClusterRecord {
-  /// The identifiers of the instances, including those that auto scaling may add, by the last byte of their address.
+  /// The identifier and the last address byte of each instance, including those that auto scaling may add.
   var instanceIdentifiers: [(host: Int, identifier: String)] {
     let scaled = readerScaling == nil ? [] : Array(ManagedNetwork.scaledHosts)
     return instances.map { ($0.host, $0.identifier) } + scaled.map { ($0, scaledIdentifier(ofHost: $0)) }

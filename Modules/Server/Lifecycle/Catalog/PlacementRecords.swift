@@ -1,12 +1,12 @@
 import BorealisClusterDirectory
 
-/// A machine of a service that has several.
+/// One machine of a service on several machines.
 package struct MachineRecord: Codable, Equatable, Sendable {
   package enum State: String, Codable, Sendable {
     case active
     /// The machine keeps its storage nodes, but gets no instances.
     case draining
-    /// Its instances and its copies move to the other machines of its zone.
+    /// The machine's instances and its copies of volumes are moving to other machines.
     case removing
     case removed
   }
@@ -16,7 +16,7 @@ package struct MachineRecord: Codable, Equatable, Sendable {
   /// The zone: `a`, `b` or `c`.
   package let zone: String
   package internal(set) var state = State.active
-  /// A random name of the machine's directory, which changes when the disk is replaced.
+  /// A random ID stored in the machine's data directory, which changes when the disk is replaced.
   var disk: String
   /// The memory for instances in bytes.
   var memory: UInt64
@@ -26,37 +26,38 @@ package struct MachineRecord: Codable, Equatable, Sendable {
   var garbage: [String] = []
 }
 
-/// Where a cluster runs in a service of several machines.
+/// Where a cluster runs in a service on several machines.
 struct ClusterPlacement: Codable, Equatable, Sendable {
   /// A process that runs one instance; its directory holds nothing that must be kept.
   struct Host: Codable, Equatable, Sendable {
     /// A name that is never reused.
     let name: String
     let machine: String
-    /// The resource ID of the instance, or `storageInstance`.
+    /// The resource ID of the instance, or `ClusterPlacement.storageInstance`.
     let instance: String
   }
   enum Activity: String, Codable, Sendable { case stopped, running, stopping }
-  /// A run of a cluster that is not in use, in which its copies are repaired and its backup expires.
+  /// A period in which a stopped or paused cluster runs only to repair its volume and to expire old backup data.
   struct Maintenance: Codable, Equatable, Sendable {
     let began: UInt64
     /// Whether the storage nodes verify all data at full speed.
     let isScrub: Bool
   }
-  /// The name of the server that runs while a cluster has no instance.
+  /// The name of the placeholder instance that acts as the writer while a cluster without instances has to run.
   static let storageInstance = "storage"
 
-  /// The name of the volume, which a recovery replaces.
+  /// The name of the volume, which changes when a lost cluster is restored from its backup.
   let volume: String
   /// The port of the volume's storage nodes on all machines.
   let port: UInt16
   let replication: String
   /// The machines that store the volume, one for each zone.
   var machines: [String]
-  /// Those of `machines` that are getting their copies, and the former machines that are giving theirs up.
+  /// The entries of `machines` that are still copying the volume's data.
   var rebuilding: [String] = []
+  /// The replaced machines, which keep their data until their successors have copied it.
   var leaving: [String] = []
-  /// Whether the volume is still to be created, so that empty machines may get one.
+  /// Whether the volume has yet to be created, so that a machine without its data may start empty storage nodes.
   var isNew = true
   /// Whether all machines have lost the volume.
   var isLost = false
@@ -69,13 +70,16 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
   var maintenance: Maintenance?
   /// Whether a copy may be missing or outdated.
   var isDegraded = false
-  /// The time of the last complete scrub, and that before which no maintenance begins after a failed one.
+  /// The time of the last complete scrub.
   var scrubbed: UInt64
+  /// The earliest time of the next maintenance, after one has failed.
   var notBefore: UInt64?
 
   /// The identifier of the backup's history.
   var history: String?
-  /// The last LSN of a stopped volume, or nil if its backup may lack commits; 0 before it has run.
+  /// The last LSN of a stopped volume whose backup is complete, or 0 if it has never run.
+  ///
+  /// It is nil whenever the backup may lack commits.
   var end: UInt64? = 0
   /// The restorable times when the cluster stopped.
   var restorable: ClosedRange<UInt64>?
@@ -92,9 +96,9 @@ extension Catalog {
   mutating func update(machine name: String, _ change: (inout MachineRecord) -> Void) {
     if let index = machines.firstIndex(where: { $0.name == name }) { change(&machines[index]) }
   }
-  /// Compares this catalog with the revision that etcd names, and returns a warning if later changes are lost.
+  /// Returns a warning if this catalog is older than `named`, the current revision according to etcd.
   ///
-  /// - Throws: If a machine that does not respond may still have them.
+  /// - Throws: If a machine that does not respond may still have the missing changes.
   func checkIsCurrent(_ named: UInt64, responding: [String], invited: [String]) throws(ControlError) -> String? {
     guard case let own = revision ?? 0, own < named else { return nil }
     let expected = machines.isEmpty ? invited : machines.filter { $0.state != .removed }.map(\.name)
@@ -106,7 +110,7 @@ extension Catalog {
     return "The last \(named - own) changes of the catalog were lost with the disks of two zones, and its backup did "
       + "not have them. Check and repeat your latest requests"
   }
-  /// Has the machines delete a volume.
+  /// Marks a volume for deletion on all machines that store it.
   mutating func discard(_ placement: ClusterPlacement?) {
     guard let placement else { return }
     for name in placement.machines + placement.leaving { discard(placement.volume, on: name) }
@@ -115,7 +119,7 @@ extension Catalog {
     update(machine: machine) { if $0.state != .removed { $0.garbage.append(volume) } }
   }
 
-  /// Returns whether a cluster may be without a process until a client connects.
+  /// Returns whether a cluster may pause, which ends all its processes until a client connects.
   func canPause(_ cluster: ClusterRecord) -> Bool {
     cluster.serverless?.minimum == 0 && cluster.phase == .created && cluster.commands.isEmpty
       && cluster.pendingPassword == nil && cluster.isRecovering != true && !cluster.instances.isEmpty
@@ -124,7 +128,9 @@ extension Catalog {
   }
   func isPaused(_ cluster: ClusterRecord) -> Bool { cluster.placement?.isPaused == true && canPause(cluster) }
 
-  /// The resource IDs of the clusters in a service of several machines for which nothing is to be done.
+  /// The resource IDs of the stopped or paused clusters that have no pending work, and so need no worker thread.
+  ///
+  /// It is empty in a service on one machine.
   var dormantClusters: Set<String> {
     guard storedMachines != nil else { return [] }
     let sources = clusters.compactMap { $0.pendingOrigin?.cluster }

@@ -11,7 +11,7 @@ public struct SnapshotRecord: Codable, Equatable, Sendable {
   public let region: String
   /// The name that users have given the snapshot.
   public let identifier: String
-  /// The time whose data the snapshot has, which is that of its request; a copy has the time of its original.
+  /// The point in time that the snapshot captures, which is the time of the request or, for a copy, of its original.
   public let created: UInt64
   /// The cluster as it was at the time of the request, without its instances, endpoints, backtracks and commands.
   public internal(set) var source: ClusterRecord

@@ -1,9 +1,9 @@
 import Borealis
 import BorealisClusterDirectory
 
-// The orders follow from the catalog alone, so a new leader gives the same ones.
+// The orders are derived from the catalog alone, so a new leader issues the same ones.
 extension Catalog {
-  /// Returns the orders of all machines by name, without the files.
+  /// Returns the orders of each machine by its name; the caller fills in their `files` and `authority`.
   func orders() -> [String: MachineOrders] {
     var common = MachineOrders(machines: machines, routes: clusters.flatMap(routes), nameLabel: nameLabel)
     common.names = endpointNames.map { [$0.address, $0.name] }
@@ -27,7 +27,9 @@ extension Catalog {
   private func nodeAddresses(_ names: [String], _ placement: ClusterPlacement) -> [String] {
     names.compactMap(machine).map { address($0.address, placement.port) }
   }
-  /// Returns the addresses through which a process finds a volume, which name a new machine only once it has joined.
+  /// Returns the address of a volume's storage nodes in each zone.
+  ///
+  /// While a machine is being replaced, this is the old machine, because the new one may not be in the roster yet.
   func nodeAddresses(of placement: ClusterPlacement) -> [String] {
     let members = placement.machines.map { name in
       placement.leaving.first { machine($0)?.zone == machine(name)?.zone } ?? name
@@ -66,7 +68,7 @@ extension Catalog {
       cluster.phase == .created, cluster.deletion == nil, cluster.failure == nil
     else { return [] }
     let allow = allowedNetworks(of: cluster)
-    // A client can resume a cluster whose hosts are still stopping, and must wait for the next ones.
+    // A client can resume a paused cluster while its hosts are still stopping. It must wait until they run again.
     let isPaused = isPaused(cluster) || cluster.placement?.activity != .running
     func route(
       _ address: String, to targets: [Int], port: UInt16? = nil, isReader: Bool = false, excludesWriter: Bool = false

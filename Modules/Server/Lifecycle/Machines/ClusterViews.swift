@@ -4,20 +4,21 @@ import BorealisControl
 import BorealisService
 import BorealisSystem
 
-/// The directories in which the leader sees the clusters of other machines as if they ran here; all calls block.
+/// Gives the leader a local stand-in for the directory of each cluster, wherever its hosts run; all calls block.
 ///
-/// Each has a `cluster.json`, the state of the backup, a control socket that leads to a host, and copies of the logs
-/// and metrics. The steps, the backups and the console therefore need no other code for a service of several machines.
+/// Such a directory has a `cluster.json`, the state of the backup, a control socket that forwards to a host, and copies
+/// of the logs and metrics. Reconciliation and the console can therefore use the same code as on one machine.
 final class ClusterViews: Sendable {
   private struct View: Sendable {
     var file: ClusterFile?
     var backup: [String?] = []
     var tunnel: ControlTunnel?
-    /// The host whose files are in the directory itself, and the stamps of each host's files.
+    /// The host whose logs are at the top of the directory; those of the other hosts are in `hosts/NAME`.
     var mirrored: String?
+    /// The version of each copied file, by host and path, with which a machine recognizes unchanged files.
     var stamps: [String: [String: String]] = [:]
     var mirroredAt: ContinuousClock.Instant?
-    /// Since when the cluster has been meant to run without responding.
+    /// The time since which the cluster has not responded although it should be running.
     var silentSince: ContinuousClock.Instant?
   }
 
@@ -85,7 +86,7 @@ final class ClusterViews: Sendable {
   func observe(_ id: String) -> ClusterObservation {
     guard let record = store.current.cluster(id: id) else { return ClusterObservation(process: .changing) }
     var seen = ClusterObservation(withoutProcess: record)
-    // Without its directory the cluster does not respond, which is reported.
+    // If the directory or its control socket cannot be created, the cluster is reported as unresponsive below.
     try? update(id)
     if let host = leadHost(of: id), record.placement?.activity == .running,
       case .description(let file, let network)? = try? fleet.reports.ask(host.machine, .describe(host: host.name))
@@ -95,7 +96,7 @@ final class ClusterViews: Sendable {
       seen.network = network
     }
     if var status = seen.status {
-      // While an instance moves, two hosts have it, and the writer comes first.
+      // While an instance moves, two hosts report it. The first entry is kept, because the writer is listed first.
       var names: Set<String> = []
       status.instances.removeAll { !names.insert($0.identifier).inserted }
       seen.process = .running(status)
@@ -132,7 +133,7 @@ final class ClusterViews: Sendable {
 
   /// Copies the logs and metrics that have changed, unless that was done within `age`.
   func mirror(_ id: String, unlessWithin age: Duration) {
-    // Readers of the directory report what is missing.
+    // After a failure, the code that reads the directory reports the missing files.
     try? update(id)
     guard let record = store.current.cluster(id: id), let placement = record.placement else { return }
     let lead = leadHost(of: id) ?? placement.hosts.first { $0.instance == placement.writer }
@@ -140,7 +141,7 @@ final class ClusterViews: Sendable {
     guard before.mirroredAt.map({ .now - $0 >= age }) ?? true else { return }
     var stamps = before.stamps
     if before.mirrored != lead?.name {
-      // Each host encrypts its logs with a key of its own.
+      // Each host encrypts its logs with its own key, so the files of the previous host cannot stay in the same folder.
       for path in [record.engine, "hosts"] { Files.removeAll("\(directory)/\(path)") }
       stamps = [:]
     }
@@ -163,9 +164,9 @@ final class ClusterViews: Sendable {
       view.mirroredAt = .now
     }
   }
-  /// Keeps the inode of the file, which is a part of the position in a log.
+  /// Overwrites a file in place, because the read positions of `LogFile` include the inode.
   private static func overwrite(_ path: String, with bytes: [UInt8]) {
-    // If this fails, so does the next call, and the readers see the former copy.
+    // Errors are ignored, because they only leave a copy of a log or of metrics outdated.
     try? Files.makeDirectory(Files.parent(of: path), mode: 0o700)
     let descriptor = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
     guard descriptor >= 0 else { return }
@@ -175,7 +176,7 @@ final class ClusterViews: Sendable {
 }
 
 extension ClusterObservation {
-  /// What the catalog alone says about a cluster in a service of several machines.
+  /// Creates an observation from the catalog alone, for a cluster in a service on several machines.
   init(withoutProcess record: ClusterRecord) {
     guard let placement = record.placement else {
       self.init(process: .absent(wasKilled: false))

@@ -4,22 +4,26 @@ import BorealisClusterDirectory
 import BorealisSystem
 import Foundation
 
-/// The leader's side of a service of several machines: its lease, and the copies of its catalog; all calls block.
+/// Holds the leader's lease, and replicates the catalog to the machines; all calls block.
+///
+/// A catalog replica (`ServiceReplica`) becomes current when machines of two zones have stored it and the lease in etcd
+/// names its version.
 final class Fleet: Sendable {
   struct State: Sendable {
-    /// The copy that the lease names.
+    /// The current replica.
     var replica: ServiceReplica?
     var hasEnded = false
-    /// The orders of each machine, with a name that changes with them, and the inputs from which they follow.
+    /// The orders of each machine, with an ID that changes whenever they do.
     var orders: [String: (id: String, orders: MachineOrders)] = [:]
+    /// The replica version and the catalog revision from which `orders` were derived.
     var orderedVersion: String?
-    /// The signal of each machine's thread, and the events that it has yet to send.
+    /// For each machine, the signal that wakes the thread that sends to it, and the events that are yet to be sent.
     var senders: [String: (signal: ThreadSignal, events: [String])] = [:]
     /// When each running cluster last had a client, by its network.
     var lastUse: [String: ContinuousClock.Instant] = [:]
     /// When each cluster last had a writer, by its network.
     var lastWriter: [String: ContinuousClock.Instant] = [:]
-    /// The problems that were posted as events, and have not ended since.
+    /// The ongoing problems that have already been posted as events.
     var problems: Set<String> = []
   }
 
@@ -31,14 +35,14 @@ final class Fleet: Sendable {
   let changed = ThreadSignal()
   /// Answers an HTTP request that a machine has received.
   let onHTTP = Callback<@Sendable (Data) async -> Data>()
-  /// Is called once when another process has become the leader, or etcd cannot be reached.
+  /// Called once when another process has become the leader, or etcd cannot be reached.
   let onLoss = Callback<@Sendable () -> Void>()
   private let lease: LeaderLease
   private let namedVersion: String?
   private let namedRevision: UInt64
   private let publishing = Guarded(())
 
-  /// Becomes the leader of the service to which the folder of `borealis join` belongs.
+  /// Becomes the leader; `folder` is the machine's configuration folder, which `borealis join` has written.
   init(directory: String, folder: String) throws {
     guard try MachineDisk.load(from: directory) != nil else {
       throw ControlError("\(directory) is not the directory of a machine; start `borealis serve` with it first")
@@ -78,7 +82,7 @@ final class Fleet: Sendable {
 
   // MARK: The catalog
 
-  /// Makes the files of the directory those of the current copy.
+  /// Fetches the current replica from the machines, and writes its files to the service's directory.
   func installReplica() throws {
     Files.removeAll(directory + "/clusters")
     guard let replica = fetchReplica() else { return }
@@ -104,12 +108,13 @@ final class Fleet: Sendable {
       return nil
     }
     if let found = fetch(namedVersion) { return found }
-    // etcd was reset, or the service is new. The backup destination may have a still newer catalog.
+    // etcd names no version, or no machine has supplied it. Wait for more machines, and then fall back to the newest
+    // replica. The caller detects an outdated result with `checkIsCurrent`.
     _ = waitUntil(seconds: 3) { reports.recent().count >= reports.recent().map(\.report.peers.count).max() ?? 0 }
     return fetch(namedVersion) ?? fetch(reports.recent().compactMap(\.report.replica).max())
   }
 
-  /// Throws if a catalog lacks answered requests that a silent machine may have, and returns a warning if none can.
+  /// Returns a warning if a catalog lacks acknowledged changes, or throws if an unreachable machine may have them.
   func checkIsCurrent(_ catalog: Catalog) throws(ControlError) -> String? {
     let names = reports.recent().map(\.report.machine.name)
     return try catalog.checkIsCurrent(namedRevision, responding: names, invited: reports.identity.members.map(\.name))
@@ -125,7 +130,7 @@ final class Fleet: Sendable {
       files["catalog.json"] =
         catalog ?? old?.files["catalog.json"] ?? Files.text(of: directory + "/catalog.json", bytesMax: 1 << 30)
       guard files != old?.files else { return }
-      // The named copy is newer than `old` if the catalog has come from the backup.
+      // The version in etcd is above that of `old` if its replica was lost and the catalog came from the backup.
       let last = max(old?.version ?? "", namedVersion ?? "")
       let number = (UInt64(last.prefix(16), radix: 16) ?? 0) + 1
       let new = ServiceReplica(version: "\(hexadecimal(number, digits: 16))-\(randomName())", files: files)
@@ -159,7 +164,7 @@ final class Fleet: Sendable {
     let machines = reports.recent().map(\.report.machine)
     for machine in machines {
       _ = WorkerThread("catalog copy") { [self] in
-        // Only the number of zones matters.
+        // A machine that fails does not count towards the two zones.
         let isStored = (try? reports.ask(machine.name, .store(term: term, replica, keeping: current))) != nil
         results.withLock { $0.append(isStored ? machine.zone : nil) }
         arrived.raise()

@@ -65,7 +65,7 @@ struct FleetDriver: Sendable {
     var view = FleetView(now: SystemClock.wallClock)
     for machine in catalog.machines { view.machines[machine.name] = .init(silence: .now - fleet.began) }
     for (name, received) in fleet.reports.all {
-      // A process with the name of another machine is ignored.
+      // Ignore an agent that uses the name of a registered machine with another address or zone.
       let (own, known) = (received.report.machine, catalog.machine(name))
       guard known.map({ $0.state == .removed || ($0.address, $0.zone) == (own.address, own.zone) }) ?? true else {
         continue
@@ -156,7 +156,9 @@ struct FleetDriver: Sendable {
     }
   }
 
-  /// Keeps one machine up to date; after a failure, the next round tries again.
+  /// Sends one machine its orders, the current catalog replica and new events, until this process stops leading.
+  ///
+  /// Orders and replicas that fail are sent again within a second. Events are not, because they are only informational.
   private func send(to name: String, _ signal: ThreadSignal) {
     var sent: (peer: PeerID?, orders: String?, replica: String?)
     while !fleet.hasEnded {
@@ -223,7 +225,7 @@ extension FleetView.Copies {
 }
 
 extension Catalog {
-  /// Changes the state of a machine as an operator asks, unless the others could not take over from it.
+  /// Changes the state of a machine, or throws if no other machine could take over its work.
   fileprivate mutating func set(_ state: MachineRecord.State, of name: String) throws(ControlError) {
     guard let machine = machine(name) else {
       throw ControlError("the service has no machine '\(name)'; `borealis machine list` shows their names")

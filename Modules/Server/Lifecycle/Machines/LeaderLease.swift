@@ -3,9 +3,10 @@ import BorealisClusterDirectory
 import BorealisMachines
 import BorealisSystem
 
-/// The key in etcd that names the leader of a service and the current copy of its catalog; all calls block.
+/// The key in etcd that names the leader of a service and the current catalog replica; all calls block.
 ///
-/// A change of the catalog takes effect when this key names it, so a replaced leader cannot change anything.
+/// A change of the catalog takes effect only through a compare-and-swap of this key, so a replaced leader cannot change
+/// anything.
 final class LeaderLease: Sendable {
   struct Record: Codable, Equatable, Sendable {
     private var format = 1
@@ -16,7 +17,7 @@ final class LeaderLease: Sendable {
     var renewals: UInt64 = 0
     /// The version of the current `ServiceReplica`.
     var version: String?
-    /// The revision of the catalog in that copy.
+    /// The revision of the catalog in that replica.
     var revision: UInt64?
 
     init(term: UInt64, after old: Record?) {
@@ -25,7 +26,7 @@ final class LeaderLease: Sendable {
       revision = old?.revision
     }
   }
-  /// The environment variable with the value that a machine has found unchanged for too long.
+  /// The environment variable in which an agent passes the expired value of the key to the leader that it starts.
   static let expectationVariable = "BOREALIS_EXPIRED_LEASE"
   /// The time without a renewal after which another machine takes over.
   static let duration = Duration.seconds(3)
@@ -53,13 +54,13 @@ final class LeaderLease: Sendable {
     return try store.value(of: key) ?? ""
   }
 
-  /// Becomes the leader, provided that the key still has the value `expired` unless that is nil.
+  /// Takes the lease; if `expired` is not nil, the key must still have that value.
   func acquire(ifStill expired: String?) throws -> Record {
     for _ in 0..<20 {
       let text = try read()
       guard expired ?? text == text else { break }
       let old = text.isEmpty ? nil : try StoredJSON.decode(text, at: "the key \(key) of etcd") as Record
-      // etcd may have been reset, and the machines remember the terms.
+      // The term numbers the leaders and must increase even if etcd was reset, so the machines' terms count too.
       let terms = reports.recent().map(\.report.term) + [old?.term ?? 0]
       let record = Record(term: (terms.max() ?? 0) + 1, after: old)
       let new = StoredJSON.encode(record)
@@ -70,7 +71,7 @@ final class LeaderLease: Sendable {
     throw ControlError("another machine has become the leader")
   }
 
-  /// Renews the lease, with a new version unless that is nil, and returns false once the lease is lost.
+  /// Renews the lease, makes the replica `version` current if one is given, and returns false if the lease is lost.
   func renew(version: String? = nil, revision: UInt64? = nil) -> Bool {
     held.withLock { held in
       guard var (record, expected) = held.take() else { return false }

@@ -19,7 +19,7 @@ package struct MachineIdentity: Codable, Equatable, Sendable {
       self.isFounder = isFounder
     }
   }
-  /// The ports of a machine's process and of etcd's clients and members, and the first one of the volumes.
+  /// The ports of the agent, of etcd's clients and peers, and the first port of the range for storage nodes.
   enum Port {
     static let machine: UInt16 = 7400
     static let etcd: UInt16 = 7402
@@ -30,7 +30,7 @@ package struct MachineIdentity: Codable, Equatable, Sendable {
   private var format = 1
   package let service: String
   package let own: Member
-  /// The machines that were known when this one was invited.
+  /// The machines that were known when this machine's invitation was created.
   package let members: [Member]
 
   package init(service: String, own: Member, members: [Member]) {
@@ -38,7 +38,7 @@ package struct MachineIdentity: Codable, Equatable, Sendable {
     self.own = own
     self.members = members
   }
-  /// Reads the file in the folder of `borealis join`; blocks.
+  /// Reads the file from the configuration folder that `borealis join` has written; blocks.
   package init(in folder: String) throws(ControlError) {
     guard let text = Files.text(of: Self.path(in: folder)) else {
       throw ControlError("cannot read \(Self.path(in: folder)); run `borealis join` with this machine's file first")
@@ -53,10 +53,10 @@ package struct MachineIdentity: Codable, Equatable, Sendable {
 /// The file `disk.json`, which marks a directory as that of one machine of a service.
 package struct MachineDisk: Codable, Sendable {
   private var format = 1
-  /// A random name, by which the service notices that the directory is a new one.
+  /// A random ID, whose change tells the leader that the machine has lost its data.
   let id: String
   let machine: String
-  /// The folder of `borealis join`.
+  /// The configuration folder that `borealis join` has written.
   package let folder: String
 
   private static func path(in directory: String) -> String { directory + "/disk.json" }
@@ -66,7 +66,7 @@ package struct MachineDisk: Codable, Sendable {
     guard let text = Files.text(of: path(in: directory)) else { return nil }
     return try StoredJSON.decode(text, at: path(in: directory), advice: "empty the directory") as MachineDisk
   }
-  /// Returns the name of a directory, which it gets at its first use; blocks.
+  /// Returns the `id` of a machine's directory, and creates `disk.json` at the first use; blocks.
   static func claim(_ directory: String, for identity: MachineIdentity, folder: String) throws -> String {
     let (found, machine) = (try load(from: directory), "\(identity.own.name) of \(identity.service)")
     guard found != nil || !["/catalog.json", "/cluster.json"].contains(where: { Files.exists(directory + $0) }) else {

@@ -5,11 +5,11 @@ import Foundation
 
 /// Everything that the leader wants one machine to run.
 struct MachineOrders: Codable, Equatable, Sendable {
-  /// A volume that is to be open.
+  /// A volume whose storage nodes the machine must run.
   struct Volume: Codable, Equatable, Sendable {
     let name: String
     let port: UInt16
-    /// Whether an empty directory may get a new volume.
+    /// Whether the volume is being created, so that missing data is not a loss.
     let isNew: Bool
     /// The addresses of the volume's other machines, if this one is to take over the copies of its zone.
     let rebuildFrom: [String]?
@@ -17,24 +17,25 @@ struct MachineOrders: Codable, Equatable, Sendable {
   }
   struct Host: Codable, Equatable, Sendable {
     let name: String
-    /// The network of the cluster, by which the gateways know it.
+    /// The cluster's network, which identifies the cluster in reports and routes.
     let network: String
-    /// The files of a host that is to run.
+    /// The host's `cluster.json`, or nil if the host must not run.
     var file: ClusterFile?
     var addresses: ManagedNetwork?
-    /// Whether the database has a superuser password that a new directory must not replace.
+    /// Whether the database already has a superuser password, so that a new host must not generate one.
     var keepsPassword = false
-    /// Whether the leader waits to learn how the host has ended.
+    /// Whether the machine must keep reporting the host after it has stopped, with `wasKilled` and `backup`.
     var reportsEnd = false
   }
   /// An address on which the gateway listens.
   struct Route: Codable, Equatable, Sendable {
     let address: String
     let port: UInt16
-    /// The network of the cluster, and the keys in `HostPorts.ports` of which any one can serve a client.
+    /// The cluster's network.
     let network: String
+    /// The endpoints or instances that can serve a client, by the last byte of their addresses.
     let targets: [Int]
-    /// Whether the writer is used only if no other target is available.
+    /// Whether the gateway prefers the hosts of readers to that of the writer.
     let prefersReaders: Bool
     let excludesWriter: Bool
     let engine: String
@@ -47,17 +48,19 @@ struct MachineOrders: Codable, Equatable, Sendable {
   var volumes: [Volume] = []
   var hosts: [Host] = []
   var routes: [Route] = []
-  /// The label of the DNS names, and the address and the name of each endpoint.
+  /// The random label that marks this service's lines in the machine's hosts file.
   var nameLabel: String?
+  /// An address and its DNS name for each endpoint.
   var names: [[String]] = []
-  /// The files that users need on every machine, and those of the servers' certificate authority.
+  /// The texts of the files that clients need on every machine, such as `credentials`, by name.
   var files: [String: String] = [:]
+  /// The key and the certificate of the database servers' certificate authority, by file name.
   var authority: [String: String] = [:]
 
   var etcdAddresses: [String] { machines.filter(\.hasEtcd).map(\.address) }
 }
 
-/// What a machine tells the others and the leader, twice a second and after each change.
+/// The state that a machine sends to the other machines and the leader, twice a second and after each change.
 struct MachineReport: Codable, Equatable, Sendable {
   struct Host: Codable, Equatable, Sendable {
     let name: String
@@ -66,8 +69,9 @@ struct MachineReport: Codable, Equatable, Sendable {
     var ports: HostPorts?
     /// Why the last attempts to start it have failed.
     var failure: String?
-    /// Of a host that has ended: whether it was killed, and the end of the backup if it was the writer.
+    /// Whether the host has ended without a graceful shutdown.
     var wasKilled = false
+    /// How far the backup was complete when the host ended, if it ran the writer.
     var backup: BackupState?
   }
   enum Volume: Codable, Equatable, Sendable {
@@ -87,14 +91,16 @@ struct MachineReport: Codable, Equatable, Sendable {
   var runsEtcd = false
   /// The addresses of the machines that this one knows.
   var peers: [String] = []
-  /// The highest term of a leader, its last orders that are in effect, and the newest copy of the catalog.
+  /// The highest term that the machine has seen; each new leader has a higher one.
   var term: UInt64 = 0
+  /// The ID of the orders that are in effect.
   var orders: String?
+  /// The version of the newest `ServiceReplica` on the machine.
   var replica: String?
 
   var hosts: [Host] = []
   var volumes: [String: Volume] = [:]
-  /// The volumes of `MachineRecord.garbage` that are deleted.
+  /// The volumes that the machine was ordered to delete, and has deleted.
   var collected: [String] = []
   /// The networks of the clusters that have clients here, or have just had one.
   var used: [String] = []
@@ -103,7 +109,7 @@ struct MachineReport: Codable, Equatable, Sendable {
   var problems: [String] = []
 }
 
-/// The files of the service's directory at one revision, as they are stored.
+/// A catalog replica: one version of the service's files, in which encrypted files stay encrypted.
 struct ServiceReplica: Codable, Sendable {
   static let fileNames = [
     "secrets/data-key", "authority/ca.key", "authority/ca.crt", "ca.crt", "credentials", "metrics-token",
@@ -112,7 +118,7 @@ struct ServiceReplica: Codable, Sendable {
   ]
 
   private var format = 1
-  /// A number with a fixed width, followed by a random part.
+  /// A sequence number of 16 hexadecimal digits, a hyphen and a random part, so that versions sort as text.
   let version: String
   let files: [String: String]
 
@@ -136,15 +142,15 @@ package struct MachineStatus: Codable, Equatable, Sendable {
   package let problems: [String]
 }
 
-/// The state of a service of several machines.
+/// The state of a service on several machines.
 package struct ServiceStatus: Codable, Equatable, Sendable {
   package let machines: [MachineStatus]
-  /// The identifiers of the clusters that lack a copy.
+  /// The identifiers of the clusters that lack a copy of their volume.
   package let degraded: [String]
 }
 
 enum MachineRequest: Codable, Sendable {
-  // From the leader to a machine.
+  // The leader sends these requests to a machine.
   case orders(term: UInt64, id: String, MachineOrders)
   case store(term: UInt64, ServiceReplica, keeping: String?)
   case fetch(version: String)
@@ -154,7 +160,7 @@ enum MachineRequest: Codable, Sendable {
   case sample(host: String)
   /// Asks for the logs and metrics of a host whose sizes or times differ from `known`.
   case files(host: String, known: [String: String])
-  // Through any machine to the leader.
+  // Any machine accepts these requests, and forwards them to the leader.
   case http(Data)
   case status
   case setState(machine: String, MachineRecord.State)

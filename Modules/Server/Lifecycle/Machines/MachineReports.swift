@@ -2,7 +2,9 @@ import Borealis
 import BorealisMachines
 import BorealisSystem
 
-/// The last report of each machine, for a machine, the leader or a command; it dials every machine that it hears of.
+/// Collects the latest report of each machine of a service, and sends requests to machines.
+///
+/// Agents, the leader and commands all use it. It connects to every machine that a report mentions.
 final class MachineReports: Sendable {
   struct Received: Sendable {
     let peer: PeerID
@@ -16,11 +18,11 @@ final class MachineReports: Sendable {
   let identity: MachineIdentity
   let link: ServiceLink
   let bundle: String
-  /// Is called with a report that differs from the one before, on the thread of a connection.
+  /// Called on a connection's thread when a machine's report differs from its previous one.
   let onChange = Callback<@Sendable (_ old: MachineReport?, _ new: MachineReport) -> Void>()
   private let received = Guarded<[String: Received]>([:])
 
-  /// Reads the folder of `borealis join`, and begins to dial; blocks.
+  /// Reads the configuration folder that `borealis join` has written, and begins to connect to the machines; blocks.
   init(folder: String, isListening: Bool) throws {
     identity = try MachineIdentity(in: folder)
     bundle = MachineIdentity.bundle(in: folder)
@@ -59,7 +61,7 @@ final class MachineReports: Sendable {
   @discardableResult
   func ask(_ machine: String, _ request: MachineRequest) throws(LifecycleError) -> MachineReply {
     let reply: MachineReply? = all[machine].flatMap { received in
-      // The error says nothing that the caller could use.
+      // Every transport error is reported below as a machine that does not respond.
       blocking { [link] in try? await link.call(received.peer, request) }
     }
     guard let reply else { throw LifecycleError(.unavailable, nil, "machine \(machine) does not respond") }

@@ -1,7 +1,8 @@
 import Borealis
 import BorealisSystem
 
-// Which machines store each volume, and when a cluster that is not in use runs to repair it.
+// Decides which machines store each volume, and schedules maintenance. Repairs and scrubs need a running cluster, so
+// maintenance starts a stopped or paused cluster until they are complete.
 extension PlacementPlan {
   static let maintenanceMax = 4
   private static let scrubInterval = Duration.days(7).nanoseconds
@@ -10,7 +11,8 @@ extension PlacementPlan {
   mutating func placeCopies(of cluster: ClusterRecord, _ placement: inout ClusterPlacement, departing: [String]) {
     guard !placement.isLost, !placement.isNew else { return }
     for (index, old) in placement.machines.enumerated() where departing.contains(old) {
-      // The other two machines have to approve the change, and they have the data.
+      // A machine is replaced only while the volume's other two respond: they approve the new roster and supply the
+      // data.
       guard placement.machines.allSatisfy({ $0 == old || view.report(of: $0) != nil }),
         let new = catalog.emptiestMachine(inZone: catalog.machine(old)?.zone, view, without: placement)
       else { continue }
@@ -30,7 +32,7 @@ extension PlacementPlan {
     }
     noteMissingCopies(of: cluster, &placement, states)
     guard let copies = view.copies[cluster.id], copies.areComplete, placement.rebuilding.isEmpty else {
-      // Other clusters may be repairable now.
+      // Only `maintenanceMax` clusters are maintained at once, so one that cannot be repaired now yields to the others.
       if placement.maintenance != nil, cluster.cannotStart == true || placement.machines.contains(where: view.isLost) {
         postponeMaintenance(&placement)
       }
@@ -70,7 +72,7 @@ extension PlacementPlan {
     }
   }
 
-  /// Begins the runs that are due, first for the clusters that lack a copy.
+  /// Begins the maintenance that is due, first for the clusters that lack a copy of their volume.
   mutating func beginMaintenance() {
     var free = Self.maintenanceMax
     var due: [(index: Int, isScrub: Bool)] = []
@@ -85,7 +87,7 @@ extension PlacementPlan {
       else { continue }
       due.append((index, !placement.isDegraded))
     }
-    // Scrubs leave room for repairs.
+    // Scrubs may use only half of `maintenanceMax`, so that repairs do not have to wait for them.
     let chosen = due.filter { !$0.isScrub } + due.filter(\.isScrub).prefix(max(0, free - Self.maintenanceMax / 2))
     for (index, isScrub) in chosen.prefix(max(0, free)) {
       catalog.clusters[index].placement?.maintenance = .init(began: view.now, isScrub: isScrub)
@@ -95,7 +97,7 @@ extension PlacementPlan {
 }
 
 extension Catalog {
-  /// Returns the machine of a zone with the most free space for each volume, among those that lack a given one.
+  /// Returns the machine of a zone with the most free space per volume, except those with the volume of `placement`.
   func emptiestMachine(inZone zone: String?, _ view: FleetView, without placement: ClusterPlacement? = nil) -> String? {
     let candidates = machines.filter { machine in
       machine.zone == zone && [.active, .draining].contains(machine.state) && view.report(of: machine.name) != nil
@@ -110,7 +112,7 @@ extension Catalog {
     return candidates.max { (freeBytesPerVolume($0), $1.name) < (freeBytesPerVolume($1), $0.name) }?.name
   }
 
-  /// Places a new volume, and has the machines delete the one that it replaces.
+  /// Chooses the machines and the port for a cluster's new volume, and marks its previous volume for deletion.
   mutating func placeVolume(of id: String, replication: String, _ view: FleetView) throws(LifecycleError) {
     guard let cluster = cluster(id: id) else { return }
     let chosen = try ["a", "b", "c"].map { zone throws(LifecycleError) in
@@ -118,7 +120,7 @@ extension Catalog {
       throw LifecycleError(
         .unavailable, .cluster, "a new volume needs all zones, but no machine of zone \(zone) responds")
     }
-    // The machines may still have the port of a volume that was just deleted open, so ports are used in turn.
+    // The port of a volume that was just deleted may still be open, so the search starts at a different port each time.
     let taken = Set(clusters.compactMap(\.placement?.port))
     let ports = (0..<8000).lazy.map { [first = revision ?? 0] in
       MachineIdentity.Port.firstVolume + UInt16((first + $0) % 8000)

@@ -1,6 +1,6 @@
 import BorealisClusterDirectory
 
-// Which machine runs each instance.
+// Decides which machine runs the host of each instance.
 extension PlacementPlan {
   mutating func placeHosts(of cluster: ClusterRecord, _ placement: inout ClusterPlacement) {
     var wanted = cluster.instances.filter { !$0.isDeleting }.map { (id: $0.id, zone: $0.zone) }
@@ -32,9 +32,10 @@ extension PlacementPlan {
     // The writer keeps running until another instance can take over from it.
     let hasSuccessor = staying.contains { view.report(of: $0)?.ports?.hasInstance == true }
     placement.hosts = placement.hosts.filter { staying.contains($0) || $0 == writer && !hasSuccessor }
-    // A host that is still starting must not be chosen for a planned failover, so it starts after the former has ended.
+    // A removed host may fail over when it stops, and must not choose a host that is still starting. New hosts are
+    // therefore added only after the removed ones have exited.
     guard !hasSuccessor || !hasFormerHost(cluster, besides: placement.hosts) else { return }
-    // It would also slow down a promotion for which clients are waiting.
+    // No host is added during a failover either, because its start would slow down the promotion.
     let isPromoting = writer == nil && staying.contains { view.report(of: $0)?.ports != nil }
     guard !isPromoting || !view.recentWriters.contains(cluster.network) else { return }
     for instance in wanted where !staying.contains(where: { $0.instance == instance.id }) {
@@ -86,7 +87,7 @@ extension PlacementPlan {
     let requested = hosts.first.flatMap(cluster(of:))?.instances.count { $0.zone == zone } ?? 1
     func rank(_ machine: MachineRecord) -> (Int, Int, Double, String) {
       let shared = hosts.count { $0.machine == machine.name }
-      // Users may put several instances into one zone.
+      // The zone wins over an unshared machine if users have requested that zone for several instances.
       let isRequested = machine.zone == zone && shared < requested
       let load = Double(running[machine.name, default: 0] + 1) / Double(max(1, machine.memory))
       return (isRequested ? 0 : 1, shared, load, machine.name)
@@ -94,7 +95,7 @@ extension PlacementPlan {
     return candidates.min { rank($0) < rank($1) }
   }
 
-  /// Records that a cluster has stopped, and whether its backup has all commits.
+  /// Marks a cluster as stopped once all its hosts have exited, and records whether its backup has all commits.
   private func noteEnd(_ placement: inout ClusterPlacement) {
     var ends: [UInt64] = []
     var isComplete = true

@@ -1,6 +1,6 @@
 import BorealisSystem
 
-/// What the leader has recently heard of the machines and the clusters.
+/// The leader's current knowledge of the machines and the clusters, which is the input of `PlacementPlan`.
 struct FleetView: Sendable {
   struct Machine: Sendable {
     /// The last report, or nil if this leader has had none.
@@ -10,13 +10,13 @@ struct FleetView: Sendable {
     /// For how long the machine has reported without a gap.
     var uptime = Duration.zero
   }
-  /// What a running cluster says about its copies.
+  /// The state of the copies of a volume, as its running cluster reports it.
   struct Copies: Sendable {
     var areComplete: Bool
     /// The time since all storage nodes last finished a scrub.
     var scrubAge: Duration?
   }
-  /// The silence after which the instances of a machine start elsewhere.
+  /// The time without a report after which a machine counts as lost, and its instances start elsewhere.
   static let hostTimeout = Duration.seconds(5)
 
   /// The time in nanoseconds since the Unix epoch.
@@ -40,9 +40,9 @@ struct FleetView: Sendable {
   }
 }
 
-/// Decides where instances and copies are, and which clusters pause or are maintained, without any I/O.
+/// Decides where instances and volumes are placed, and which clusters pause or start for a repair, without any I/O.
 ///
-/// A wrong suspicion costs availability but no data, because the volume's epoch fences a replaced writer.
+/// Taking a live machine for lost costs availability but no data, because the volume epoch fences a replaced writer.
 struct PlacementPlan {
   struct Event: Equatable {
     /// The resource ID of the cluster, or nil for an event of the service.
@@ -53,14 +53,14 @@ struct PlacementPlan {
 
   var catalog: Catalog
   let view: FleetView
-  /// The silence after which the copies of a machine are rebuilt on another one of its zone.
+  /// The time without a report after which a machine's copies of volumes are rebuilt on another machine of its zone.
   let replaceAfter: Duration
   /// The text from which the names of new hosts are made, which differs for each plan.
   let nonce: String
   var events: [Event] = []
   var hostCount = 0
 
-  /// Changes `catalog` by everything that is due.
+  /// Applies all decisions that are due to `catalog`, and describes them in `events`.
   mutating func decide() {
     registerMachines()
     assignEtcdMembers()
@@ -88,7 +88,9 @@ struct PlacementPlan {
 
   // MARK: Machines
 
-  /// Whether the copies and the etcd member move, which they do after the instances so that no failover waits for them.
+  /// Returns whether a machine's copies of volumes and its etcd member must move to another machine now.
+  ///
+  /// On a machine that is being removed, the instances move first, so that these moves do not delay their failovers.
   private func isDeparting(_ machine: MachineRecord) -> Bool {
     machine.state == .removing && view.report(of: machine.name)?.hosts.contains(where: \.isRunning) != true
       || machine.state != .removed && view.machines[machine.name]?.silence ?? .zero >= replaceAfter
@@ -162,7 +164,8 @@ struct PlacementPlan {
     if placement.isPaused {
       guard isUsed || !canPause else { return }
       placement.isPaused = false
-      // A scrub at full speed would slow the clients down.
+      // End the maintenance of the paused cluster, because its scrub runs at full speed and would slow the clients
+      // down.
       placement.maintenance = nil
       guard canPause, !placement.isLost else { return }
       if placement.activity == .stopped { placement.begin() }
@@ -178,7 +181,7 @@ struct PlacementPlan {
 }
 
 extension ClusterPlacement {
-  /// Has the machines open the volume and start the hosts.
+  /// Marks the cluster as running, which makes the machines start its storage nodes and hosts.
   mutating func begin() {
     activity = .running
     end = nil

@@ -4,7 +4,8 @@ import BorealisControl
 import BorealisService
 import BorealisSystem
 
-// The steps that differ in a service of several machines, where the machines start and stop what the catalog says.
+// The reconciliation steps that differ in a service on several machines. They change the cluster's placement in the
+// catalog, and the agents then start and stop the processes.
 extension StepRunner {
   /// Carries out a step, or returns false if it is the same as on one machine.
   func runOnMachines(_ step: ClusterStep, _ driver: FleetDriver, _ views: ClusterViews) throws -> Bool {
@@ -18,7 +19,7 @@ extension StepRunner {
     case .start: try startHosts(views)
     case .stop, .kill: try stopHosts(driver)
     case .setSettings where !plan.hasOtherAccess:
-      // Each machine gives its host the reader scaler.
+      // The reader scaler is passed unchanged, because each host receives it with its machine's orders.
       try process.perform(
         ManagedOperation.settings(
           readerScaling: plan.seen.file?.readerScaling, backupDays: record.backupRetentionDays,
@@ -28,7 +29,7 @@ extension StepRunner {
     return true
   }
 
-  /// Places a new volume, which begins with a commit of a backup unless `found` is nil.
+  /// Places a new volume, and restores the commit `found` to it unless that is nil.
   private func createVolume(from found: ClusterBackup.Found?, isCopied: Bool, _ driver: FleetDriver) throws {
     supervisor.views?.remove(record.id)
     try supervisor.change {
@@ -39,7 +40,7 @@ extension StepRunner {
     var file = ClusterTarget(current, in: catalog).newFile(replication: placement.replication)
     file.nodes = catalog.nodeAddresses(of: placement)
     file.bundle = driver.fleet.reports.bundle
-    // The volume of an interrupted attempt is gone.
+    // An interrupted attempt may have left holds on the source backup, for a volume that has now been discarded.
     for hold in try found.source.summary().holds where hold.owner.hasSuffix("/" + record.id) && !placement.isLost {
       found.source.release(hold: hold.name)
     }
@@ -87,12 +88,14 @@ extension StepRunner {
 
   private func stopHosts(_ driver: FleetDriver) throws {
     guard record.placement?.activity == .running else { return }
-    // The next status then has the last restorable time; a backup that is behind is completed at the next start.
+    // Archive the log, so that the status below has the final restorable time. After a failure, the commits are still
+    // in the volume, and are archived at the next start.
     if plan.seen.status != nil {
       _ = try? ControlClient(directory: directory).ask(ControlRequest(.archive), within: 30)
     }
     let status = plan.seen.status == nil ? nil : ClusterObservation(process: process.observe()).status
-    // From then on the gateways hold new clients, and report those that arrived before.
+    // Once the gateways know of the pause, they make new clients wait. Earlier clients show in `isUsed`, which prevents
+    // the stop.
     if target.isPaused, !waitUntil(seconds: 10, { driver.areOrdersInEffect }) { return }
     let isUsed = driver.fleet.reports.recent().contains { $0.report.used.contains(record.network) }
     try supervisor.change { catalog in
@@ -105,7 +108,7 @@ extension StepRunner {
         placement.restorable = first...max(first, last)
       }
       current.placement = placement
-      // A cluster that has not responded is not started again only to complete its backup.
+      // Without this mark, an unresponsive cluster would be started again at once, only to complete its backup.
       if case .unresponsive = plan.seen.process { current.cannotStart = true }
       _ = try catalog.store(current)
     }

@@ -12,7 +12,7 @@ struct BackupMaintenance {
   /// Does everything that is possible now, and returns the failures by the resource ID that they concern.
   func run() -> [String: String] {
     var failures: [String: String] = [:]
-    // The backups now belong to another service.
+    // If another service has taken over the backup destination, this one must not change it.
     guard supervisor.store.backup.takeover == nil else { return failures }
     let catalog = supervisor.store.current
     for snapshot in catalog.snapshots where snapshot.status == .creating || snapshot.status == .deleting {
@@ -20,7 +20,7 @@ struct BackupMaintenance {
         failures[snapshot.id] = "\(error)"
       }
     }
-    // A clone is removed before its source, which it has a hold on.
+    // The latest deletions come first, so that a clone that has outlived its source releases its hold on that backup.
     for backup in catalog.retainedBackups.reversed() {
       do { try remove(backup, supervisor.store.current) } catch { failures[backup.cluster] = "\(error)" }
     }
@@ -54,7 +54,7 @@ struct BackupMaintenance {
       catalog.clusters.contains { $0.pendingOrigin?.point == .snapshot(snapshot.id) }
       || catalog.snapshots.contains { $0.status == .creating && $0.original == snapshot.id }
     guard !isRead else { return }
-    // An interrupted attempt may have stored the snapshot without recording its history.
+    // Search all histories, because an interrupted attempt may have stored the snapshot without recording where.
     for source in try BackupSource.existing(at: snapshot.backup.location, keys: catalog.allKeys) {
       try source.removeSnapshot(snapshot.id)
     }
@@ -68,7 +68,7 @@ struct BackupMaintenance {
       !catalog.clusters.contains(where: { $0.pendingOrigin?.cluster == backup.cluster })
     else { return }
     func isOwn(_ hold: BackupSummary.Pin) -> Bool { hold.owner.contains(backup.cluster) }
-    // Operators can also create snapshots and clones with the command line.
+    // Check the backup itself, because snapshots and clones from the command line are not in the catalog.
     for source in try BackupSource.existing(at: backup.location, keys: catalog.allKeys) {
       let summary = try source.summary()
       guard summary.snapshots.isEmpty, summary.holds.allSatisfy({ isOwn($0) || $0.expires ?? .max < now }) else {
@@ -102,7 +102,7 @@ extension BackupSource {
       try BackupSource(location, named: $0.history.identifier, keys: keys)
     }
   }
-  /// Deletes everything at a location, beginning with the list of its backups.
+  /// Deletes everything at a location; the list of histories goes first, so that no partly deleted backup is listed.
   fileprivate static func removeAll(at location: String) throws {
     guard location.contains("://") else {
       for path in [location + "/histories", location] { Files.removeAll(path) }
@@ -118,7 +118,7 @@ extension BackupSource {
       }
     }
   }
-  /// Creates a snapshot in place of what an interrupted attempt has left.
+  /// Creates a snapshot, replacing one of the same name that an interrupted attempt may have left.
   func replaceSnapshot(_ name: String, at point: ArchivedPoint) throws {
     try removeSnapshot(name)
     try blocking { try await history.makeSnapshot(name, at: point, places) }

@@ -12,14 +12,17 @@ final class CatalogStore: Sendable {
 
   let backup: CatalogBackup
   let hosts: HostsFile?
-  /// The other machines, if the service has several.
+  /// Replicates the catalog to the machines, or is nil in a service on one machine.
   let fleet: Fleet?
-  /// What the operator has to know about the catalog with which the service has started.
+  /// The problems that were found when the catalog was opened, to be posted as events.
   let warnings: [String]
   private let path: String
   private let folder: SecretFolder
   private let catalog: Guarded<Catalog>
-  /// Held during a change; readers never wait for the disk.
+  /// Whether changes are accepted.
+  ///
+  /// Its lock serializes the changes, and is separate from that of `catalog` so that `current` never waits for the
+  /// disk.
   private let isOpen = Guarded(true)
 
   /// Reads the catalog, restores it if its backup is newer, or creates it; blocks.
@@ -60,7 +63,8 @@ final class CatalogStore: Sendable {
   {
     let folder = SecretFolder(layout.path)
     var local: Catalog?
-    // A new directory is bound to a key only after that key has opened the backup.
+    // `prepare` encrypts the directory with the given key. For a new directory, that waits until the key has decrypted
+    // the backup, so that a wrong key leaves nothing behind.
     if Files.exists(path) {
       try layout.prepare(options)
       guard let text = try folder.text(of: path, bytesMax: 1 << 30) else {
@@ -89,8 +93,8 @@ final class CatalogStore: Sendable {
 
   /// Applies `body` to the catalog, and returns when the result is durable; blocks.
   ///
-  /// The result is also in the backup destination, unless that is failing.
-  /// With `isLimited`, a change that adds more than a deletion does is refused if the catalog is full.
+  /// The result is also in the backup destination, unless that is failing. With `isLimited`, a catalog above `bytesMax`
+  /// may grow by only 64 bytes, which is enough to mark a resource for deletion.
   func change<Value>(isLimited: Bool = false, _ body: (inout Catalog) throws -> Value) throws -> Value {
     try isOpen.withLock { isOpen in
       guard isOpen else { throw LifecycleError(.unavailable, nil, "The service has stopped, so nothing was changed.") }
@@ -107,7 +111,7 @@ final class CatalogStore: Sendable {
           "The catalog has reached its limit of \(Self.bytesMax >> 20) MiB. Delete resources first.")
       }
       do {
-        // With several machines, the leader reads its catalog from their copies.
+        // With several machines, the local file is not written, because the next leader starts from a catalog replica.
         if let fleet {
           try fleet.publish(catalog: folder.sealed(text), revision: after.revision)
         } else {
@@ -119,7 +123,7 @@ final class CatalogStore: Sendable {
         throw LifecycleError(.unavailable, nil, "The request could not be stored, so nothing was changed: \(error)")
       }
       backup.update(after)
-      // The supervisor reports a failure, and tries again.
+      // If the DNS names cannot be written, `Supervisor` reports that and tries again.
       hosts?.update(after)
       catalog.withLock { [after] in $0 = after }
       return value

@@ -15,7 +15,7 @@ struct ClusterObservation: Sendable {
   var process: Process
   var file: ClusterFile?
   var network: ManagedNetwork?
-  /// Whether no process runs the cluster, and its directory has lost its file or its volume.
+  /// Whether no process runs the cluster, and its directory has lost `cluster.json` or its volume.
   var isLost = false
   /// Whether the directory is marked as a part of a blue/green deployment.
   var isInDeployment = false
@@ -23,7 +23,7 @@ struct ClusterObservation: Sendable {
   var failedInstances: Set<String> = []
   /// The restorable times of a cluster that is not running.
   var storedWindow: ClosedRange<UInt64>?
-  /// The subjects of the steps that have failed several times in a row.
+  /// The parts of the cluster for which a reconciliation step has failed several times in a row.
   var failing: Set<ClusterStep.Subject> = []
 
   var status: ClusterStatus? { if case .running(let status) = process { status } else { nil } }

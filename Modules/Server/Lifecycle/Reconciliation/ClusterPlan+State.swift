@@ -1,7 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 
-// The state that users see, which follows from the same differences as the steps.
+// Derives the state that users see by comparing a cluster's target with its observation, as `steps` does.
 extension ClusterPlan {
   var state: ClusterState {
     let record = target.record
@@ -56,7 +56,7 @@ extension ClusterPlan {
     }
     let changes = [(record.pendingPassword != nil, ClusterStep.Subject.masterUser), (hasOtherSettings, .settings)]
     if changes.contains(where: { $0.0 && seen.failing.contains($0.1) }) { return .failed }
-    // The certificate of a new name must exist before clients use it.
+    // The cluster is not available until it knows its new DNS names, because its certificates must include them.
     let lacksName = !Set(target.network.dnsNames ?? []).isSubset(of: seen.network?.dnsNames ?? [])
     return needsRestart || lacksName || hasToLeaveDeployment || changes.contains(where: \.0) ? .modifying : .available
   }
@@ -100,7 +100,9 @@ extension ClusterPlan {
       isWriter: found.role == "writer", isScaled: true, address: record.address(ofHost: host),
       needsReboot: found.pendingRestart != nil)
   }
-  /// The restorable times, which are rounded inwards because clients drop digits of a fraction of a second.
+  /// The restorable times, with the start rounded up and the end rounded down.
+  ///
+  /// They then stay restorable when a client truncates the fraction of a second.
   private var restorableTimes: ClosedRange<UInt64>? {
     // A cluster that has never had an instance has been empty since its creation.
     if target.record.hasNoData, !target.isSecondary, target.record.failure == nil, target.instances.isEmpty {
@@ -110,7 +112,7 @@ extension ClusterPlan {
     guard let first = target.record.firstAvailable, let earliest = backup?.earliest ?? seen.storedWindow?.lowerBound,
       let latest = backup?.latest ?? seen.storedWindow?.upperBound
     else { return nil }
-    // The start of the retention period moves on, and the reported time must stay restorable for a request.
+    // The start of the retention period advances, so a margin of ten minutes gives clients time to use the result.
     let period = (Duration.days(target.record.backupRetentionDays) - .seconds(600)).nanoseconds
     let (second, millisecond): (UInt64, UInt64) = (1_000_000_000, 1_000_000)
     let start = (max(first, earliest, latest - min(latest, period)) + second - 1) / second * second

@@ -5,7 +5,7 @@ import BorealisClusterDirectory
 ///
 /// A step can be interrupted at any point and then repeated. Resources are named by their IDs.
 enum ClusterStep: Equatable, Sendable {
-  /// What a step is about; the steps of one subject share their delay after a failure.
+  /// The part of a cluster that a step changes; failures and retry delays are tracked for each subject.
   enum Subject: Hashable, Sendable {
     case directory, start, stop, masterUser, parameters, settings, key, proxy, command, deployment
     case instance(String)
@@ -17,7 +17,7 @@ enum ClusterStep: Equatable, Sendable {
   case recover
   /// Records that a recovered cluster runs and is backed up again.
   case confirmRecovery
-  /// Removes the directory and the record.
+  /// Deletes the cluster's directory, and removes the cluster from the catalog.
   case destroy
   case setUpDatabase, setPassword
   case setParameters([String: String?])
@@ -43,7 +43,7 @@ enum ClusterStep: Equatable, Sendable {
   case advance(BlueGreenRecord)
   case leaveDeployment
   case perform(ClusterCommand)
-  /// Drops a command that needs a running cluster.
+  /// Fails a queued command, such as a reboot, because the cluster is not meant to run.
   case abandon(ClusterCommand)
 
   var subject: Subject {
@@ -94,14 +94,14 @@ struct ClusterPlan {
   private var isMaintained: Bool { record.placement?.maintenance != nil && record.deletion == nil }
   var needsRecovery: Bool { seen.isLost && record.phase != .new && record.deletion == nil && record.failure == nil }
 
-  /// Whether the cluster has to run, for its users or only for a while.
+  /// Whether the cluster has to run, either for clients or temporarily, for example for a snapshot or a repair.
   private var needsProcess: Bool {
-    // This secondary cluster can no longer complete its copy.
+    // A secondary cluster that is leaving its global cluster cannot finish copying a primary that is down.
     if isLeaving, record.phase != .created, dependencies.isPrimaryDown { return false }
     if target.staysUp || isMaintained { return true }
     guard record.failure == nil else { return false }
     if record.isRecovering == true, record.deletion == nil { return true }
-    // A restore has no backup of its own until it has run.
+    // A restored cluster has no backup until it has run once, so it must start for a snapshot or a copy of it.
     let isRead = !dependencies.snapshots.isEmpty || dependencies.hasPendingCopies
     return isRead && record.phase != .created && record.origin != nil
   }
@@ -114,7 +114,7 @@ struct ClusterPlan {
     } else if record.phase == .new {
       if needsProcess || record.pendingOrigin != nil, dependencies.isSourceReady { steps.append(.prepare) }
     } else if needsProcess && dependencies.isSourceReady || seen.wasKilled && !isStartFailing {
-      // After a kill, a start removes the mounts and archives the last commits.
+      // A killed cluster starts once even if it is not needed, to remove its stale mounts and archive its last commits.
       steps.append(.start)
     }
     // A cluster that cannot start must still be possible to delete.
@@ -132,12 +132,13 @@ struct ClusterPlan {
 
   private func steps(for status: ClusterStatus) -> [ClusterStep] {
     guard record.phase == .created else {
-      // A secondary receives its users from the primary, and is complete once it can be read.
+      // A secondary cluster is ready only when it has copied the primary's database, including the user accounts.
       let isReady = status.instances.contains(where: \.acceptsClients) && seen.localRegion?.state != "copying"
       return (isReady ? [.setUpDatabase] : []) + (needsProcess ? [] : [.stop])
     }
     let snapshots = dependencies.snapshots.map(ClusterStep.snapshot)
-    // A new production cluster must be writable when it starts at its new addresses.
+    // After a blue/green switchover, leaving the deployment makes the cluster writable. That must precede the restart
+    // at its new addresses, where clients expect to write.
     if needsProcess, hasToLeaveDeployment, !seen.failing.contains(.deployment) { return [.leaveDeployment] }
     guard needsProcess, !needsRestart else { return snapshots.isEmpty ? [.stop] : snapshots }
     var steps = record.isRecovering == true ? [ClusterStep.confirmRecovery] : []
@@ -172,7 +173,7 @@ struct ClusterPlan {
   private func instanceSteps(_ status: ClusterStatus) -> (additions: [ClusterStep], removals: [ClusterStep]) {
     let wanted = target.instances
     let additions = wanted.compactMap { instance -> ClusterStep? in
-      // In a service of several machines, `PlacementPlan` adds and removes the hosts.
+      // In a service on several machines, `PlacementPlan` adds and removes the hosts.
       guard let found = seen.instance(instance.id) else {
         return record.placement == nil ? .addInstance(instance) : nil
       }
@@ -203,7 +204,7 @@ struct ClusterPlan {
 
   // MARK: Differences, which also determine the reported state
 
-  /// Whether the process has settings that change only when it starts.
+  /// Whether the target differs in a setting that the process reads only when it starts.
   var needsRestart: Bool {
     guard let status = seen.status else { return false }
     return seen.network?.port != record.port || seen.network?.prefix != record.network
@@ -240,7 +241,7 @@ struct ClusterPlan {
   func step(for endpoint: EndpointRecord, _ status: ClusterStatus) -> ClusterStep? {
     let found = status.endpoints.first { $0.name == endpoint.id }
     guard !endpoint.isDeleting else { return found == nil ? .forgetEndpoint(endpoint.id) : nil }
-    // The gateways choose the instance.
+    // On several machines, the gateways implement custom endpoints, so the cluster need not know them.
     guard record.placement == nil else { return nil }
     let rule = target.rule(of: endpoint, among: status.instances.map(\.identifier))
     let current = ManagementRequest.EndpointRule(

@@ -14,7 +14,7 @@ func waitUntil(seconds: Int, _ isDone: () -> Bool) -> Bool {
   return true
 }
 
-/// The `borealis up` process of a cluster directory, which any process may have started; all calls block.
+/// Controls the `borealis up` process of a cluster directory, which need not be a child of this one; all calls block.
 package struct ClusterProcess: Sendable {
   /// The time after which a process that does not reply counts as unresponsive.
   private static let replySeconds = 15
@@ -55,7 +55,7 @@ package struct ClusterProcess: Sendable {
   /// Runs `body` while no process can start the cluster.
   func whileAbsent(_ body: () throws -> Void) throws {
     var lease: ClusterLease?
-    // An observation holds the lock for a moment.
+    // Retry, because `observe` and `exists` take the same lock briefly.
     for _ in 0..<20 where lease == nil {
       lease = try ClusterLease.take(directory)
       if lease == nil { Thread.sleep(forTimeInterval: 0.01) }
@@ -85,6 +85,7 @@ package struct ClusterProcess: Sendable {
 
   /// Asks the process to stop gracefully, and returns whether it has ended in time.
   func stop(seconds: Int) -> Bool {
+    // If the request fails, the process keeps running and the result is false.
     _ = try? ControlClient(directory: directory, duringStart: true).ask(
       ControlRequest(.stop), within: Self.replySeconds)
     return waitUntil(seconds: seconds) { !exists }
@@ -104,7 +105,7 @@ package struct ClusterProcess: Sendable {
       return arguments.count == 4 && arguments[1] == "up" && arguments[3] == "--existing" && isIncluded(arguments[2])
     }
   }
-  /// Ends a process that has outlived the directory, gracefully if possible so that it archives its last commits.
+  /// Ends a process whose directory was deleted, gracefully if possible so that it archives its last commits.
   func endOrphan() throws(ControlError) {
     func orphans() -> [Int32] { Self.all { $0 == directory } }
     for signal in [SIGTERM, SIGKILL] {
@@ -114,10 +115,11 @@ package struct ClusterProcess: Sendable {
     throw ControlError("its former process has not ended after SIGKILL")
   }
 
-  /// Removes a file tree within the directory, after the mounts that a killed process has left there.
+  /// Unmounts whatever a killed process has left mounted below `path`, and then deletes the file tree.
   func remove(_ path: String) throws(ControlError) {
     for mount in mounts(below: path) {
       let program = Program(path: "/usr/bin/env", arguments: ["fusermount3", "-u", "-z", mount])
+      // A failed unmount is detected below.
       _ = try? ChildProcess.run(program, milliseconds: 10_000, failing: SystemError.self)
     }
     if let mount = mounts(below: path).first { throw ControlError("\(mount) is still mounted; unmount it") }

@@ -2,27 +2,28 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisSystem
 
-/// The settings that the catalog asks of one cluster, in the terms of its directory.
+/// The state that the catalog requests for one cluster, translated into the settings of a cluster directory.
 struct ClusterTarget: Equatable, Sendable {
   let record: ClusterRecord
   /// The server parameters, or nil for a secondary cluster, which receives those of its primary.
   let parameters: [String: String]?
-  /// The key, and for an encrypted copy those that may open its source.
+  /// The reference to the key that encrypts the cluster.
   let key: String?
+  /// The keys that may be needed to decrypt the backup from which the cluster is restored or cloned.
   let sourceKeys: [String]
   let allow: [String]?
   let proxy: ProxySettings?
-  /// The blue/green deployment that still has work for the cluster.
+  /// The unfinished blue/green deployment of which the cluster is a part.
   let deployment: BlueGreenRecord?
   private let dnsNames: [String]?
   /// Whether the cluster shares a global cluster with others, so that it has to run even without instances.
   let isReplicating: Bool
-  /// Whether the cluster has no process until a client connects.
+  /// Whether the cluster is paused with all its processes ended, which happens only on several machines.
   let isPaused: Bool
   private let storageLimit: UInt64?
   /// The machines and the hosts, if the service has several machines.
   private let service: ManagedNetwork.Service?
-  /// The service's access keys, relative to the cluster's directory, if IAM database authentication is enabled.
+  /// The path of the service's access keys relative to the cluster directory, or nil without IAM authentication.
   var iamCredentials: String? { record.acceptsIAMTokens == true ? "../../credentials" : nil }
 
   init(_ record: ClusterRecord, in catalog: Catalog) {
@@ -30,14 +31,14 @@ struct ClusterTarget: Equatable, Sendable {
     if record.stopTime ?? 0 > SystemClock.wallClock { record.isStopped = false }
     self.record = record
     (key, deployment) = (record.keyName.flatMap { catalog.keys?[$0] }, catalog.deployment(of: record))
-    // The kernel gives the connection from green the address of the endpoint to which it connects.
+    // Blue must admit green's replication connection. That is local, so its source address is blue's writer address.
     let standby = deployment?.blue == record.id ? [record.writerAddress + "/32"] : []
     service = catalog.storedMachines.map { machines in
       .init(
         machines: machines.filter { $0.state != .removed }.map(\.address),
         hosts: record.placement?.hosts.map(\.name) ?? [])
     }
-    // The gateways of a service apply the security groups, and the hosts admit only them.
+    // On several machines, the gateways enforce the security groups, so a host admits only the service's machines.
     allow = service == nil ? catalog.allowedNetworks(of: record).map { $0 + standby } : []
     isPaused = catalog.isPaused(record)
     storageLimit = record.storageLimit ?? catalog.storageLimit
@@ -71,7 +72,7 @@ struct ClusterTarget: Equatable, Sendable {
   var staysUp: Bool { shouldRun && !isPaused || isReplicating }
   var readerScaling: String? { shouldRun ? record.readerScaling : nil }
   var isSecondary: Bool { parameters == nil }
-  /// The name in `cluster.json`.
+  /// The cluster's name in `cluster.json`.
   var name: String { record.databaseID }
   var storageTier: String { record.isIOOptimized ? "io-optimized" : "standard" }
 
@@ -105,7 +106,7 @@ struct ClusterTarget: Equatable, Sendable {
     guard let limit = instance.memoryLimit else { return instance.instanceClass }
     return "\(limit) MiB, \(InstanceClass.named(instance.instanceClass)?.processors ?? 1) processors"
   }
-  /// Returns the members of a custom endpoint, as far as they are among the instances in `present`.
+  /// Returns the routing rule of a custom endpoint, limited to the instances in `present`.
   func rule(of endpoint: EndpointRecord, among present: [String]) -> ManagementRequest.EndpointRule {
     let only = endpoint.staticMembers?.filter(present.contains).sorted()
     return ManagementRequest.EndpointRule(
@@ -141,7 +142,7 @@ struct ClusterTarget: Equatable, Sendable {
       (server.identifier, server.role) = ("storage", .writer)
       file.instances = [server]
     }
-    // The endpoints are added once the cluster runs.
+    // Drop the custom endpoints that were deleted or name a removed instance. A later step adds missing ones again.
     file.endpoints.removeAll { known in
       !record.endpoints.contains { $0.id == known.name }
         || !Set(file.instances.map(\.identifier)).isSuperset(of: known.only ?? known.allExcept ?? [])
@@ -167,7 +168,7 @@ struct ClusterTarget: Equatable, Sendable {
 struct ClusterDependencies: Equatable, Sendable {
   /// The resource IDs of the snapshots that are to be taken of the cluster.
   var snapshots: [String] = []
-  /// Whether another cluster is about to be restored, cloned or replicated from it.
+  /// Whether another cluster is about to be restored or cloned from this one.
   var hasPendingCopies = false
   /// Whether the cluster or snapshot from which this one gets its data can be read yet.
   var isSourceReady = true
@@ -202,11 +203,11 @@ struct ClusterDependencies: Equatable, Sendable {
 }
 
 extension ClusterRecord {
-  /// The name in `cluster.json`.
+  /// The cluster's name in `cluster.json`.
   var databaseID: String { placement?.volume ?? replication?.databaseID ?? id }
   /// The origin of a restore or a clone whose directory has yet to be created.
   var pendingOrigin: Origin? { phase == .new && failure == nil && deletion == nil ? startingPoint : nil }
-  /// The resource ID of the cluster whose directory a restore or a clone has yet to read.
+  /// The resource ID of the source of a pending restore or clone, or nil if the source is a snapshot.
   fileprivate var sourceCluster: String? {
     if case .snapshot? = pendingOrigin?.point { nil } else { pendingOrigin?.cluster }
   }

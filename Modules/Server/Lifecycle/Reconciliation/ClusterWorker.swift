@@ -5,9 +5,9 @@ import BorealisSystem
 
 /// Observes one cluster and performs its steps, one at a time, on a thread of its own.
 final class ClusterWorker: Sendable {
-  /// The consecutive failures of one subject.
+  /// The consecutive failures of the steps for one part of the cluster (a `ClusterStep.Subject`).
   private struct Failures {
-    /// The number of attempts after which a failure is reported in the status, or is final.
+    /// The number of failures from which the status shows the problem, and `StepRunner.giveUp` may abandon the step.
     static let limit = 4
     var count = 0
     var nextAttempt = ContinuousClock.now
@@ -24,13 +24,13 @@ final class ClusterWorker: Sendable {
     var isOutdated = false
     var window: (times: ClosedRange<UInt64>?, until: ContinuousClock.Instant)?
   }
-  /// The events of a cluster that are recorded although they are not warnings, with their categories.
+  /// The RDS category of each cluster event that is copied to the service's event log even if it is informational.
   private static let categories = [
     "failoverCompleted": "failover", "paused": "serverless", "resumed": "serverless", "readersScaled": "notification",
     "failoverBegan": "failover", "backtracked": "backtrack", "parametersChanged": "configuration change",
   ]
 
-  /// The network of the cluster, by which machines report it.
+  /// The cluster's network, which identifies it in the machines' reports.
   let network: String
   private let id: String
   private let supervisor: Supervisor
@@ -65,7 +65,7 @@ final class ClusterWorker: Sendable {
     wake()
   }
 
-  /// Runs until the cluster has been deleted or needs nothing, or the service stops.
+  /// Reconciles the cluster until it is deleted, `Supervisor.retire` finds it idle, or the service stops.
   func run() {
     var last: (target: ClusterTarget, dependencies: ClusterDependencies, until: ContinuousClock.Instant)?
     while !supervisor.isStopped, case let catalog = supervisor.store.current, let record = catalog.cluster(id: id) {
@@ -90,7 +90,7 @@ final class ClusterWorker: Sendable {
     let state = plan.state
     let statuses = [state.status] + state.instances.map(\.status)
     if !plan.steps.isEmpty || statuses.contains(where: \.isTransitional) { return .milliseconds(250) }
-    // The machines report changes by themselves.
+    // On several machines, a change of a host triggers `refresh`, so polling can be slower.
     if supervisor.views != nil, plan.target.record.placement?.isDegraded == false { return .seconds(5) }
     return plan.seen.isAbsent || plan.seen.status?.isPaused == true ? .seconds(20) : .seconds(2)
   }
@@ -99,7 +99,8 @@ final class ClusterWorker: Sendable {
   private func performStep(of plan: ClusterPlan) -> Bool {
     let steps = plan.steps
     let step = state.withLock { state in
-      // A start that has failed stays known, so that the plan does not ask for it again.
+      // Failures are forgotten once their step is no longer planned. The exception is a killed cluster that starts only
+      // to clean up: its plan omits the start because of the failures, and would include it again without them.
       let isStartKept = plan.seen.wasKilled && !plan.target.staysUp
       state.failures = state.failures.filter { subject, _ in
         steps.contains { $0.subject == subject } || subject == .start && isStartKept
@@ -108,7 +109,7 @@ final class ClusterWorker: Sendable {
     }
     guard let step else { return false }
     let (record, runner) = (plan.target.record, StepRunner(plan: plan, supervisor: supervisor))
-    // The status stays current during a long step.
+    // Keep observing on another thread, so that the status stays current during a long step.
     let done = ThreadSignal()
     let interval: UInt64 = supervisor.views == nil ? 1000 : 250
     _ = WorkerThread { [self] in while !done.wait(milliseconds: step == .start ? interval : 1000) { observe(record) } }
@@ -132,6 +133,7 @@ final class ClusterWorker: Sendable {
     }
     let reason = step.subject == .deployment ? StepRunner.explanation(of: error) : "\(error)"
     if shouldReport { runner.post("\(step.subject.title) has failed: \(reason)", "failure") }
+    // If the catalog cannot be changed, the step stays planned, and its next failure leads here again.
     if count >= Failures.limit { try? runner.giveUp(step, error) }
   }
 
@@ -161,6 +163,7 @@ final class ClusterWorker: Sendable {
       }
     }
     seen.isLost = seen.isAbsent && supervisor.layout.hasLostDirectory(record)
+    // If the addresses cannot be read, the plan restarts the cluster, which writes them again.
     seen.network = try? ManagedNetwork.load(from: process.directory)
     seen.isInDeployment = ManagedBlueGreen.isJoined(process.directory)
     seen.storedWindow = storedWindow(isNeeded: seen.isAbsent && record.phase == .created && !record.isInUse)

@@ -30,7 +30,7 @@ final class EventLog: Sendable {
     }
     onLine.current?(line)
   }
-  /// Adds the events of another machine's leader to the file in a directory.
+  /// Appends the events that the leader has sent from another machine to `events.log` in a directory.
   static func append(_ lines: [String], in directory: String) {
     for line in lines { Files.append(line, to: directory + "/events.log", bytesMax: bytesMax) }
   }

@@ -4,12 +4,14 @@ import BorealisSystem
 /// The section of a file in the format of hosts(5) in which a service lists the names of its endpoints.
 ///
 /// All other lines of the file are kept.
+///
+/// A service recognizes its own lines by its label, which is a random string that no other service has.
 final class HostsFile: Sendable {
   private struct State: Sendable {
     var names: [String: String] = [:]
     var section = ""
     var revision: UInt64?
-    /// The version of the file when it last had the section.
+    /// The version of the file when it was last known to contain `section`, or nil if it must be written.
     var version: Files.Version?
   }
   private let path: String
@@ -20,19 +22,21 @@ final class HostsFile: Sendable {
   /// Returns the name that the file gives to an address.
   func name(of address: String) -> String? { state.withLock { $0.names[address] } }
 
-  /// Writes the names of a catalog unless the file has them already, and returns why that has failed; blocks.
+  /// Writes the names of a catalog unless the file has them already, and returns an error message or nil; blocks.
   @discardableResult
   func update(_ catalog: Catalog) -> String? {
     guard let label = catalog.nameLabel else { return nil }
     return update(label: label, entries: catalog.endpointNames, revision: catalog.revision ?? 0)
   }
-  /// Does the same for a list of names, which replaces the last one unless it is nil or has no later revision.
+  /// Writes `entries` unless the file has them already, and returns an error message or nil; blocks.
+  ///
+  /// The previous entries are used instead if `entries` is nil or `revision` is not above the previous one.
   func update(label: String, entries: @autoclosure () -> [(address: String, name: String)]?, revision: UInt64? = nil)
     -> String?
   {
     state.withLock { state in
       if revision.map({ new in state.revision.map { $0 < new } ?? true }) ?? true, let entries = entries() {
-        // Every line has the label, by which it is replaced later.
+        // Every line must contain the label, so that `write` can find and replace it later.
         let section = entries.map { "\($0.address) \($0.name)\($0.name.contains(label) ? "" : " # " + label)\n" }
           .joined()
         if section != state.section { state.version = nil }

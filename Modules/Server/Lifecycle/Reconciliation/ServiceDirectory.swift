@@ -121,7 +121,7 @@ final class ServiceDirectory: Sendable {
     try KeyName.keyring(key, others: options.otherKeys).protect(folder)
     for name in ["catalog.json", "authority/ca.key"] { try folder.encryptInPlace("\(folder.path)/\(name)") }
   }
-  /// Notes the keys of this run in the catalog, and opens the audit trail.
+  /// Records the keys of `options` in the catalog, keeping those that they replace, and opens the audit trail.
   func openAudit(_ options: LifecycleService.Options, _ store: CatalogStore) throws(LifecycleError) -> AuditTrail {
     do {
       if let lost = store.current.clusters.first(where: { $0.keyName.map { options.keys[$0] == nil } == true }) {
@@ -149,11 +149,11 @@ final class ServiceDirectory: Sendable {
   }
 
   var authority: String { path + "/ca.crt" }
-  /// Returns whether the directory of a cluster no longer has the cluster that was created in it.
+  /// Returns whether a cluster that was set up has since lost its `cluster.json` or its volume.
   func hasLostDirectory(_ cluster: ClusterRecord) -> Bool {
     guard cluster.phase != .new else { return false }
     if let placement = cluster.placement { return placement.isLost }
-    // A process that has outlived its directory may have written `cluster.json` again.
+    // Check the volume too, because a process whose directory was deleted may have written `cluster.json` again.
     return !Files.exists(ClusterFile.path(in: directory(of: cluster.id)))
       || cluster.phase == .created && !hasVolume(cluster)
   }
@@ -189,7 +189,7 @@ final class ServiceDirectory: Sendable {
       try SecretFolder(path).text(of: "\(path)/authority/\(name)")
     }
   }
-  /// Does the same with the texts of the authority's files.
+  /// Gives a cluster a certificate authority unless it has one; `authority` returns the text of each of its files.
   ///
   /// With `keepsPassword`, the database has a superuser password that the service does not know and must not replace.
   static func install(
@@ -215,7 +215,7 @@ final class ServiceDirectory: Sendable {
   {
     guard let text else {
       let name = try machine.map(MachineIdentity.init(in:))?.service
-      // FNV-1a, so that the services of one machine seldom have the same network.
+      // The default network is derived from an FNV-1a hash, so that two services on one machine seldom have the same.
       let hash = (name ?? path).utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
       guard name == nil else { return (127 << 24 | (1 + hash % 14) << 20, 4096) }
       return (127 << 24 | (1 + hash % 254) << 16, 256)

@@ -2,9 +2,10 @@ import Borealis
 import BorealisService
 import BorealisSystem
 
-// Each step of a deployment is performed by the worker of one cluster, and none waits for the other worker.
+// The reconciliation steps of a blue/green deployment. Blue's worker publishes and switches over, and green's worker
+// subscribes and completes the switchover. They coordinate only through the deployment's phase in the catalog.
 extension StepRunner {
-  /// The commands that the steps advise, with what a user of the API does instead.
+  /// The advice about commands in error messages, each with its replacement for users of the API.
   private static let advice = [
     ("run `borealis blue-green finish`, and create a new deployment", "delete the deployment, and create a new one"),
     ("set it with `borealis parameters`, and run `borealis patch`", "set it in the parameter group, and reboot"),
@@ -70,10 +71,12 @@ extension StepRunner {
     post("The cluster follows \(blue.identifier) in the blue/green deployment \(deployment.name)", "notification")
   }
 
-  /// The change of the catalog is the point of no return, after which both clusters restart at their new addresses.
+  /// Switches production to green, or returns the deployment to the phase `following` after a failure.
+  ///
+  /// The change of the catalog commits the switchover. Both clusters then restart at their new addresses.
   private func switchOver(_ deployment: BlueGreenRecord) throws {
     let steps = steps(of: deployment)
-    // An earlier attempt may have been interrupted while blue was closed.
+    // An interrupted attempt may have left blue refusing clients.
     try steps.reopen()
     do {
       try steps.switchOver(timeout: .seconds(deployment.timeout)) {

@@ -3,7 +3,8 @@ import BorealisClusterDirectory
 import BorealisService
 import BorealisSystem
 
-// The one-time operations. Each one first checks whether an earlier process has already carried it out.
+// Performs the queued commands of a cluster. The service can crash between performing a command and recording that, so
+// a command that is unsafe to repeat first checks whether it has already taken effect.
 extension StepRunner {
   func perform(_ command: ClusterCommand) throws {
     switch command {
@@ -28,7 +29,7 @@ extension StepRunner {
     try finish(command, failure: nil)
   }
 
-  /// Removes a command from the catalog, together with recording its outcome.
+  /// Removes a command from the catalog and records its outcome, in one atomic change.
   func finish(_ command: ClusterCommand, failure: String?) throws {
     try supervisor.change { catalog in
       catalog.update(cluster: record.id) { current in
@@ -63,7 +64,7 @@ extension StepRunner {
     return nil
   }
 
-  /// Waits for the change that an earlier process of the service may have begun, and returns the status after it.
+  /// Waits until the cluster has no operation in progress, such as one from before a restart of the service.
   @discardableResult
   func awaitChanges() -> ClusterObservation {
     var seen = ClusterObservation(process: .changing)
@@ -86,7 +87,8 @@ extension StepRunner {
         let (catalog, id) = (supervisor.store.current, Catalog.newID(for: name))
         _ = try catalog.newSnapshot(name, in: record.region, source: record, time: 0)
         let report = try upgrade.run(snapshot: id)
-        // The snapshot is taken after the rehearsal, when the servers have stopped.
+        // `upgrade.run` has taken a snapshot just before the upgrade. Add it to the catalog with the time of its
+        // commit.
         let source = try BackupSource(directory, named: nil)
         let time = try source.resolve(.snapshot(id)).described.time / 1000 * 1000 + 1000
         var snapshot = try catalog.newSnapshot(name, id: id, in: record.region, source: record, time: time)
@@ -96,7 +98,7 @@ extension StepRunner {
           "Database cluster major version has been upgraded. The downtime was \(report.milliseconds) ms", "maintenance")
       } catch { return "\(error)" }
     }
-    // pg_upgrade does not keep the changes to the predefined roles.
+    // Set up the master user again, because pg_upgrade does not keep changes to PostgreSQL's predefined roles.
     try process.perform(ManagedOperation.masterUser(name: record.masterUsername, password: nil, database: nil))
     let catalog = supervisor.store.current
     var refusal: (any Error)?
@@ -117,13 +119,15 @@ extension StepRunner {
       if let primary { try awaitCommits(of: primary) }
       try process.send(.global(.detach(record.region)))
     } else if let primary {
-      // The primary may still know this Region, although that has left, cannot run or has not received the database.
+      // This cluster cannot detach itself, or has already done so, but the primary may still list its Region. An error
+      // is ignored, because the removal must also succeed if the primary is down or does not know the Region.
       try? ClusterProcess(directory: supervisor.layout.directory(of: primary.id)).send(.global(.detach(record.region)))
     }
     guard regions == nil else {
       return post("The DB cluster was removed from its global cluster", "configuration change")
     }
-    // If it started again, the cluster would follow its former primary.
+    // The cluster was not detached, and would follow its former primary if it started. It is therefore marked as
+    // failed.
     if record.phase != .created { try removeDirectory() }
     let when = record.phase == .created ? "while it could not run" : "before it had received the database"
     try update { $0.failure = $0.failure ?? "the cluster was removed from its global cluster \(when)" }
@@ -132,7 +136,7 @@ extension StepRunner {
   private func awaitCommits(of primary: ClusterRecord) throws {
     let (began, source) = (ContinuousClock.now, ClusterProcess(directory: supervisor.layout.directory(of: primary.id)))
     while !supervisor.isStopped, process.exists, .now - began < .seconds(600) {
-      // The margin covers the age of the measurement.
+      // A lag below the time waited shows that all earlier commits have arrived. The lag may be up to 500 ms old.
       let waited = (ContinuousClock.now - began) / .milliseconds(1) - 500
       if case .running(let status) = source.observe() {
         let own = status.regions?.first { $0.name == record.region && $0.state == "following" }

@@ -27,7 +27,7 @@ struct StepRunner {
     case .setParameters(let changes): try process.perform(ParameterReport.operation(changing: changes))
     case .setNames:
       try target.network.save(in: directory)
-      // The cluster also reads the file by itself, and one of an earlier release lacks the operation.
+      // The operation only makes the cluster read the saved file sooner, and earlier releases lack it, so it may fail.
       _ = try? process.perform(ManagedOperation.names)
     case .rotateKey: try process.perform(SecurityOperation.rotateKey(to: target.key))
     case .setProxy: try process.perform(ProxyOperation.set(target.proxy, isChecked: false))
@@ -72,7 +72,7 @@ struct StepRunner {
     }
   }
 
-  /// Records the failure of a step that has failed several times, if it is not to be tried forever.
+  /// Records in the catalog that a step keeps failing, which ends the retries of a restore, a snapshot or a command.
   func giveUp(_ step: ClusterStep, _ error: any Error) throws {
     switch step {
     case .prepare where record.startingPoint != nil: try update { $0.failure = "\(error)" }
@@ -118,7 +118,8 @@ struct StepRunner {
   func resolve(_ origin: ClusterRecord.Origin) throws -> (source: BackupSource, point: ArchivedPoint) {
     let reference = BackupReference(cluster: origin.cluster, location: origin.backupLocation)
     let backup = ClusterBackup(reference, keys: target.sourceKeys, supervisor)
-    // A directory that was lost before its first start has left a hold, and its snapshot may have been deleted.
+    // If this cluster was restored before but lost its directory before it ran, its hold still marks the commit. That
+    // works even if the snapshot has since been deleted.
     if let held = try backup.point(heldBy: record.id) { return held }
     guard case .snapshot(let id) = origin.point else { return try backup.resolve(origin.point) }
     let history = supervisor.store.current.snapshots.first { $0.id == id }?.history
@@ -158,8 +159,8 @@ struct StepRunner {
           name: record.masterUsername, password: password, database: database,
           overlapSeconds: isFirst ? nil : record.pendingOverlapSeconds))
     }
-    // Every time from `firstAvailable` on must be restorable, and a recovery must not bring a former password back.
-    // A stalled backup reports itself, and must not keep the cluster from its users.
+    // Opening the backup for `.latest` waits until the new password is archived, so that no restore to a later time
+    // lacks it. An error is ignored: the cluster reports a stalled backup, which must not make it unavailable.
     _ = try? BackupSource(directory, named: nil, for: .latest)
     try update { current in
       if isFirst { (current.phase, current.firstAvailable) = (.created, SystemClock.wallClock) }
@@ -172,7 +173,7 @@ struct StepRunner {
   func removeDirectory() throws {
     supervisor.views?.remove(record.id)
     if Files.exists(directory) {
-      // Without this file, a process that is just starting fails.
+      // Delete `cluster.json` first, under the lock, so that no process can start on a partly deleted directory.
       try process.whileAbsent { Files.removeAll(ClusterFile.path(in: directory)) }
       try process.remove(directory)
     }

@@ -12,7 +12,7 @@ final class Supervisor: Sendable {
   let options: LifecycleService.Options
   let store: CatalogStore
   let log: EventLog
-  /// The directories of the clusters, if they run on several machines.
+  /// The local stand-ins for the directories of clusters that run on several machines, or nil on one machine.
   let views: ClusterViews?
   var driver: FleetDriver? { store.fleet.map { FleetDriver(fleet: $0, supervisor: self) } }
   private let state = Guarded(State())
@@ -53,7 +53,7 @@ final class Supervisor: Sendable {
       store.close()
       let processes =
         withClusters ? store.current.clusters.map { ClusterProcess(directory: layout.directory(of: $0.id)) } : []
-      // The first round only asks, so that the clusters stop at the same time.
+      // The first pass requests each stop without waiting, so that the clusters stop in parallel. The second one waits.
       for seconds in [0, 600] { for process in processes where process.exists { _ = process.stop(seconds: seconds) } }
       if isIdle || store.fleet != nil { layout.unlock() }
     }
@@ -84,7 +84,7 @@ final class Supervisor: Sendable {
     maintenance.raise()
     store.fleet?.changed.raise()
   }
-  /// Removes the worker of a cluster that needs nothing, and returns whether it has to end.
+  /// Unregisters the worker of a cluster that is stopped and has no pending work, and returns whether it did.
   func retire(_ id: String) -> Bool {
     state.withLock { state in
       guard store.current.dormantClusters.contains(id) else { return false }

@@ -11,11 +11,11 @@ struct CatalogArchive: Sendable {
 
   let place: BackupDestination
 
-  /// Returns the names of the copies of one service or of all, the newest of each service last.
+  /// Returns the object names of the catalog copies of one service, or of all for nil, with each service's newest last.
   func copies(of service: String? = nil) throws -> [String] {
     try names("catalogs/" + (service.map { $0 + "/" } ?? ""))
   }
-  /// Returns the newest copy of each service, or only that of one.
+  /// Returns the newest catalog copy of one service, or of every service for nil.
   func newestCopies(of service: String? = nil) throws -> [CatalogCopy] {
     let newest = Dictionary(try copies(of: service).map { (Files.parent(of: $0), $0) }) { $1 }
     return try newest.values.sorted().map { name in
@@ -24,6 +24,8 @@ struct CatalogArchive: Sendable {
     }
   }
   /// Returns a prefix that sorts after the names of all copies with an earlier generation or revision.
+  ///
+  /// The generation is the number of times that the service was rebuilt from its backup.
   static func prefix(_ service: ServiceIdentity, revision: UInt64) -> String {
     "catalogs/\(service.id)/\(hexadecimal(UInt64(service.generation), digits: 8))-\(hexadecimal(revision, digits: 16))-"
   }
@@ -35,12 +37,12 @@ struct CatalogArchive: Sendable {
     try write([10], prefix: "heartbeats/\(service)/", replacing: names("heartbeats/\(service)/"))
   }
 
-  /// Stores an object whose name ends with the current time, and then deletes others.
+  /// Stores an object whose name ends with the current time, and then deletes the last three objects of `old`.
   func write(_ bytes: [UInt8], prefix: String, replacing old: [String]) throws {
     let name = prefix + hexadecimal(SystemClock.wallClock, digits: 16)
     try call { sink in
       try await sink.write(name, bytes)
-      // A destination that forbids deletion keeps the older objects, which nothing reads.
+      // A failed deletion is harmless, because only the newest object is read. Some destinations forbid deletions.
       for other in old.suffix(3) where other != name { try? await sink.delete(other) }
     }
   }

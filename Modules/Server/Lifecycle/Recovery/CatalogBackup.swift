@@ -4,9 +4,12 @@ import BorealisEncryption
 import BorealisSystem
 
 /// Keeps the current catalog in the backup destination, from which a lost service is rebuilt; all calls block.
+///
+/// The file `service.json` holds the identity under which a directory stores its copies of the catalog. A new directory
+/// takes over a lost service by adopting its identity with a higher generation number.
 final class CatalogBackup: Sendable {
   private struct Progress {
-    /// The highest revision that this directory can have stored.
+    /// The highest catalog revision that this service can have stored; a higher one must come from another service.
     var revision: UInt64
     /// The revision and the access keys of the last copy that this process has stored.
     var stored: (revision: UInt64, credentials: String?)?
@@ -28,17 +31,17 @@ final class CatalogBackup: Sendable {
     progress = Guarded(Progress(revision: revision))
   }
 
-  /// The revision from which the catalog continues.
+  /// The highest known catalog revision, from which the numbering of changes continues.
   var revision: UInt64 { progress.withLock { $0.revision } }
   var address: String { archive.place.address }
-  /// Why this service must change nothing any more, or nil if the backup is its own.
+  /// The error message if another service has taken over the backup, after which this one must change nothing.
   var takeover: String? { failure.withLock { $0.takeover } }
 
   /// Stores a changed catalog, unless the destination is failing; `maintain` then tries again.
   func update(_ catalog: Catalog) {
     if failure.withLock({ $0.problem }) == nil { attempt(catalog, withHeartbeat: false) }
   }
-  /// Stores what is missing and shows that the service is alive; returns the problem, if there is one.
+  /// Stores the catalog if necessary and a heartbeat if one is due, and returns an error message or nil.
   func maintain(_ catalog: Catalog) -> String? {
     attempt(catalog, withHeartbeat: true)
     return failure.withLock { $0.problem }
@@ -79,7 +82,6 @@ final class CatalogBackup: Sendable {
   }
 }
 
-// The start of a service.
 extension CatalogBackup {
   /// Finds the backup that belongs to a directory, and takes it over if the directory replaces a lost one.
   ///
@@ -108,19 +110,20 @@ extension CatalogBackup {
       (identity.id, identity.generation) = (copy.service.id, copy.service.generation + 1)
     }
     let (own, stored) = (local?.revision ?? 0, copy?.revision ?? 0)
-    // An earlier release that has served this directory in the meantime has dropped the revision.
+    // An earlier release writes the catalog without a revision. Such a catalog is current, although it appears older.
     let wasDowngraded = known != nil && local.map { $0.revision == nil && layout.unlistedClusters($0).isEmpty } == true
     let newer = try local == nil || stored > own && !wasDowngraded ? copy?.contents(keyring) : nil
     if known == nil { try identity.save(in: layout.path) }
     return (CatalogBackup(archive, identity, in: layout.path, keyring, revision: max(own, stored)), newer)
   }
 
-  /// Returns the copy of the service that a directory without an identity continues, if there is one.
+  /// Returns the catalog copy of the service that a directory without `service.json` takes over, if there is one.
   private static func predecessor(
     among copies: [CatalogCopy], of layout: ServiceDirectory, _ local: Catalog?, _ keyring: Keyring?
   ) throws(ControlError) -> CatalogCopy? {
     if let local {
-      // Services that earlier releases have created may share a destination.
+      // Earlier releases let services share a destination, so the right copy is the one with a cluster in common. A
+      // copy that these keys cannot decrypt is treated as another service's, and is left unchanged.
       let ids = Set(local.clusters.map(\.id))
       return copies.first { copy in
         guard let other = try? copy.contents(keyring).catalog else { return false }
@@ -145,7 +148,7 @@ extension CatalogBackup {
         "this service was rebuilt from its backup in \(copy.directory), so \(directory) is outdated; use the rebuilt "
           + "service, and stop the clusters in \(directory)/clusters with `borealis down`")
     }
-    // Each machine of a service has a copy of its files.
+    // Refuse a duplicated directory, except on several machines (`isShared`), where all have the same identity.
     guard !isShared, !isSame(copy.directory, directory), (try? ServiceIdentity.load(from: copy.directory)) == identity
     else {
       return
@@ -160,30 +163,31 @@ extension CatalogBackup {
       && (first.st_dev, first.st_ino) == (second.st_dev, second.st_ino)
   }
 
-  /// Throws if there is evidence that the service of a copy still exists.
+  /// Throws if there is evidence that the service that wrote `copy` still exists.
   private static func checkIsGone(_ copy: CatalogCopy, _ archive: CatalogArchive, replacedBy directory: String) throws {
     func refusal(_ evidence: String) -> ControlError {
       ControlError(
         "the backup destination belongs to the service in \(copy.directory), \(evidence); specify another --backup-to "
           + "for a new service, or stop and remove that service to rebuild it here")
     }
-    // The catalog has the locations of the clusters' backups, which that service may still be using.
+    // A catalog in a duplicated destination still refers to the original backups, which the old service may be using.
     guard copy.location == archive.place.location else {
       throw ControlError(
         "\(archive.place.address) is a copy of \(copy.location); a service can be rebuilt only from the original "
           + "location, so move the backups there")
     }
+    // An unreadable file may be on the failed disk. If that service still runs, the checks below find it.
     if (try? ServiceIdentity.load(from: copy.directory))?.id == copy.service.id { throw refusal("which still exists") }
     guard copy.machine != CatalogCopy.localMachine else {
       let files = "/proc/\(copy.process)/fd/"
       let isServing = Files.names(in: files).contains { Files.target(of: files + $0)?.contains("/serve.lock") == true }
-      // The supervisor ends the remaining processes of its own directory.
+      // Cluster processes that remain at the same path do not count, because this service ends them itself.
       let others = copy.directory == directory ? [] : ClusterProcess.all { $0.hasPrefix(copy.directory + "/clusters/") }
       guard let pid = isServing && copy.process != getpid() ? copy.process : others.first else { return }
       throw refusal("whose process \(pid) is still running")
     }
     let (last, now) = (try archive.lastHeartbeat(of: copy.service.id), SystemClock.wallClock)
-    // The long period allows for the clock of the other machine.
+    // A heartbeat is considered recent for ten minutes, because the other machine's clock may differ.
     guard let last, last + Duration.seconds(600).nanoseconds > now else { return }
     for _ in 0..<CatalogArchive.heartbeatSeconds {
       ThreadSignal().wait(milliseconds: 2500)

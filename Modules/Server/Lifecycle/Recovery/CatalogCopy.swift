@@ -3,11 +3,13 @@ import BorealisEncryption
 import BorealisSystem
 import Foundation
 
-/// The file `service.json`, which names the backup of a service's catalog.
+/// The file `service.json`, with the ID under which a service backs up its catalog.
 struct ServiceIdentity: Codable, Equatable, Sendable {
   private var format = 1
   var id = String(UInt64.random(in: 1 << 60...UInt64.max), radix: 16)
-  /// The number of times that the service was rebuilt; only the directory with the highest one may change anything.
+  /// The number of times that the service was rebuilt from its backup.
+  ///
+  /// A directory with a lower generation than the backup has been replaced, and must change nothing.
   var generation: UInt32 = 0
 
   private static func path(in directory: String) -> String { directory + "/service.json" }
@@ -26,13 +28,13 @@ struct ServiceIdentity: Codable, Equatable, Sendable {
 
 /// One version of a catalog as the backup destination stores it.
 ///
-/// With a key, the contents are complete and encrypted. Without one, they have nothing that grants access.
+/// If the service has a key, the contents are complete and encrypted. Otherwise they omit all passwords and keys.
 struct CatalogCopy: Codable, Sendable {
   struct Contents: Codable, Sendable {
     var catalog: Catalog
     /// The texts of `fileNames` by name.
     var files: [String: String] = [:]
-    /// The Regions and names of the secrets that were left out, or nil if the contents are complete.
+    /// The Regions and names of the Secrets Manager entries that were left out, or nil if the contents are complete.
     var omittedSecrets: [String]?
   }
   /// The files of the service's directory that an encrypted copy includes.
@@ -52,7 +54,7 @@ struct CatalogCopy: Codable, Sendable {
   private var envelope: Data?
   private var sealed: Data?
 
-  /// A text that is the same for processes that see the same files and processes; blocks.
+  /// An ID of the current boot and of the mount and PID namespaces, within which paths and PIDs are comparable; blocks.
   static var localMachine: String {
     let boot = Files.text(of: "/proc/sys/kernel/random/boot_id")?.prefix { !$0.isNewline } ?? ""
     return ([String(boot)] + ["mnt", "pid"].compactMap { Files.target(of: "/proc/self/ns/\($0)") }).joined()
@@ -90,7 +92,7 @@ struct CatalogCopy: Codable, Sendable {
 }
 
 extension CatalogCopy.Contents {
-  /// What stands for a master password that was left out, and is not a valid one.
+  /// The placeholder for a pending master password that was left out; no real password is empty.
   private static let omittedPassword = ""
 
   fileprivate init(withoutSecretsOf complete: Catalog) {
@@ -99,7 +101,7 @@ extension CatalogCopy.Contents {
     catalog.replacePendingPasswords { _ in Self.omittedPassword }
   }
 
-  /// Returns the catalog with which a service continues, and what its operator has to know.
+  /// Returns the restored catalog, and warnings about what the backup did not contain.
   func restored(from address: String, replacesFile: Bool) -> (catalog: Catalog, warnings: [String]) {
     var warnings = [
       replacesFile
@@ -116,7 +118,7 @@ extension CatalogCopy.Contents {
         + "It gets a random one, so set the password again"
     }
     var restored = catalog
-    // The password that was being replaced must not stay valid.
+    // The new password is unknown, so a random one is set. Otherwise the password that it replaces would stay valid.
     restored.replacePendingPasswords { _ in UUID().uuidString }
     return (restored, warnings)
   }

@@ -2,9 +2,9 @@ import Borealis
 import BorealisService
 import BorealisSystem
 
-/// Finds points in the backup of one cluster; all calls block.
+/// Finds commits in the backup of one cluster; all calls block.
 ///
-/// The backup has a history for each directory that the cluster has had, because a recovery begins a new one.
+/// The backup can have several histories, because a new one begins whenever the cluster is restored after a loss.
 struct ClusterBackup: Sendable {
   typealias Found = (source: BackupSource, point: ArchivedPoint)
 
@@ -26,7 +26,7 @@ struct ClusterBackup: Sendable {
     try supervisor.views?.update(reference.cluster)
     let source = try BackupSource(supervisor.layout.directory(of: reference.cluster), named: nil, for: point)
     do { return (source, try source.resolve(point)) } catch {
-      // Until a restore or a clone has run, its data is that with which its own backup begins.
+      // A restored or cloned cluster does not change before its first start, so an earlier time means its first commit.
       guard case .time(let time) = point, let record = supervisor.store.current.cluster(id: reference.cluster),
         record.startingPoint != nil, let first = record.firstAvailable, time < first
       else { throw error }
@@ -34,7 +34,7 @@ struct ClusterBackup: Sendable {
       return (source, try start ?? source.resolve(.time(first)))
     }
   }
-  /// Returns the last commit at or before a point, which may be a time before a recovery.
+  /// Returns the last commit at or before a point, searching the earlier histories if the current one lacks it.
   func resolve(_ point: PointInTime) throws -> Found {
     var (found, failure): ([Found], (any Error)?) = ([], nil)
     let record = supervisor.store.current.cluster(id: reference.cluster)
@@ -56,14 +56,14 @@ struct ClusterBackup: Sendable {
     let ends = try histories().compactMap { source in try source.summary().windows.last.map { (source, $0.to) } }
     return try ends.max { $0.1.time < $1.1.time }.map(Self.commit)
   }
-  /// Returns the commit that a restore or a clone with a resource ID holds, if it holds one.
+  /// Returns the commit on which the cluster with the resource ID `cluster` has a hold, if any.
   func point(heldBy cluster: String) throws -> Found? {
     let holds = try histories().flatMap { source in
       try source.summary().holds.filter { $0.owner.hasSuffix("/" + cluster) }.map { (source, $0.point) }
     }
     return try holds.max { $0.1.time < $1.1.time }.map(Self.commit)
   }
-  /// Finds a commit whose objects exist, even if it is older than the retention period.
+  /// Finds the commit at `point` even if it is older than the retention period, provided that its data still exists.
   private static func commit(in source: BackupSource, at point: RestorePoint) throws -> Found {
     (source, try blocking { try await source.history.resolve(.lsn(point.lsn), retention: .days(36_500)) })
   }

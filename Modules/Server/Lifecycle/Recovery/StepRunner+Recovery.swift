@@ -3,9 +3,10 @@ import BorealisClusterDirectory
 import BorealisService
 import BorealisSystem
 
-// The replacement of a cluster's directory that was lost.
+// The reconciliation steps that rebuild a lost cluster directory from Ceph, from a primary cluster or from the backup.
 extension StepRunner {
   func recover() throws {
+    // The check throws only if an interrupted restore has left its files in the directory.
     let isUnfinished = (try? RestoreTarget.checkNoneIsUnfinished(in: directory)) == nil
     if record.storage != nil {
       try process.endOrphan()
@@ -13,7 +14,7 @@ extension StepRunner {
         return post("The cluster's directory was lost, and is recreated from Ceph", "recovery")
       }
     }
-    // The storage nodes may have commits that the backup lacks.
+    // Existing storage nodes are never deleted, because they may have commits that the backup lacks.
     guard isUnfinished || !supervisor.layout.hasVolume(record) else {
       throw ControlError(
         "\(ClusterFile.path(in: directory)) is missing, but the directory still has data; put that file back, or move "
@@ -40,13 +41,15 @@ extension StepRunner {
     try update { ($0.phase, $0.isRecovering) = (.new, nil) }
   }
 
-  /// Recreates the directory from the copy beside its volume in Ceph, and returns false if there is no such volume.
+  /// Recreates the cluster directory from Ceph, and returns false if the cluster has no volume there.
+  ///
+  /// Ceph stores a copy of the directory's files, called the notes, together with the volume.
   func adoptSharedVolume() throws -> Bool {
     guard let address = try record.storage.map({ try StorageAddress($0) }) else { return false }
     let storage = try address.connect()
     guard try storage.metadata() != nil else { return false }
     guard try storage.readNotes() != nil else {
-      // Only an interrupted restore leaves a volume without that copy, and no server has run on it.
+      // Only an interrupted restore leaves a volume without notes. No server has run on it, so it can be deleted.
       try removeSharedVolume()
       return false
     }
@@ -61,7 +64,7 @@ extension StepRunner {
     try storage.remove()
   }
 
-  /// Leaves the choice to the user if a secondary has survived, because that usually has more commits than the backup.
+  /// Throws if a secondary cluster still has its data, because a failover to it usually loses less than a restore.
   private func checkNoSecondaryHasData(in catalog: Catalog) throws(ControlError) {
     let members = catalog.globalCluster(of: record)?.members.compactMap(catalog.cluster(id:)) ?? []
     guard let other = members.first(where: { $0.phase != .new && !supervisor.layout.hasLostDirectory($0) }) else {
@@ -74,7 +77,7 @@ extension StepRunner {
   }
 
   private func restore(_ found: ClusterBackup.Found) throws {
-    // The restored volume begins a global database of its own.
+    // The restored cluster must start as a primary, so it forgets the cluster that it once copied.
     try update { current in
       current.isRecovering = true
       current.replication?.sourceAddress = nil

@@ -69,7 +69,7 @@ extension LifecycleService {
   package func deleteDeployment(_ deployment: BlueGreenRecord, deletingGreen: Bool) async throws(LifecycleError) {
     try await submit { [self] catalog in
       let deployment = try catalog.deployment(id: deployment.id)
-      // A cluster that cannot start would otherwise be impossible to delete.
+      // A switchover cannot complete if a cluster is down, and its deployment would then block that cluster's deletion.
       let isStuck = [deployment.blue, deployment.green].contains { supervisor.observation(of: $0)?.isDown == true }
       guard deployment.phase != .switching && deployment.phase != .moving || isStuck else {
         throw deployment.stateError("is switching over. Wait until that has ended.")
@@ -130,7 +130,9 @@ extension LifecycleService {
     try checkIsIdle(cluster)
   }
 
-  /// Returns the record of a read-only copy with the same settings, whose instances have the same last address byte.
+  /// Returns the record of the green cluster, a read-only copy of `blue` with the same settings.
+  ///
+  /// Each instance keeps the last byte of its address, by which a switchover pairs it with its original.
   private func copy(of blue: ClusterRecord, instanceClass: String?, in catalog: inout Catalog) throws -> ClusterRecord {
     let suffix = "-green-" + hexadecimal(.random(in: 0..<1 << 24), digits: 6)
     var green = try newCluster(
@@ -225,7 +227,7 @@ extension Catalog {
     green.hasDeletionProtection = green.hasDeletionProtection || blue.hasDeletionProtection
     for cluster in [blue, green] { _ = try store(cluster) }
     for proxy in proxies where proxy.cluster == blue.id { _ = try update(proxy: proxy.id) { $0.cluster = green.id } }
-    // A front end keeps what it knows of a cluster, such as its scaling policy, under the resource ID.
+    // The API module stores some settings, such as the scaling policy, by resource ID, so those are exchanged too.
     for (kind, entries) in documents {
       documents[kind]?[blue.id] = entries[green.id]
       documents[kind]?[green.id] = entries[blue.id]
@@ -245,7 +247,9 @@ extension ClusterRecord {
 }
 
 extension String {
-  /// Returns a valid identifier with a suffix; a long one keeps its end, by which siblings usually differ.
+  /// Appends a suffix to an identifier within the limit of 63 characters.
+  ///
+  /// A long identifier loses its middle, because the instances of a cluster usually differ at the end.
   fileprivate func ending(with suffix: String) -> String {
     guard count + suffix.count > 63 else { return self + suffix }
     return (prefix(24) + self.suffix(39 - suffix.count)).split(separator: "-").joined(separator: "-") + suffix

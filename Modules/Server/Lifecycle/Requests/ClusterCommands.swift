@@ -7,7 +7,7 @@ extension LifecycleService {
   public func stopCluster(_ cluster: ClusterRecord) async throws(LifecycleError) -> ClusterRecord {
     try await stopCluster(cluster, after: nil)
   }
-  /// Stops a cluster, which stays available during `delay`.
+  /// Requests that a cluster stops after `delay`, or at once for nil.
   package func stopCluster(_ cluster: ClusterRecord, after delay: Duration?) async throws(LifecycleError)
     -> ClusterRecord
   {

@@ -4,7 +4,7 @@ import BorealisSystem
 /// When a change that restarts a server is applied.
 package enum ChangeTiming: Sendable {
   case immediate
-  /// The change is only checked and stored.
+  /// The change is validated and stored, and waits for the maintenance window.
   case deferred
   /// The change is applied at once, together with those that were deferred.
   case withDeferred
@@ -45,7 +45,8 @@ public struct ClusterSettings: Sendable {
   /// For how long the previous master password stays valid after a change, in seconds.
   package var passwordOverlapSeconds: Int?
   package var timing = ChangeTiming.immediate
-  /// A front end's own edit, which is part of the same atomic change and receives the changed cluster.
+  /// A further edit of the catalog by the API module, which receives the changed cluster and is stored atomically with
+  /// it.
   package var edit: (@Sendable (inout Catalog, ClusterRecord) throws -> Void)?
 
   /// Creates settings.
@@ -106,7 +107,7 @@ public struct ClusterSettings: Sendable {
     else {
       try InstalledEngine.checkChange(from: cluster.engineVersion, to: change.version, of: cluster.engine)
       try cluster.setGroups(of: change, in: catalog)
-      // A cluster that does not run has no server to restart.
+      // The change is never deferred for a cluster that is not running, because it has no server to restart.
       guard timing != .deferred || !isRunning else { return cluster.deferredVersion = .init(version: change.version) }
       cluster.engineVersion = change.version
       if isRunning, !cluster.commands.contains(.patch) { cluster.commands.append(.patch) }
@@ -141,7 +142,8 @@ public struct ClusterSettings: Sendable {
     }
     if let acceptsIAMTokens { cluster.acceptsIAMTokens = acceptsIAMTokens ? true : nil }
     guard let securityGroups else { return }
-    // On the loopback interface, the names of another provider's groups do no harm.
+    // Unknown groups, such as IDs from AWS, are accepted for a cluster on the loopback interface, where groups have no
+    // effect.
     for name in securityGroups
     where !cluster.isOnLoopback && (try? catalog.securityGroup(name, in: cluster.region)) == nil {
       throw LifecycleError(
@@ -173,7 +175,8 @@ public struct ClusterSettings: Sendable {
     if let seconds = range.secondsUntilPause {
       try Catalog.check(seconds, in: 1...86_400, as: "The number of seconds until a pause")
     }
-    // Only a cluster with a minimum of 0 pauses. Clients repeat the old delay when they raise the minimum.
+    // Only a minimum of 0 allows a pause. Otherwise the delay is dropped instead of refused, because clients send the
+    // old delay again when they raise the minimum.
     return range.minimum == 0 ? range : .init(minimum: range.minimum, maximum: range.maximum)
   }
 }
@@ -181,7 +184,8 @@ public struct ClusterSettings: Sendable {
 extension ClusterRecord {
   /// Gives the cluster and its instances the parameter groups that a change names.
   ///
-  /// Unless `checkingCurrent`, a group that is already in use is not checked, because earlier releases accepted more.
+  /// Unless `checkingCurrent` is set, the cluster's current group is not validated again, because an earlier release
+  /// may have accepted a group that this one would refuse.
   mutating func setGroups(of change: VersionChange, in catalog: Catalog, checkingCurrent: Bool = false)
     throws(LifecycleError)
   {

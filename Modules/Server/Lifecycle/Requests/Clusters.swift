@@ -100,7 +100,7 @@ extension LifecycleService {
     }
   }
 
-  /// Deletes a cluster, and makes a front end's own edit in the same atomic change.
+  /// Deletes a cluster, and applies `edit` to the catalog in the same atomic change.
   package func deleteCluster(
     _ cluster: ClusterRecord, finalSnapshot: String?, snapshotTags: [String: String], backupRetention: Duration,
     edit: @escaping @Sendable (inout Catalog, ClusterRecord) throws -> Void
@@ -223,7 +223,7 @@ extension Catalog {
         + "\(global.identifier) first.")
   }
 
-  /// Adds or replaces a cluster, runs a front end's edit, and returns the resulting record.
+  /// Adds or replaces a cluster, applies `edit`, and returns the resulting record.
   mutating func store(
     _ cluster: ClusterRecord, then edit: (@Sendable (inout Catalog, ClusterRecord) throws -> Void)? = nil
   ) throws -> ClusterRecord {

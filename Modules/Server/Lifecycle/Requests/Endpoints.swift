@@ -30,7 +30,9 @@ extension Catalog {
 }
 
 extension EndpointRecord {
-  /// Replaces the lists that are not nil; a list with members also clears the other list.
+  /// Sets the static members to `only` and the excluded members to `excluded`, unless they are nil.
+  ///
+  /// A list that is not empty also clears the other one.
   fileprivate mutating func setMembers(only: [String]?, excluded: [String]?, of cluster: ClusterRecord) throws {
     func resourceID(_ identifier: String) throws -> String {
       guard let found = cluster.instances.first(where: { $0.identifier == identifier.lowercased() }) else {

@@ -67,9 +67,10 @@ public struct InstalledEngine: Equatable, Sendable {
     return found
   }
 
-  /// Returns the version that a cluster reports after a request, which is at most the installed one; may block.
+  /// Validates a requested engine version, and returns the version to record for the cluster; may block.
   ///
-  /// A major version stands for the current version if that has it, and otherwise for the installed one.
+  /// A PostgreSQL version must not be newer than the installed one. A major version alone, such as `15`, means
+  /// `current` if that belongs to it, and otherwise the installed version.
   static func version(_ requested: String?, of rdsEngine: String, replacing current: String?) throws(LifecycleError)
     -> String
   {

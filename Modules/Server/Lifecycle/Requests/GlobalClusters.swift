@@ -29,7 +29,9 @@ extension Catalog {
     return nil
   }
 
-  /// Makes a cluster a member of a global cluster; any member but the first must not be in the catalog yet.
+  /// Makes a cluster a member of a global cluster.
+  ///
+  /// The first member becomes the primary. Later members copy its data, so they must be new clusters.
   package mutating func join(_ cluster: inout ClusterRecord, toGlobalCluster identifier: String) throws(LifecycleError)
   {
     let index = try index(ofGlobalCluster: identifier)

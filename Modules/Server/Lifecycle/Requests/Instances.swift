@@ -12,7 +12,7 @@ public struct InstanceSettings: Sendable {
   public var parameterGroup: String?
   /// The tags, which replace all existing ones.
   public var tags: [String: String]?
-  /// The settings that a front end stores and returns, which are added to the existing ones.
+  /// The settings that only the API module interprets, which are merged into the existing ones.
   package var attributes: [String: String] = [:]
   package var timing = ChangeTiming.immediate
 
@@ -78,7 +78,8 @@ extension LifecycleService {
         throw LifecycleError(
           .quotaExceeded, .instance, "A cluster can have one writer and 15 readers. Delete an instance first.")
       }
-      // On several machines, the first instances of all clusters are spread too.
+      // On several machines, a tie goes to the zone with the fewest instances of all clusters, which spreads the
+      // writers.
       let all = options.machine == nil ? [] : catalog.clusters.flatMap(\.instances)
       let counts = zones.map { zone in
         (zone: zone, count: (others.count { $0.zone == zone && !$0.isDeleting }, all.count { $0.zone == zone }))
@@ -136,7 +137,7 @@ extension LifecycleService {
         throw instance.stateError("is already rebooting. Wait until it is available.")
       }
       cluster.commands.append(.reboot(instance: instance.id))
-      // As in RDS, a former blue cluster is read-only until a reboot.
+      // As in RDS, the cluster that a blue/green switchover has replaced stays read-only until a reboot.
       if catalog.deployment(of: cluster) == nil { cluster.isReadOnly = nil }
       _ = try catalog.store(cluster)
     }
@@ -159,7 +160,7 @@ extension LifecycleService {
     }
   }
 
-  /// Returns an instance with another class and no deferred one.
+  /// Returns the instance with the class `name`, and without a class change that waits for the maintenance window.
   private func resized(_ instance: InstanceRecord, to name: String, in cluster: ClusterRecord, catalog: Catalog)
     throws(LifecycleError) -> InstanceRecord
   {
@@ -180,10 +181,10 @@ extension LifecycleService {
     return identifier
   }
 
-  /// Checks the class of an instance, and returns its memory in MiB if that is less than the class has.
+  /// Validates the class of an instance, and returns its memory limit in MiB, or nil if it gets all the class's memory.
   ///
-  /// The instances of one class in a cluster are equal. The first one gets at most a quarter of the unused budget, so
-  /// that the others fit too.
+  /// All instances share the service's memory budget. An instance gets as much as `model`, or as the others of its
+  /// class in the cluster. The first of a class gets at most a quarter of the unused budget, so that more of them fit.
   func memoryLimit(
     of instance: InstanceRecord, in cluster: ClusterRecord, catalog: Catalog, like model: InstanceRecord? = nil
   )

@@ -12,7 +12,7 @@ public struct LogFile: Equatable, Sendable {
     public let hasMore: Bool
   }
 
-  /// The name in the style of RDS, such as `error/postgresql.log`; the previous file's name ends with `.1`.
+  /// The name in the style of RDS, such as `error/postgresql.log`; that of a rotated file ends with `.1`.
   public let name: String
   /// The size in bytes.
   public let size: Int
@@ -22,7 +22,7 @@ public struct LogFile: Equatable, Sendable {
   private let path: String
   private let secrets: SecretFolder
 
-  /// Returns the logs in the folder of an instance, each in front of its previous file; blocks.
+  /// Returns the logs in the folder of an instance, each followed by its rotated file if there is one; blocks.
   static func all(in folder: String, engine: String) -> [LogFile] {
     let secrets = SecretFolder(Files.parent(of: folder))
     let logs =
@@ -54,7 +54,8 @@ public struct LogFile: Equatable, Sendable {
   ///     The marker of a file that has since been replaced selects the first lines of the new file.
   ///   - lines: The maximum number of lines.
   public func read(from marker: String?, lines: Int) throws(LifecycleError) -> Portion {
-    // The server owns the folder of its slow query log, so a link there must not be followed.
+    // Links are not followed, because the database server could point one in its log folder to a file that it cannot
+    // read.
     let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
     defer { if descriptor >= 0 { close(descriptor) } }
     var status = stat()

@@ -9,7 +9,7 @@ import BorealisSystem
 // directory may: nothing that runs a command, names a file, or loads a library from a path.
 extension InstalledEngine {
   private static let libraryLists = ["shared", "session", "local"].map { $0 + "_preload_libraries" }
-  /// The text parameters of PostgreSQL that require a superuser and that groups may nevertheless set.
+  /// The string parameters of PostgreSQL that require a superuser, but that parameter groups may set.
   static let harmlessTexts =
     libraryLists + ["log_timezone", "ssl_ciphers", "ssl_ecdh_curve", "ssl_groups", "ssl_tls13_ciphers"]
   /// The PostgreSQL modules whose parameters groups may set.
@@ -23,10 +23,10 @@ extension InstalledEngine {
     "basename", "cmd", "ddl", "debug", "dir", "dirs", "feedback", "file", "gdb", "isam", "keyring", "language", "ndb",
     "ndbinfo", "path", "proxy", "report", "socket", "tc", "tmpdir", "udfs",
   ]
-  /// The checks use one folder, so only one runs at a time.
+  /// Serializes the trial starts of servers, which all use the same folder.
   private static let trial = Guarded(())
 
-  /// Whether a parameter belongs to the cluster or the machine, whatever its value.
+  /// Returns whether users may not set a parameter at all, because Borealis controls it or it concerns the machine.
   func isManaged(_ parameter: ParameterDefinition) -> Bool {
     let name = parameter.name
     do { try checkRules(name, parameter.defaultValue ?? "") } catch {
@@ -36,7 +36,7 @@ extension InstalledEngine {
     return name != "innodb_file_per_table" && !Self.managedMySQLWords.isDisjoint(with: name.split(separator: "_"))
   }
 
-  /// Throws `.invalidValue` unless a group with the values `current` may take the values `changes`; blocks.
+  /// Throws `.invalidValue` unless `changes` are valid for a parameter group that has the values `current`; blocks.
   ///
   /// Values that could prevent a start are tried on a server with an empty database in `folder`, which takes seconds.
   func check(_ changes: [String: String], over current: [String: String], in folder: String) throws(LifecycleError) {
@@ -63,7 +63,7 @@ extension InstalledEngine {
     }
   }
 
-  /// Applies the rules that the engine has for all clusters.
+  /// Applies the engine's own validation, which also holds for clusters outside the API service.
   private func checkRules(_ name: String, _ value: String) throws(ServerError) {
     switch installation {
     case .postgreSQL: try PostgreSQLInstallation.check(parameter: name, value)

@@ -10,7 +10,7 @@ public struct ParameterDefinition: Equatable, Sendable {
   public let name: String
   /// The value that applies unless a group sets one, or nil if it is unknown or depends on the instance's size.
   public var defaultValue: String?
-  /// Whether clusters replace the server's own default.
+  /// Whether Borealis overrides the server's built-in default.
   public var isPreset = false
   /// Whether a new value is known to take effect only when the server starts; MySQL does not report this.
   public var isStatic = false
@@ -38,7 +38,8 @@ extension InstalledEngine {
           (parameter.isPreset, parameter.defaultValue) = (true, preset == large[parameter.name] ? preset : nil)
         }
         parameter.isModifiable = parameter.isModifiable && !isManaged(parameter)
-        // The defaults of such parameters describe this machine and not the cluster.
+        // The built-in default of an unmodifiable parameter, such as a path, is not what a cluster uses, so it is
+        // hidden.
         if !parameter.isModifiable, !parameter.isPreset { parameter.defaultValue = nil }
         all[parameter.name] = parameter
       }
@@ -65,7 +66,7 @@ extension InstalledEngine {
       case .mySQL(let found):
         let program = Program(path: found.program, arguments: ["--no-defaults", "--verbose", "--help"])
         let lines = try ChildProcess.run(program, milliseconds: 20_000)
-        // The option of this variable has another name.
+        // The help lists `time_zone` only as the option `default-time-zone`, so it is added here.
         return lines.drop { !$0.hasPrefix("-----") }.compactMap(ParameterDefinition.init(mySQL:))
           + [ParameterDefinition(name: "time_zone")]
     #endif
@@ -80,10 +81,11 @@ extension ParameterDefinition {
     guard fields.count >= 8, fields[1] != "internal" else { return nil }
     self.init(name: fields[0].lowercased(), isStatic: fields[1] == "postmaster", description: fields[7])
     dataType = ["BOOLEAN": "boolean", "INTEGER": "integer", "REAL": "float"][fields[3]] ?? "string"
-    // The program prints zero or false as the default of every other type.
+    // For numbers and Booleans, the program prints zero or false instead of the real default.
     if dataType == "string", !fields[4].isEmpty { defaultValue = fields[4] }
     if !fields[5].isEmpty { allowedValues = "\(fields[5])-\(fields[6])" }
-    // Most texts that only a superuser may set are commands or paths, and new versions add more of them.
+    // Most string parameters that require a superuser are commands or paths, so only those known to be safe are
+    // allowed.
     isModifiable = fields[3] != "STRING" || fields[1] == "user" || InstalledEngine.harmlessTexts.contains(name)
   }
 

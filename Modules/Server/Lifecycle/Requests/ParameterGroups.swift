@@ -5,7 +5,7 @@ extension ParameterGroupRecord.Kind {
 }
 
 extension ParameterGroupRecord {
-  /// Whether this is the group of a family that sets no parameters and cannot be changed.
+  /// Whether this is the default group of an engine version, which sets no parameters and cannot be changed.
   public var isDefault: Bool { name.hasPrefix("default.") }
 }
 
@@ -47,7 +47,8 @@ extension Catalog {
     return group.isDefault ? nil : group.name
   }
 
-  /// Returns the parameters of all of a cluster's servers: those of its group, overlaid by those of its instances.
+  /// Returns the parameters that all servers of a cluster share: its cluster group, overridden by its instances'
+  /// groups.
   public func parameters(of cluster: ClusterRecord) -> [String: String] {
     instanceGroups(of: cluster).reduce(storedGroup(cluster.parameterGroup, .cluster, cluster.region)?.parameters ?? [:])
     {
@@ -79,7 +80,7 @@ extension Catalog {
   private func instanceGroups(of cluster: ClusterRecord) -> [ParameterGroupRecord] {
     cluster.instances.filter { !$0.isDeleting }.compactMap { storedGroup($0.parameterGroup, .instance, cluster.region) }
   }
-  /// Returns the position of a group that users have created.
+  /// Returns the index of a group in `parameterGroups`, or throws if it is a default group or does not exist.
   func index(ofOwnGroup name: String, _ kind: ParameterGroupRecord.Kind, _ region: String) throws(LifecycleError) -> Int
   {
     let group = try parameterGroup(name, kind: kind, region: region)
@@ -120,7 +121,7 @@ extension LifecycleService {
     try await createParameterGroup(
       name, kind: kind, family: family, description: description, in: region, annotations: annotations, parameters: [:])
   }
-  /// Creates a parameter group with values that another group of its family has.
+  /// Creates a parameter group with `parameters`, which are not validated because they are copied from another group.
   package func createParameterGroup(
     _ name: String, kind: ParameterGroupRecord.Kind, family: String, description: String, in region: String,
     annotations: Annotations, parameters: [String: String]

@@ -16,7 +16,7 @@ package struct ProxyRecord: Codable, Equatable, Sendable {
   }
   /// The port of all proxies, as in RDS.
   package static let port: UInt16 = 5432
-  /// The tag whose value lists the roles that get session pooling, separated by spaces.
+  /// The tag that lists, separated by spaces, the database roles whose clients keep one server connection per session.
   private static let sessionRolesTag = "borealis:session-roles"
 
   package let id: String
@@ -25,7 +25,7 @@ package struct ProxyRecord: Codable, Equatable, Sendable {
   package let created: UInt64
   /// The first three bytes of its addresses.
   let network: String
-  /// The settings that requests have chosen, without the addresses and the roles.
+  /// The settings from API requests, to which `effectiveSettings` adds the addresses and the session roles.
   package var settings: ProxySettings
   package var annotations: Annotations
   package var readerEndpoint: ReaderEndpoint?
@@ -34,7 +34,8 @@ package struct ProxyRecord: Codable, Equatable, Sendable {
 
   package var address: String { network + ".1" }
   package var readerAddress: String { network + ".2" }
-  /// The settings for a host of a service of several machines, whose gateways listen on the proxy's addresses.
+  /// The settings on several machines, where the gateways listen on the proxy's addresses and a host uses any free
+  /// ports.
   var hostSettings: ProxySettings {
     var all = effectiveSettings
     all.host = nil

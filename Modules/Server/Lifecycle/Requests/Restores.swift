@@ -12,7 +12,8 @@ extension LifecycleService {
   ) async throws(LifecycleError) -> ClusterRecord {
     try await submit { [self] catalog in
       let snapshot = try catalog.available(snapshot)
-      // Earlier releases took such snapshots of secondary clusters without instances.
+      // An empty snapshot is restored as a new database, which needs a master password. Earlier releases took empty
+      // snapshots of secondary clusters, which have none.
       guard !snapshot.isEmpty || snapshot.source.pendingPassword != nil else {
         throw LifecycleError(
           .invalidState, .snapshot,
@@ -60,7 +61,7 @@ extension LifecycleService {
     _ identifier: String, from source: ClusterRecord, at point: PointInTime, isCopied: Bool, _ settings: ClusterSettings
   ) async throws(LifecycleError) -> ClusterRecord {
     let current = try catalog.restorable(source)
-    // Clients drop digits of the only restorable time of a cluster without data.
+    // A cluster without data can be restored only to its creation time, which clients may truncate to whole seconds.
     let isEmpty =
       if case .time(let time) = point { current.hasNoData && time + 1_000_000_000 > current.created } else { false }
     let point = isEmpty ? .latest : point.absolute
@@ -98,7 +99,7 @@ package struct DeletedCluster: Sendable {
   package let record: ClusterRecord
   let lastCommit: UInt64
 
-  /// The restorable times, which are rounded inwards because clients drop digits of a fraction of a second.
+  /// The restorable times in whole milliseconds, so that they stay restorable when a client truncates them.
   package var restorableTimes: (earliest: UInt64, latest: UInt64) {
     let period = (Duration.days(record.backupRetentionDays) - .seconds(600)).nanoseconds
     let (start, latest) = (max(record.firstAvailable ?? 0, SystemClock.wallClock - period), lastCommit / 1_000_000)

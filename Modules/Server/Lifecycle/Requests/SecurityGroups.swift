@@ -2,7 +2,7 @@ import BorealisSystem
 
 /// A named list of the networks from which clients may connect to the clusters that use it.
 public struct SecurityGroupRecord: Codable, Equatable, Sendable {
-  /// The group of the clusters that name none, which exists in every Region and is empty at first.
+  /// The name of the group that applies to clusters without groups; it exists in every Region and is empty at first.
   public static let defaultName = "default"
 
   /// The Region, within which `name` is unique.
@@ -112,7 +112,7 @@ extension Catalog {
     let rules = groups.flatMap { $0.rules ?? [] }.filter { $0.ports.contains(Int(cluster.port)) }
     return Set(groups.flatMap(\.networks) + rules.map(\.network)).sorted()
   }
-  /// Creates or replaces a group of the EC2 API, or for nil removes it.
+  /// Creates or replaces a security group of the EC2 API, or removes it if `rules` is nil.
   package mutating func setRules(_ rules: [SecurityGroupRecord.Rule]?, ofSecurityGroup name: String, in region: String)
   {
     storedSecurityGroups?.removeAll { ($0.region, $0.name) == (region, name) }

@@ -29,7 +29,7 @@ extension LifecycleService {
     }
   }
 
-  /// Deletes a snapshot that is available or has failed, after the restores and copies that still read it.
+  /// Deletes a snapshot that is available or has failed, once no pending restore or copy needs it.
   @discardableResult
   public func deleteSnapshot(_ snapshot: SnapshotRecord) async throws(LifecycleError) -> SnapshotRecord {
     try await submit { catalog in
@@ -53,9 +53,9 @@ extension LifecycleService {
     return snapshot
   }
 
-  /// Returns the cluster whose backup gets every commit that the database of `cluster` has acknowledged; blocks.
+  /// Returns the cluster whose backup receives the latest commits of the database of `cluster`; blocks.
   ///
-  /// For a secondary cluster, which may be behind, this is its primary.
+  /// That is the cluster itself, or its primary if it is a secondary cluster, which may lag.
   func ownerOfLatestBackup(of cluster: ClusterRecord, in catalog: Catalog) throws(LifecycleError) -> ClusterRecord {
     try cluster.checkHasNotFailed()
     if let global = catalog.globalCluster(of: cluster), catalog.promotion(in: global) != nil {

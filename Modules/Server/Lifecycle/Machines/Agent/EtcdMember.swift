@@ -4,10 +4,13 @@
   import BorealisEtcd
   import BorealisSystem
 
-  /// Runs the etcd member of a machine, and replaces its zone's former member if this one has no data.
+  /// Runs this machine's etcd member, if the leader has assigned one to it.
+  ///
+  /// Each of the three zones has one member. Until the leader assigns them, they run on the founders, which are the
+  /// service's first three machines. A member without data joins in place of its zone's former member.
   final class EtcdMember: Sendable {
     private struct State: Sendable {
-      /// The machines in the orders, or nil before the first ones.
+      /// The machines according to the leader's orders, or nil until orders have arrived.
       var machines: [MachineRecord]?
       var process: ChildProcess?
       var lastLine = ""
@@ -65,7 +68,7 @@
         }
         if known.process != nil { failures += 1 }
         do {
-          // etcd refuses to run with damaged data, or after its member has been replaced.
+          // etcd keeps exiting if its data is damaged or its member was replaced, so it then joins again without data.
           try start(discardingData: failures >= 3, known.machines)
           startedAt = .now
           if failures >= 3 { note("the etcd member keeps exiting: \(known.lastLine.suffix(300))") }
@@ -89,7 +92,8 @@
           endpoint != ownEndpoint && !inZone.contains { address($0, MachineIdentity.Port.etcd) == endpoint }
         }
         let others = try EtcdMembership(endpoints: endpoints, bundle: reports.bundle)
-        // If the others have no quorum, this is the first start of the founders.
+        // The data is deleted only if the other members respond. Otherwise a founder starts with its configured member
+        // list, as it must when the etcd cluster is first created.
         if let members = try? others.members() {
           Files.removeAll(data)
           settings += try join(others, members, replacing: inZone)
@@ -104,7 +108,7 @@
         onLine: { [state] line in state.withLock { $0.lastLine = line } })
       state.withLock { $0.process = process }
     }
-    /// Takes the place of the members on some machines, and returns the variables for the first start.
+    /// Replaces the members on `machines` with this one, and returns the environment variables for its first start.
     private func join(_ others: EtcdMembership, _ members: [EtcdMembership.Member], replacing machines: [String]) throws
       -> [String]
     {

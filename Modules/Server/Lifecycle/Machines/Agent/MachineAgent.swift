@@ -5,17 +5,18 @@
   import BorealisSystem
   import Foundation
 
-  /// One machine of a service: its storage nodes, hosts, gateway and etcd member, which follow the leader's orders.
+  /// Runs the storage nodes, hosts, gateway and etcd member of one machine, as the leader's orders say.
   ///
-  /// The leader is a process of its own, which a machine starts when the lease has expired. Everything here keeps
-  /// running without one.
+  /// The leader is a separate process, which an agent starts when the leader's lease has expired. Everything that the
+  /// agent runs keeps running without a leader.
   package final class MachineAgent: Sendable {
     package typealias Log = @Sendable (String) -> Void
     private struct State: Sendable {
       var term: UInt64 = 0
       var leader: PeerID?
-      /// The orders that have arrived, and the name of those that are in effect.
+      /// The latest orders with their ID, until they are applied.
       var pending: (id: String, orders: MachineOrders)?
+      /// The ID of the orders that are in effect.
       var applied: String?
       var orders: MachineOrders?
       var problems: [String] = []
@@ -28,7 +29,7 @@
     let options: LifecycleService.Options
     let reports: MachineReports
     let log: Log
-    /// Has the next report go out at once.
+    /// Raised to send the next report immediately.
     let changed = ThreadSignal()
     private let disk: String
     private let lock: Int32
@@ -76,7 +77,7 @@
     private var hasStopped: Bool { state.withLock { $0.hasStopped } }
     private var own: MachineIdentity.Member { reports.identity.own }
 
-    /// Has the leader move the instances to other machines, and then stops everything; blocks.
+    /// Waits for the leader to move the instances to other machines, and then stops everything; blocks.
     package func stop() {
       state.withLock { $0.isStopping = true }
       changed.raise()
@@ -85,7 +86,7 @@
         !hosts.isAnyOrderedToRun || Set(others().filter { !$0.isStopping }.map(\.machine.zone)).count < 2
       }
       hosts.stop()
-      // The hosts of machines that stop too need a quorum for their last checkpoints.
+      // If other machines are stopping too, their hosts need this machine's storage nodes for their last checkpoints.
       _ = waitUntil(seconds: 60) { !others().contains { $0.isStopping && $0.hosts.contains(where: \.isRunning) } }
       let leader = state.withLock { state in
         state.hasStopped = true
@@ -195,12 +196,15 @@
       default: throw LifecycleError.outcomeUnknown("The leader has sent an unexpected reply.")
       }
     }
-    /// Waits for a leader if there is none, and never repeats a request that it may have begun.
+    /// Sends a request to the leader, waiting up to 20 seconds for one to exist.
+    ///
+    /// A request is never repeated if the leader may have begun it.
     private func forward(_ request: MachineRequest) async throws(LifecycleError) -> MachineReply {
       let deadline = ContinuousClock.now + .seconds(20)
       repeat {
         guard let leader = state.withLock({ $0.leader }), reports.link.isConnected(leader) else { continue }
-        // A request to a machine without power would be lost, so a leader has to reply to a question first.
+        // A dead leader can still appear connected, and a request to it would have an unknown outcome. An empty request
+        // therefore checks first that the leader responds.
         let isCurrent: @Sendable () -> Bool = { [self] in state.withLock { $0.leader } == leader }
         let probe: MachineReply? = try? await reports.link.call(leader, MachineRequest.events([]), while: isCurrent)
         guard probe != nil else { continue }
@@ -219,15 +223,15 @@
       (try? await Task.sleep(for: .milliseconds(milliseconds))) != nil && .now < deadline
     }
 
-    /// Starts a leader when the lease has not changed for its duration.
+    /// Starts a leader process whenever the lease has not been renewed for `LeaderLease.duration`.
     private func watch(_ lease: LeaderLease, arguments: [String]) {
       var seen: (text: String?, since: ContinuousClock.Instant) = (nil, .now)
       while !state.withLock({ $0.isStopping }) {
         ThreadSignal().wait(milliseconds: 500)
-        // The etcd member reports its own problems.
+        // No leader is started while the lease cannot be read. `EtcdMember` reports the problems of etcd.
         let text = try? lease.read()
         if text != seen.text { seen = (text, .now) }
-        // The machines take turns, so that usually only one of them starts a process.
+        // Each machine waits for a different time, so that usually only one of them starts a process.
         let rank =
           reports.recent(.seconds(2)).filter { !$0.report.isStopping }.firstIndex { $0.report.machine == own } ?? 0
         let delay = (text?.isEmpty == true ? .zero : LeaderLease.duration) + .seconds(rank) * 1.5

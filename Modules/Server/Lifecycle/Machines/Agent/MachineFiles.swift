@@ -2,11 +2,13 @@
   import BorealisClusterDirectory
   import BorealisSystem
 
-  /// The copies of the catalog on a machine, and the files that users need there; all calls block.
+  /// Maintains a machine's catalog replicas, and the files that clients need, such as `ca.crt`; all calls block.
   final class MachineFiles: Sendable {
     private let directory: String
     private let hostsFile: HostsFile?
-    /// The access keys as the leader last had them, and an operator's edit that it does not have yet.
+    /// The text of the file `credentials` as the leader last sent it, and a local edit that the leader lacks.
+    ///
+    /// An edit reaches the leader in the machine's report, and is not overwritten meanwhile.
     private let credentials = Guarded<(installed: String?, edited: String?)>((nil, nil))
     private var replicas: String { directory + "/replicas" }
 
@@ -17,7 +19,7 @@
     }
 
     var editedCredentials: String? { credentials.withLock { $0.edited } }
-    /// The free and the total space in whole mebibytes, so that reports change seldom.
+    /// The free and the total space in bytes, rounded down to mebibytes so that the machine's report seldom changes.
     var space: (free: UInt64?, total: UInt64?) {
       var status = statvfs()
       guard statvfs(directory, &status) == 0 else { return (nil, nil) }
@@ -30,13 +32,14 @@
     private var versions: [String] { Files.names(in: replicas).filter { !$0.contains(".") }.sorted() }
     var newestReplica: String? { versions.last }
 
-    /// Stores a copy durably, and deletes those that are older than the current one.
+    /// Stores a replica durably, and deletes all earlier ones except the version `current`.
     func store(_ replica: ServiceReplica, keeping current: String?) throws {
       guard replica.version.allSatisfy({ $0.isHexDigit || $0 == "-" }) else {
         throw ControlError("the version is invalid")
       }
       try Files.write(StoredJSON.encode(replica), to: "\(replicas)/\(replica.version)", mode: 0o600)
-      // A copy with the number of the current one or of the new one belongs to a request that has failed.
+      // A version begins with a 16-digit sequence number. Another replica with the same number was left by a failed
+      // request. A file that cannot be deleted only takes space, and the next call tries again.
       for other in versions where other != current && other != replica.version {
         if other.prefix(16) <= replica.version.prefix(16) { unlink("\(replicas)/\(other)") }
       }
@@ -50,7 +53,9 @@
 
     // MARK: The files for users
 
-    /// Writes the files and the names of the endpoints, and returns the problems; `id` is nil for the same orders.
+    /// Writes the files in the orders and the endpoints' DNS names, and returns the failures.
+    ///
+    /// `id` is nil if the orders are the same as in the previous call.
     func apply(_ orders: MachineOrders, id: String?) -> [String] {
       var problems: [String] = []
       for (name, text) in orders.files.sorted(by: <) {
@@ -65,7 +70,7 @@
       let entries = id == nil ? nil : orders.names.map { (address: $0.first ?? "", name: $0.last ?? "") }
       return problems + [hostsFile.update(label: label, entries: entries)].compactMap(\.self)
     }
-    /// Returns whether the file has an edit that the leader lacks.
+    /// Records and returns whether the file `credentials` has a local edit that the leader lacks.
     private func noteCredentials(_ found: String?, ordered: String) -> Bool {
       credentials.withLock { known in
         let isEdited = known.installed != nil && found != nil && found != known.installed && found != ordered

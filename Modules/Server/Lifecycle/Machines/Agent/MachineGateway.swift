@@ -5,21 +5,23 @@
   import BorealisService
   import BorealisSystem
 
-  /// Listens on the addresses of all endpoints, and brings each client to a host on any machine.
+  /// Listens on the addresses of all endpoints, and connects each client to a host on any machine.
   ///
   /// It finds the hosts in the machines' own reports, so a failover needs no leader.
   final class MachineGateway: Sendable {
     private struct Table: Sendable {
       var routes: [EngineAddress: MachineOrders.Route] = [:]
-      /// The IP address of each machine by its name or address, and the addresses that are always admitted.
+      /// The IP address of each machine, by its configured host name or address.
       var resolved: [String: String] = [:]
+      /// The addresses of the service's machines, which every allow-list admits.
       var own: [NetworkRange] = []
       /// When each cluster last had a client, by its network.
       var lastUse: [String: ContinuousClock.Instant] = [:]
       var problems: [String] = []
     }
-    /// The silence after which a machine gets no new clients, and that after which its clients are disconnected.
+    /// The time without a report after which a machine gets no new clients.
     private static let routingTimeout = Duration.milliseconds(1500)
+    /// The time without a report after which the clients of a machine are disconnected.
     private static let disconnectTimeout = Duration.seconds(4)
     private static let clientWaitTimeout = Duration.seconds(30)
 
@@ -40,7 +42,9 @@
       }
     }
 
-    /// Applies new orders, or for nil repeats what has failed, and returns the problems; blocks.
+    /// Listens on the endpoints in the orders, and returns the failures; blocks.
+    ///
+    /// With nil, it keeps the previous endpoints and retries those that have failed.
     func apply(_ orders: MachineOrders?) -> [String] {
       let found = reports.recent().map(\.report.machine.address).map { ($0, NetworkRange.addresses(of: $0)) }
       let own = NetworkRange.loopback + NetworkRange.ofThisMachine + found.flatMap(\.1)
@@ -68,7 +72,7 @@
       gateway.disconnect { _ in true }
     }
 
-    /// The clusters that have a client, or have had one since the last reports.
+    /// The networks of the clusters that have a client here, or had one in the last 1.2 seconds.
     var usedNetworks: [String] {
       let listeners = gateway.clients.filter { $0.server != nil }.map(\.listener)
       return table.withLock { table in
@@ -76,10 +80,12 @@
         return Set(listeners.compactMap { table.routes[$0]?.network } + table.lastUse.keys).sorted()
       }
     }
-    /// Closes the connections to machines that have stopped reporting, because no reset would ever arrive from them.
+    /// Closes the connections to machines that have stopped reporting, because no TCP reset would ever arrive from
+    /// them.
     func disconnectFromLostMachines() {
       let received = reports.all.values
-      // After a suspension of this process, its own report is old too.
+      // If this process was suspended, all reports are old, including its own. A missing report therefore counts only
+      // if some machine has been reporting for the whole timeout.
       guard received.contains(where: { $0.silence < Self.routingTimeout && .now - $0.since > Self.disconnectTimeout })
       else {
         return
@@ -130,7 +136,7 @@
           guard let open = host.ports else { continue }
           for target in targets where !excludesWriter || open.writer != target {
             guard let port = open.ports[target] else { continue }
-            // Each host leads to all instances, and the shortest path is through the one that has the right instance.
+            // Any host can relay to any instance. Prefer the host that runs the wanted instance, which saves a hop.
             let isWriter = open.writer != nil
             let isBest = targets.count > 1 || open.hasInstance && isWriter != prefersReaders
             all.append((report.machine.address, port, isBest ? 0 : open.hasInstance ? 1 : 2))

@@ -6,7 +6,10 @@
   import BorealisSystem
   import Foundation
 
-  /// The hosts of a machine, with a thread for each one that runs or has work left.
+  /// Starts, updates and stops the host processes of one machine, as the leader's orders say.
+  ///
+  /// Each host has a directory in `hosts`, and a thread while it runs or is being stopped. An order with a `file` means
+  /// that the host must run, and one without means that it must stop. A host without an order is deleted.
   final class MachineHosts: Sendable {
     private struct State: Sendable {
       var orders: [String: MachineOrders.Host] = [:]
@@ -17,7 +20,7 @@
       var starts: [String: ContinuousClock.Instant] = [:]
       var isStopped = false
     }
-    /// The size of the files in one reply.
+    /// The size at which `files(of:besides:)` ends its reply, so that the leader has to ask for the rest.
     private static let replyBytesMax = 8 << 20
 
     private let folder: String
@@ -27,7 +30,7 @@
     private let state = Guarded(State())
     private let sampler = SystemSampler()
 
-    /// Finds the hosts that an earlier process has left running, which serve clients until orders arrive.
+    /// Finds the hosts that an earlier agent has left running, so that they get clients before any orders arrive.
     init(in directory: String, program: String, _ machines: MachineReports, changed: ThreadSignal) throws {
       folder = directory + "/hosts"
       self.program = program
@@ -35,7 +38,7 @@
       self.changed = changed
       try Files.makeDirectory(folder, mode: 0o711)
       for name in Files.names(in: folder) where process(name).exists {
-        // A host without this file is stopped by the first orders.
+        // If a host's addresses cannot be read, it gets no clients until orders arrive.
         guard let network = try? ManagedNetwork.load(from: process(name).directory) else { continue }
         var report = MachineReport.Host(name: name, network: network.prefix, isRunning: true)
         report.ports = ports(of: name)
@@ -122,7 +125,7 @@
     private func ports(of name: String) -> HostPorts? {
       let path = HostPorts.path(in: process(name).directory)
       guard process(name).exists, let text = Files.text(of: path) else { return nil }
-      // The host replaces the file atomically.
+      // The host replaces the file atomically, so it is never incomplete. A host with a damaged file gets no clients.
       return try? JSONDecoder().decode(HostPorts.self, from: Data(text.utf8))
     }
 
@@ -131,7 +134,8 @@
       let (process, directory) = (process(order.name), process(order.name).directory)
       try ClusterDirectory.prepare(directory)
       try process.whileAbsent {
-        // A damaged file is replaced.
+        // Only the flag for an incomplete first start is kept from the old `cluster.json`, so a damaged one is
+        // replaced.
         file.isBegun = (try? ClusterFile.load(from: directory)).map(\.isBegun) ?? true
         file.bundle = machines.bundle
         for path in [HostPorts.path(in: directory), BackupState.path(in: directory)] { unlink(path) }
@@ -152,7 +156,9 @@
       defer { state.withLock { $0.starts[order.name] = nil } }
       try process.start(program: program) { state.withLock { $0.orders[order.name]?.file != nil && !$0.isStopped } }
     }
-    /// Changes the files that a running host reads again; the leader changes everything else through its socket.
+    /// Updates the addresses and the reader scaler in the files of a running host, which rereads them.
+    ///
+    /// The leader sends all other changes through the host's control socket.
     private func updateRunning(_ order: MachineOrders.Host) throws {
       let directory = process(order.name).directory
       let old = try ManagedNetwork.load(from: directory)
@@ -166,16 +172,16 @@
       try file.save(in: directory)
     }
 
-    /// Stops a host, removes it unless it has an order, and returns whether its thread has ended.
+    /// Stops a host, deletes its directory if it has no order, and returns whether the host's thread can exit.
     private func finish(_ report: inout MachineReport.Host, _ order: MachineOrders.Host?, isStopped: Bool) -> Bool {
       let (name, process) = (report.name, process(report.name))
       if process.exists {
-        // The gateways send no more clients through a host that stops.
+        // Report the host without ports first, so that the gateways stop sending clients to it.
         let wasWriter = report.ports.take()?.writer != nil
         publish(report)
-        // When the whole cluster stops, the writer must not hand its role to a reader that stops too.
+        // `reportsEnd` means that the whole cluster is stopping. The writer stops last, so that it does not fail over.
         if wasWriter, order?.reportsEnd == true { waitForOtherHosts(of: report) }
-        // The next round finds a process that has not ended.
+        // If the kill fails, the process still exists at the next call, which kills it again.
         if !process.stop(seconds: 120) { try? process.kill() }
         return false
       }
@@ -183,7 +189,7 @@
       if case .left = ClusterLease.state(of: process.directory) { report.wasKilled = true }
       report.backup = BackupState.load(from: process.directory)
       if order?.reportsEnd == true { publish(report) }
-      // The next orders try again.
+      // If the directory cannot be deleted, `apply` finds it with the next orders, and the deletion is retried.
       if order == nil, !isStopped { try? process.remove(process.directory) }
       defer { changed.raise() }
       return state.withLock { state in
@@ -219,7 +225,10 @@
       .description(try ClusterFile.load(from: directory(of: name)), try ManagedNetwork.load(from: directory(of: name)))
     }
 
-    /// Returns the metrics, the logs and the secrets that open them, unless their stamps are among `known`.
+    /// Returns the logs and metrics of a host, with the key that decrypts the logs and the credentials for the console.
+    ///
+    /// `known` has the stamp (inode, size and modification time) of each file that the leader has. Unchanged files are
+    /// omitted.
     func files(of name: String, besides known: [String: String]) throws -> MachineReply {
       let directory = try directory(of: name)
       guard let file = try ClusterFile.load(from: directory) else { return .files([:], isComplete: true) }
@@ -236,7 +245,9 @@
       }
       return .files(found, isComplete: true)
     }
-    /// Reads a regular file; a server owns the folder of its slow query log, so a link is not followed.
+    /// Reads a regular file, or returns nil if its stamp is `known`.
+    ///
+    /// Links are not followed, because the database server can create them in the folder of its slow query log.
     private static func read(_ path: String, unless known: String?) -> (stamp: String, contents: Data)? {
       let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
       guard descriptor >= 0 else { return nil }

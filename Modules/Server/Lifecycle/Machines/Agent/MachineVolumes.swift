@@ -79,7 +79,7 @@
           ($0.orders[name], $0.garbage.contains(name), $0.isStopped)
         }
         if order != nil || open?.server.hasClients == true { lastUse = .now }
-        // The nodes exchange the last records with each other before they close.
+        // Unused nodes stay open for two seconds, so that gossip can bring the last records to all of them.
         let isUnused = order == nil && (isGarbage || isStopped || .now - lastUse > .seconds(2))
         if let running = open, isUnused || order.map({ $0.isScrub != running.isScrub }) == true {
           running.server.stop()
@@ -140,7 +140,7 @@
 
     // MARK: Copies from other machines
 
-    // A key that this program lacks is reported by the nodes.
+    // Returns nil for an unsupported key, which the storage nodes then report as unavailable.
     private static let keyProvider: @Sendable (String) -> (any KeyProvider)? = { try? KeyName.provider($0) }
 
     private func editor(of order: MachineOrders.Volume, _ others: [String]) throws -> FleetEditor {
@@ -149,14 +149,15 @@
         security: .mutualTLS(bundle: reports.bundle),
         keyProvider: Self.keyProvider)
     }
-    /// Creates storage nodes in place of those of a lost disk, or as an additional machine.
+    /// Adds this machine to a volume's roster with new storage nodes, which replace its old ones if its disk was lost.
     private func join(_ editor: FleetEditor, at listening: String, in path: String) throws {
       if editor.machines.contains(where: { $0.address == listening && !$0.isRemoved }) {
         return try editor.replace(listening, in: path)
       }
       try editor.add(nil, at: listening, zone: own.zone, in: path)
     }
-    /// Drains the other machines of this zone, and returns whether all of them have been removed.
+    /// Moves a volume's segments from the other machines of this zone to this one, and returns whether that is
+    /// complete.
     private func takeOver(_ editor: FleetEditor, at listening: String) throws -> Bool {
       let members = editor.machines.filter { $0.zone == own.zone && !$0.isRemoved }
       guard members.contains(where: { $0.address == listening && $0.disk != nil }) else { return false }
@@ -175,7 +176,9 @@
     private static func releaseLogSpace(in path: String) {
       for node in Files.names(in: path) where node.hasPrefix("node-") { releaseZeros(in: "\(path)/\(node)/log") }
     }
-    /// Frees the blocks of a file that hold only zeros, which changes no byte; after a failure, it keeps its space.
+    /// Punches holes where a file has only zeros.
+    ///
+    /// The contents do not change, so errors are ignored.
     private static func releaseZeros(in path: String) {
       let descriptor = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW)
       guard descriptor >= 0 else { return }
