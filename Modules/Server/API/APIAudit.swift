@@ -5,7 +5,7 @@
 
   /// Records the API requests that change something or are refused.
   final class APIAudit: AWSAuditor {
-    /// The most refusals that are recorded in a second, because clients without a key can cause them.
+    /// The limit on recorded authentication failures per second, without which any client could flood the audit trail.
     private static let refusalsMax = 20
 
     private let trail: AuditTrail
@@ -31,7 +31,7 @@
     private func add(_ kind: String, _ call: AWSCall, _ error: AWSError? = nil) async {
       guard call.service != .dataAPI, !AWSOperation.onlyReads(call.name) else { return }
       let text = "\(call.service.rawValue) \(call.name) in \(call.region) \(Self.describe(call.input))"
-      // The message of an error may quote a value.
+      // Only the error code is recorded, because the message may quote a secret value.
       let record = AuditRecord(kind, caller: call.caller, text, error: error?.code)
       await onThread { [trail] in trail.add(record) }
     }

@@ -22,7 +22,7 @@
     /// Whether the file includes its root certificate, so that clients can use it as their CA bundle; blocks.
     var includesRoot: Bool { withChain { $0.contains { X509_self_signed($0, 0) == 1 } } }
 
-    /// Returns the first of `hosts` that the certificate is valid for, or else its common name if that is; blocks.
+    /// Returns the first name for which the certificate is valid, trying `hosts` and then its common name; blocks.
     func host(among hosts: [String]) -> String? {
       withChain { chain in
         guard let own = chain.first else { return nil }

@@ -2,9 +2,9 @@
   import BorealisAWSProtocol
   import BorealisLifecycle
 
-  /// What the operations of all services share.
+  /// The state and the helpers that the operations of all emulated AWS APIs share.
   struct APIContext: Sendable {
-    /// The only account of a service.
+    /// The ID of the single AWS account that owns all resources.
     static let account = "000000000000"
 
     let service: LifecycleService

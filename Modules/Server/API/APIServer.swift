@@ -43,14 +43,14 @@
           } catch {
             let failure = error as? LifecycleError ?? .outcomeUnknown("The leader's response cannot be read.")
             attempts += 1
-            // Clients repeat no request, so a tool that polls would otherwise fail whenever the leader changes.
+            // Retry reads here, because a client that does not retry would otherwise fail whenever the leader changes.
             if failure.isOutcomeUnknown, attempts < Self.readAttempts, request.onlyReads { continue }
             return AWSDispatcher.response(AWSError(failure), to: request)
           }
         }
       }
     }
-    /// How often a request that only reads is forwarded while leaders fail.
+    /// The maximum number of attempts to forward a read-only request.
     private static let readAttempts = 3
     private init(
       _ directory: String, _ address: String, _ port: Int, _ certificate: APICertificate?,
@@ -70,7 +70,7 @@
       environment = [
         ("AWS_CONFIG_FILE", configuration), ("AWS_SHARED_CREDENTIALS_FILE", directory + "/credentials"),
         ("AWS_ENDPOINT_URL", endpoint), ("AWS_REGION", ClientConfiguration.region),
-        // boto3 and awscli 1 read only this variable, and an inherited value would override the file.
+        // boto3 and awscli 1 read only this variable, and an inherited value would override `aws-config`.
         ("AWS_DEFAULT_REGION", ClientConfiguration.region), ("AWS_EC2_METADATA_DISABLED", "true"),
       ]
     }

@@ -41,7 +41,7 @@
       return request.path == MetricsEndpoint.path
         ? await metrics.respond(to: request) : await dispatcher.respond(to: request)
     }
-    /// Answers a request that a machine of the service has received; the result is empty if it cannot be read.
+    /// Answers an encoded request that an agent has forwarded to the leader, or returns empty data if it is malformed.
     package func respond(toForwarded data: Data) async -> Data {
       guard let message = try? JSONDecoder().decode(ForwardedHTTP.self, from: data), let request = message.request
       else {
@@ -53,7 +53,8 @@
 
     package func close() async {
       for task in tasks { task.cancel() }
-      // The next run ships the rest.
+      // Audit records that cannot be uploaded to the backup destination now stay on disk, and are uploaded at the next
+      // start.
       _ = await withTimeLimit(milliseconds: 3000) { [audit] in try? await audit.ship() }
     }
   }
@@ -70,7 +71,7 @@
       ].flatMap { $0 }
     }
 
-    /// Every key belongs to the root user of the only account.
+    /// The operations of AWS STS, which report every access key as the root user of the single account.
     private var stsOperations: [AWSOperation] {
       [
         AWSOperation(.sts, "GetCallerIdentity", members: []) { _ in

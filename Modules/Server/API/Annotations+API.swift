@@ -8,7 +8,7 @@
     var tagList: AWSValue {
       .list(tags.sorted { $0.key < $1.key }.map { ["Key": .string($0.key), "Value": .string($0.value)] })
     }
-    /// A setting that is only stored and returned, or `.null`.
+    /// A setting that the API stores with a resource, or `.null` if it is not set.
     subscript(attribute name: String) -> AWSValue {
       get { AWSValue(storedForm: attributes[name]) }
       set { attributes[name] = newValue.storedForm }
@@ -43,7 +43,7 @@
   }
 
   extension Catalog {
-    /// An entry of `documents`, or `.null`.
+    /// A resource that is stored as JSON in the catalog's `documents`, or `.null` if there is none.
     subscript(kind kind: String, key key: String) -> AWSValue {
       get { AWSValue(storedForm: documents[kind]?[key]) }
       set { documents[kind, default: [:]][key] = newValue.storedForm }

@@ -2,7 +2,7 @@
   import BorealisService
   import BorealisSystem
 
-  /// The access keys of a service, which are all profiles in its file `credentials`.
+  /// The access keys of a service; each profile in its AWS-style file `credentials` is one key.
   final class Credentials: Sendable {
     let path: String
     private let keys: AccessKeys
@@ -47,7 +47,7 @@
       let old = Files.text(of: path)
       var file = ProfileFile(old ?? "[default]\nregion = \(region)\n")
       file.set("endpoint_url", to: endpoint)
-      // With a certificate whose authority is not in its file, the user's own setting stays.
+      // With HTTPS and no known CA bundle, keep the `ca_bundle` that the user may have set.
       if bundle != nil || !endpoint.hasPrefix("https:") { file.set("ca_bundle", to: bundle) }
       if file.text != old { try Files.write(file.text, to: path, mode: 0o644) }
     }

@@ -72,7 +72,7 @@
       ]
     }
 
-    /// Returns an operation that changes the target of a request and its cluster's reader scaler together.
+    /// Returns an operation that atomically changes the `ScalableTarget` of a request and its cluster's reader scaler.
     private func targetChange(
       _ name: String, _ members: [String],
       _ body: @escaping @Sendable (AWSRequest, inout ScalableTarget) throws -> AWSValue
@@ -109,7 +109,7 @@
   }
 
   extension ScalableTarget {
-    /// Finds the target that a request names by its ARN or its resource.
+    /// Finds the target that a request names by `ResourceARN` or `ResourceId`.
     fileprivate init(_ request: AWSRequest, in catalog: Catalog, mayBeNew: Bool) throws {
       let all = Self.all(in: catalog, region: request.region).filter { mayBeNew || $0.settings != .null }
       if let arn = request["ResourceARN"].string {

@@ -8,7 +8,8 @@
     private static let kind = "scalable-target"
 
     let cluster: ClusterRecord
-    /// The members of AWS's `ScalableTarget` that users set, and `Tags` and `Policy`; `.null` if it is not registered.
+    /// The registration as AWS's structure of this name, plus `Tags` and `Policy`, or `.null` for an unregistered
+    /// cluster.
     var settings: AWSValue
 
     var resourceID: String { "cluster:" + cluster.identifier }

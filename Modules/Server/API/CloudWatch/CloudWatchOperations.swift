@@ -6,7 +6,7 @@
   extension APIContext {
     private static let (statisticsPointsMax, listedMetricsMax) = (1440, 500)
 
-    /// The operations of CloudWatch, which read the histories of the clusters.
+    /// The operations of CloudWatch, which read the metrics that the clusters have recorded.
     var cloudWatchOperations: [AWSOperation] {
       [
         AWSOperation(
@@ -18,7 +18,7 @@
         ) { try await getMetricStatistics($0) },
         AWSOperation(
           .cloudWatch, "GetMetricData",
-          // `LabelOptions` affects only dynamic labels, which are refused.
+          // `LabelOptions` can be ignored, because it affects only labels with `${…}` placeholders, which are refused.
           members: [
             "MetricDataQueries", "StartTime", "EndTime", "NextToken", "ScanBy", "MaxDatapoints", "LabelOptions",
           ]

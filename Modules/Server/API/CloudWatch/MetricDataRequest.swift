@@ -16,7 +16,8 @@
     private let times: Range<Int>
     private let isAscending: Bool
     private let limit: Int
-    /// The series at which the page starts, and the number of its points that earlier pages have returned.
+    /// The index of the series at which this response starts, and how many of its points earlier responses have
+    /// returned.
     private let start: (series: Int, points: Int)
 
     init(_ request: AWSRequest, among selections: [MetricSelection]) throws(AWSError) {
@@ -68,7 +69,7 @@
     }
     private static func invalid(_ message: String) -> AWSError { AWSError("ValidationError", message) }
 
-    /// Reads the histories and returns the response; blocks.
+    /// Reads the recorded metrics, and returns one page of the response; blocks.
     func page() -> AWSValue {
       var (results, remaining, next) = ([AWSValue](), limit, String?.none)
       for (index, one) in series.enumerated().dropFirst(start.series) where next == nil {

@@ -4,7 +4,7 @@
 
   /// A request for the statistics of one metric, with times in seconds since the Unix epoch.
   struct MetricQuery: Sendable {
-    /// The statistics that the history can provide.
+    /// The statistics that can be computed from the recorded metrics.
     enum Statistic: String, Sendable {
       case average = "Average"
       case sum = "Sum"

@@ -3,7 +3,7 @@
   import BorealisLifecycle
   import BorealisMetrics
 
-  /// The part of a cluster's history that a set of dimensions names.
+  /// The recorded metrics that a set of CloudWatch dimensions selects: those of a cluster, a role or an instance.
   struct MetricSelection: Sendable {
     static let namespace = "AWS/RDS"
 
@@ -15,7 +15,7 @@
     /// Copies the metrics from other machines; blocks.
     var fetch: @Sendable () -> Void = {}
 
-    /// The history; blocks.
+    /// The recorded metrics of the whole cluster, which `includes` filters; blocks.
     var history: MetricHistory {
       fetch()
       return MetricHistory(ofClusterIn: directory)

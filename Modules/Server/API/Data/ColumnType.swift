@@ -11,7 +11,7 @@
 
     static let arrayCode = 2003
 
-    /// Returns the type with a name of PostgreSQL, in lower case, or of MySQL, in upper case.
+    /// Returns the type with a name, which is in lower case for PostgreSQL and in upper case for MySQL.
     static func named(_ name: String) -> ColumnType {
       switch name.hasSuffix(" UNSIGNED") ? String(name.dropLast(9)) : name {
       case "bool", "bit", "BIT": ColumnType(kind: .boolean, code: -7, precision: 1)

@@ -6,11 +6,11 @@
 
   /// The open connections of the Data API, each of which belongs to a running call or to a transaction.
   final class DataConnections: Sendable {
-    /// Whom a connection belongs to.
+    /// The cluster and the credentials of a connection, which every call of its transaction must name.
     struct Owner: Equatable, Sendable {
       /// The resource ID of the cluster.
       let cluster: String
-      /// The ARN of the secret.
+      /// The ARN of the Secrets Manager entry with the user name and the password.
       let secret: String
     }
     private struct Entry {
@@ -26,7 +26,7 @@
 
     init(idleTime: Duration = .seconds(180)) { self.idleTime = idleTime }
 
-    /// Reserves the place for a new connection, and returns its ID.
+    /// Counts a new connection against the limits, and returns its ID, which is also the ID of its transaction.
     func reserve(for owner: Owner) throws(AWSError) -> String {
       let id = UUID().uuidString.lowercased()
       return try entries.withLock { entries throws(AWSError) in
@@ -66,7 +66,7 @@
       entries.withLock { entries in
         let expiry = Task {
           try await Task.sleep(for: idleTime)
-          // `take` cancels this task while it holds the lock.
+          // `take` cancels this task under the same lock, so a connection that is in use is never closed here.
           let isIdle = self.entries.withLock { !Task.isCancelled && $0.removeValue(forKey: id) != nil }
           if isIdle { await onThread { connection.close() } }
         }
@@ -74,7 +74,7 @@
       }
     }
 
-    /// Frees the place of a connection that is closed or was never opened.
+    /// Releases the reservation of a connection that is closed or was never opened.
     func remove(_ id: String) { entries.withLock { $0[id] = nil } }
   }
 #endif

@@ -2,7 +2,7 @@
   import Borealis
   import BorealisAWSProtocol
 
-  // SDKs repeat a request after a status of 500 or more, so no error that follows a statement may have one.
+  // AWS SDKs retry after an HTTP status of 500 or more. These errors use 400, so that a statement never runs twice.
   extension AWSError {
     static func badRequest(_ message: String) -> AWSError { AWSError("BadRequestException", message, status: 400) }
     static func database(_ message: String) -> AWSError { AWSError("DatabaseErrorException", message, status: 400) }

@@ -46,7 +46,7 @@
       }
     }
 
-    /// Runs a statement once for each set of parameters; outside of a transaction, the batch is one of its own.
+    /// Runs a statement once for each set of parameters, in the request's transaction or else in a new one.
     func executeBatch(_ request: AWSRequest) throws -> AWSValue {
       let (sql, format) = (try request.sql(), try ResultFormat(request.input))
       let (sets, transaction) = (
@@ -80,7 +80,9 @@
       }
     }
 
-    /// Keeps later statements from being committed singly after one has ended the transaction, as DDL does in MySQL.
+    /// Begins a new transaction if a statement has ended the current one, as DDL does in MySQL.
+    ///
+    /// The following statements would otherwise run in autocommit mode.
     private static func continueTransaction(_ session: DataSession) throws(AWSError) {
       guard !session.connection.isInTransaction else { return }
       do { try session.control(start) } catch {
@@ -90,7 +92,7 @@
 
     /// Runs `body` with the connection of a transaction or with a new one, and with the ID of that connection.
     ///
-    /// Afterward, the connection is closed unless the call `keepsTransaction` and the server still has that open.
+    /// Afterward, the connection is closed unless `keepsTransaction` is set and a transaction is still open.
     private func call(
       _ request: AWSRequest, in transaction: String?, keepsTransaction: Bool,
       _ body: @escaping @Sendable (DataSession, String) throws -> AWSValue

@@ -32,7 +32,7 @@
         guard let type = TextType(rawValue: hint.lowercased()) else {
           throw .badRequest("The typeHint of \(name) must be DATE, DECIMAL, JSON, TIME, TIMESTAMP or UUID.")
         }
-        // MySQL would take anything else as zero.
+        // MySQL would silently convert a string that is not a number to zero.
         guard type != .decimal || Double(value) != nil && value.utf8.allSatisfy("0123456789+-.eE".utf8.contains) else {
           throw .badRequest("The parameter \(name) has the typeHint DECIMAL, but is not a decimal number.")
         }

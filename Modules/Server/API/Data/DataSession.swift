@@ -54,10 +54,10 @@
       }
     }
 
-    /// Runs `body` on a thread, and cancels it at a deadline of the monotonic clock unless it `continues`; blocks.
+    /// Runs `body` on a thread, and waits for it until a deadline of the monotonic clock; blocks.
     ///
-    /// `release` is called when `body` has ended. It is told whether the connection can be used again, which is not the
-    /// case after a cancellation, because that might still reach the next statement.
+    /// At the deadline, the statement is canceled unless `continues` is set. `release` is called when `body` has ended.
+    /// After a cancellation, `isUsable` is false, because the cancel request might still hit the next statement.
     func perform(
       until deadline: UInt64, continues: Bool, _ body: @escaping @Sendable (DataSession) throws -> AWSValue,
       release: @escaping @Sendable (_ isUsable: Bool) -> Void
@@ -81,7 +81,7 @@
       return try result.get()
     }
 
-    /// Returns whether the call was still running.
+    /// Changes the phase to `next` if the call is still running, and returns whether it was.
     private func leaveRunning(for next: Phase) -> Bool {
       phase.withLock { phase in
         guard phase == .running else { return false }

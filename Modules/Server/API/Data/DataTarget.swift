@@ -8,7 +8,7 @@
   import BorealisSystem
   import Foundation
 
-  /// The cluster and the secret that a request of the Data API names.
+  /// The cluster that a request of the Data API names, and the Secrets Manager entry with which it logs in.
   struct DataTarget: Sendable {
     private struct Credentials: Decodable {
       let username: String
@@ -71,7 +71,8 @@
 
     private func login() throws(AWSError) -> UserLogin {
       let text = secret.version(labeled: Secret.current)?.string ?? ""
-      // The client libraries would replace an empty value with one from the environment, and end one at a zero byte.
+      // The client libraries would replace an empty value with one from the environment, and truncate a value at a zero
+      // byte.
       guard let account = try? JSONDecoder().decode(Credentials.self, from: Data(text.utf8)),
         [account.username, account.password].allSatisfy({ !$0.isEmpty && !$0.utf8.contains(0) })
       else {
@@ -105,7 +106,7 @@
       #endif
     }
 
-    /// Removes what libpq puts before the server's refusal.
+    /// Removes the connection details that libpq puts before the server's error message.
     private static func withoutAddress(_ error: SQLError) -> SQLError {
       guard let start = error.message.firstRange(of: "FATAL:  ")?.upperBound else { return error }
       return SQLError(error.code, "FATAL: \(error.message[start...])", engineCode: error.engineCode)

@@ -65,11 +65,11 @@
 
     private static func kind(of column: UserResult.Column) -> ColumnType.Kind {
       if column.type == "BIT", column.precision > 1 { return .blob }
-      // An array has no member for binary elements.
+      // The Data API has no array of blobs, so such elements are returned as text.
       return column.elementType == "bytea" ? .text : ColumnType.named(column.elementType ?? column.type).kind
     }
 
-    /// Converts a value from the text format; one that its member cannot represent becomes a string.
+    /// Converts a value from the server's text format to `kind`, or to a string if `kind` cannot represent it.
     private func value(_ bytes: [UInt8], _ kind: ColumnType.Kind) -> AWSValue {
       if kind == .blob { return .blob(bytes) }
       let text = String(decoding: bytes, as: UTF8.self)
@@ -135,7 +135,8 @@
       guard members.count > 1 else {
         return [(members.first ?? Self.member(for: value([UInt8(ascii: "1")], kind))) + "s": .list(elements)]
       }
-      // Decimals can be a mixture of integers and fractions, and bit strings one of Booleans and strings.
+      // The elements of an array must have one type. Decimals that became integers and doubles are all returned as
+      // doubles, and bit strings that became Booleans and strings are all returned as strings.
       guard kind == .boolean else { return ["doubleValues": .list(elements.map { AWSValue($0.double) })] }
       return ["stringValues": .list(elements.map { element in element.bool.map { $0 ? "1" : "0" } ?? element })]
     }

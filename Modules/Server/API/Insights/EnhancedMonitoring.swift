@@ -5,9 +5,10 @@
   import BorealisService
   import BorealisSystem
 
-  /// Records the use of the machine and of an instance's processes, in the JSON format of the log group `RDSOSMetrics`.
+  /// Records the resource usage of each instance's machine and processes, like RDS Enhanced Monitoring.
   ///
-  /// Each line of the file `os-metrics` in an instance's folder is a time in milliseconds, a space and a message.
+  /// Each line of the file `os-metrics` in an instance's folder is a time in milliseconds, a space and a message in the
+  /// JSON format of the CloudWatch log group `RDSOSMetrics`.
   struct EnhancedMonitoring: Sendable {
     static let intervals = [0, 1, 5, 10, 15, 30, 60]
     private static let (bytesMax, processesMax) = (8 << 20, 30)
@@ -60,7 +61,8 @@
       }
     }
     func path(of instance: InstanceRecord, in cluster: ClusterRecord) -> String {
-      // The leader of several machines replaces the instances' folders at each failover.
+      // On several machines, the leader deletes its copies of the instances' folders at a failover, so the file is
+      // outside.
       guard service.options.machine == nil else { return "\(service.directory(of: cluster))/os-metrics-\(instance.id)" }
       return service.folder(of: instance, in: cluster) + "/os-metrics"
     }

@@ -11,7 +11,7 @@
       InsightsGroup("db.wait_event", ["name": \.wait, "type": \.waitType]),
       InsightsGroup("db.wait_event_type", ["name": \.waitType]),
       InsightsGroup("db.sql_tokenized", ["id": { identifier(of: $0.statement) }, "statement": \.statement]),
-      // Literals are never stored, so a statement is always its tokenized form.
+      // Literals are never stored, so `db.sql` has the same statements with placeholders as `db.sql_tokenized`.
       InsightsGroup(
         "db.sql",
         [
@@ -45,7 +45,7 @@
       return profile
     }
 
-    /// Returns the groups with the highest load, as a `DimensionGroup` structure asks for them.
+    /// Groups the sessions as `request`, an AWS `DimensionGroup` structure, specifies, and returns the busiest groups.
     static func top(of profile: LoadProfile, by request: AWSValue) throws(AWSError) -> [(
       dimensions: AWSValue, profile: LoadProfile
     )] {
@@ -56,7 +56,8 @@
       if let name = wanted?.first(where: { !group.dimensions.map(\.name).contains($0) }) { throw unknown(name) }
       guard (1...25).contains(limit) else { throw .insights("Limit must be from 1 to 25.") }
       let dimensions = group.dimensions.filter { wanted?.contains($0.name) ?? true }
-      // Only the last dimension of a group can contain a line break.
+      // The values are joined by line breaks. They can be split again, because only the last one can contain a line
+      // break.
       let groups = profile.groups { session in dimensions.map { $0.value(session) }.joined(separator: "\n") }
       return groups.prefix(limit).map { found in
         let values = found.key.utf8.split(

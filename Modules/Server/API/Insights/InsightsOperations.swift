@@ -6,7 +6,7 @@
   import BorealisSystem
 
   extension APIContext {
-    /// The operations of Performance Insights, which read the activity history of an instance.
+    /// The operations of Performance Insights, which read the recorded session samples of an instance.
     var insightsOperations: [AWSOperation] {
       let resource = ["ServiceType", "Identifier"]
       let range = resource + ["StartTime", "EndTime", "PeriodInSeconds", "MaxResults"]
@@ -76,7 +76,7 @@
     }
   }
 
-  /// The history of one instance; all calls block.
+  /// Answers requests from the recorded session samples of one instance; all calls block.
   private struct InsightsSource: Sendable {
     private static let (periods, pointsMax) = ([1, 60, 300, 3600, 86_400], 350)
     let history: ActivityHistory
@@ -91,7 +91,7 @@
       }
     }
 
-    /// Returns the requested range, extended to whole periods.
+    /// Returns the load during the request's time range, which is extended to multiples of the period.
     private func profile(_ request: AWSRequest, isLimited: Bool) throws(AWSError) -> LoadProfile {
       let (start, end) = (request["StartTime"].nanoseconds ?? 0, request["EndTime"].nanoseconds ?? 0)
       guard start < end else { throw .insights("StartTime must be earlier than EndTime.") }

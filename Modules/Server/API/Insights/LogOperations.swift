@@ -24,7 +24,9 @@
       return ["logStreams": .list(names.sorted().map { ["logStreamName": .string($0)] })]
     }
 
-    /// A token is `f/TIME` for the events from a time on, or `b/TIME` for those before it.
+    /// Returns one page of a log stream.
+    ///
+    /// The paging token is `f/TIME` for the events from a time on, or `b/TIME` for those before it.
     private func getLogEvents(_ request: AWSRequest) throws -> AWSValue {
       guard let read = try streams(of: request)[request.requiredText("logStreamName")] else {
         throw AWSError(
@@ -40,7 +42,7 @@
         if isForward { start = max(start, time) } else { end = min(end, time) }
       }
       let all = try read().filter { $0.time >= start && $0.time < end }
-      // This many events stay below the 1 MB of a response.
+      // The limit of 200 events is meant to keep a response below AWS's maximum of 1 MB.
       let count = min(200, max(1, request["limit"].int ?? 200))
       let page = isForward ? all.prefix(count) : all.suffix(count)
       let events = page.map { time, message -> AWSValue in
@@ -49,7 +51,7 @@
           "message": .string(String(decoding: message, as: UTF8.self)),
         ]
       }
-      // At either end of the stream, the same token is returned again.
+      // An empty page returns the request's token again, by which clients recognize the end of the stream.
       let edge = max(0, isForward || end == .max ? start : end)
       return [
         "events": .list(events), "nextForwardToken": "f/\(page.last.map { $0.time + 1 } ?? edge)",
@@ -57,7 +59,7 @@
       ]
     }
 
-    /// Returns a function that reads the events for each stream of the request's log group; blocks.
+    /// Returns the streams of the request's log group by name, each as a function that reads its events; blocks.
     private func streams(of request: AWSRequest) throws -> [String: () throws -> [(time: Int, message: [UInt8])]] {
       let name = request.requiredText("logGroupName")
       var streams: [String: () throws -> [(time: Int, message: [UInt8])]] = [:]

@@ -43,7 +43,8 @@
       ]
     }
 
-    /// Returns an operation whose output is one deployment, and whose errors have the codes of deployments.
+    /// Returns an operation that outputs one deployment, and reports errors with RDS's codes for blue/green
+    /// deployments.
     private func deploymentOperation(
       _ name: String, _ members: [String], body: @escaping @Sendable (AWSRequest) async throws -> AWSValue
     ) -> AWSOperation {

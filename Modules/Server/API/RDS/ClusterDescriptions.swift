@@ -91,7 +91,7 @@
       return value
     }
 
-    /// Returns a predicate that finds a transitional status in the items of a listing.
+    /// Returns a predicate for whether a response lists a resource that is still changing, such as one in `creating`.
     static func isChanging(_ list: String, status member: String) -> @Sendable (AWSValue) -> Bool {
       { output in
         (output[list].list ?? []).contains { item in
@@ -100,7 +100,7 @@
       }
     }
 
-    /// Adds the members that an instance has from its cluster.
+    /// Adds the fields that the descriptions of a cluster and of its instances have in common.
     private func addCommonMembers(of cluster: ClusterRecord, to value: inout AWSValue) {
       let groups = cluster.annotations[attribute: "VpcSecurityGroupIds"].list ?? []
       var members = value.object ?? [:]
@@ -156,7 +156,8 @@
       return state.restorableTimes.map { max($0.lowerBound, start) }
     }
 
-    /// The name of the default parameter groups, which is derived from the version so that no server has to be found.
+    /// The name of the default parameter groups, derived from the version to avoid a blocking search for installed
+    /// servers.
     fileprivate var defaultGroupName: String {
       let major = engineVersion.split(separator: ".").prefix(engine == "postgresql" ? 1 : 2).joined(separator: ".")
       return "default." + InstalledEngine.rdsName(of: engine) + major

@@ -28,7 +28,8 @@
         },
         clusterOperation("DeleteDBCluster", name + deletion) { try await deleteCluster($0) },
         clusterOperation("StartDBCluster", name) { try await service.startCluster(namedCluster($0)) },
-        // Ansible relies on RDS's delay: after the request, it waits until the cluster is available.
+        // After this request, Ansible waits for the status `available`, which RDS keeps for a while. The delay imitates
+        // that.
         clusterOperation("StopDBCluster", name) { try await service.stopCluster(namedCluster($0), after: .seconds(3)) },
         clusterOperation("FailoverDBCluster", name + ["TargetDBInstanceIdentifier"]) { request in
           let (cluster, member) = (try namedCluster(request), "TargetDBInstanceIdentifier")
@@ -107,7 +108,7 @@
       }
     }
 
-    /// Stores or removes a role, which no feature of a cluster uses.
+    /// Associates an IAM role with a cluster or removes it; the role is only stored, and has no effect.
     private func setRole(_ request: AWSRequest, isAssociated: Bool) async throws -> AWSValue {
       let (cluster, arn, feature) = (try namedCluster(request), request["RoleArn"], request.given("FeatureName"))
       guard arn.string?.wholeMatch(of: /arn:aws:iam::[0-9]{12}:role\/.{1,600}/) != nil, feature?.count ?? 0 <= 64 else {
@@ -139,7 +140,8 @@
         let cluster = try await service.modifyCluster(namedCluster(request, "ResourceArn"), settings: settings)
         return ["ResourceArn": .string(cluster.clusterARN), "HttpEndpointEnabled": .bool(isEnabled)]
       } catch let error as LifecycleError where error.resource != nil {
-        // These operations have codes that name no kind of resource.
+        // These operations use RDS's generic error codes, such as `ResourceNotFoundFault`, so the resource kind is
+        // dropped.
         throw LifecycleError(error.code, nil, error.description)
       }
     }

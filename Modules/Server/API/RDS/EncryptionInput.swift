@@ -5,8 +5,8 @@
   extension APIContext {
     /// Returns the name of the key that a request selects, or nil if it asks for no encryption.
     ///
-    /// `KmsKeyId` is a name of `borealis serve --key`, alone, as an alias or in an ARN, the ID of such a key in KMS,
-    /// or a key from `CreateKey`.
+    /// `KmsKeyId` can be a NAME from `borealis serve --key NAME=KEY`, either alone or at the end of an alias or an ARN.
+    /// It can be the ID in `--key kms:ID`. It can also be an ID from `CreateKey`, which stands for the default key.
     func keyName(in request: AWSRequest) throws -> String? {
       let keys = service.options.keys
       guard let id = request.given("KmsKeyId") else {
@@ -38,7 +38,8 @@
       return name
     }
 
-    /// Refuses a request for an instance or a snapshot that asks for more protection than its cluster has.
+    /// Refuses a request for an instance or a snapshot that asks for a key or IAM authentication that its cluster
+    /// lacks.
     func checkSecurity(of cluster: ClusterRecord, agreesWith request: AWSRequest) throws {
       let name = try keyName(in: request)
       guard name == nil || name == cluster.keyName || request.given("KmsKeyId") == nil && cluster.keyName != nil else {
@@ -53,7 +54,8 @@
   }
 
   extension ClusterRecord {
-    /// The ARN of the cluster's key, which is the one in its request if that had one.
+    /// The ARN of the cluster's key: the `KmsKeyId` of its creation if that was an ARN, or else one made from the key's
+    /// name.
     var keyARN: AWSValue {
       let given = annotations[attribute: "KmsKeyId"].string.flatMap { $0.hasPrefix("arn:") ? $0 : nil }
       return AWSValue(keyName.map { given ?? "arn:aws:kms:\(region):\(APIContext.account):key/\($0)" })

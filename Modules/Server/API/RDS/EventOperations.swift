@@ -36,7 +36,8 @@
         event.time <= end && [request.region, ""].contains(event.region) && source ?? event.source == event.source
           && type ?? event.sourceType == event.sourceType && (categories.isEmpty || categories.contains(event.category))
       }
-      // Several events can have the same time, and a marker must keep its meaning as older events expire.
+      // The paging key is the time plus a counter for equal times. Unlike an index, it stays valid when older events
+      // expire.
       var counts: [UInt64: Int] = [:]
       let keyed = events.map { event in
         counts[event.time, default: 1000] += 1

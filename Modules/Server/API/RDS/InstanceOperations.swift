@@ -35,7 +35,7 @@
           try await service.rebootInstance(instance.record, of: cluster)
           return instanceOutput(instance.record, of: cluster)
         },
-        // Snapshots and backups belong to the cluster, so there is nothing to skip or to delete with an instance.
+        // The last two fields are accepted and ignored, because snapshots and backups belong to the cluster.
         AWSOperation(.rds, "DeleteDBInstance", members: name + ["SkipFinalSnapshot", "DeleteAutomatedBackups"]) {
           let (cluster, instance) = try namedInstance($0)
           try await service.deleteInstance(instance.record, of: cluster)

@@ -33,7 +33,7 @@
       ]
     }
 
-    /// Returns a member that the model requires, as text.
+    /// Returns a field of the request as text, or an empty string if it is absent.
     func requiredText(_ member: String) -> String { self[member].string ?? "" }
   }
 #endif

@@ -4,9 +4,9 @@
   import BorealisLifecycle
 
   extension APIContext {
-    /// The members of a proxy that are stored and returned, but have no effect.
+    /// The fields of a request that are stored with a proxy, and returned unchanged in its description.
     private static let storedMembers = ["RoleArn", "DebugLogging", "DefaultAuthScheme"]
-    /// The same for members that only `CreateDBProxy` has.
+    /// The network settings, which are also stored and returned, but have no effect.
     private static let networkMembers = [
       "VpcSubnetIds", "VpcSecurityGroupIds", "EndpointNetworkType", "TargetConnectionNetworkType",
     ]

@@ -20,7 +20,7 @@
       self.init(code, error.description)
     }
 
-    /// Returns the codes of a kind of resource, which follow no rule.
+    /// Returns the RDS error codes for a kind of resource, which are too irregular to derive from its name.
     private static func codes(of resource: LifecycleError.Resource)
       -> (notFound: String, exists: String, state: String, quota: String)
     {
@@ -60,7 +60,8 @@
     /// Returns an `InvalidParameterCombination` error.
     static func rdsCombination(_ message: String) -> AWSError { AWSError("InvalidParameterCombination", message) }
 
-    /// Runs a request that assigns a cluster parameter group, whose absence has a code of its own in such requests.
+    /// Runs a request that assigns a cluster parameter group, for which RDS reports a missing group with a special
+    /// code.
     static func namingClusterParameterGroup<Value>(_ body: () async throws -> Value) async throws -> Value {
       do { return try await body() } catch let error as LifecycleError
         where error.code == .notFound && error.resource == .clusterParameterGroup

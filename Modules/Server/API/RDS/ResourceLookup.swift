@@ -17,7 +17,8 @@
       return try service.instance(name, in: region)
     }
 
-    /// Returns the snapshot that a member of a request names by its identifier or either of its ARNs.
+    /// Returns the snapshot that a field of a request names by its identifier, or by a `snapshot` or `cluster-snapshot`
+    /// ARN.
     func namedSnapshot(_ request: AWSRequest, _ member: String = "DBClusterSnapshotIdentifier") throws -> SnapshotRecord
     {
       let text = request.requiredText(member)
@@ -31,7 +32,7 @@
   struct ResourceFilters {
     private var values: [String: Set<String>]
 
-    /// Reads the filters, and treats the members in `shorthands` like the filters that they are mapped to.
+    /// Reads the filters of a request; `shorthands` maps fields such as `DBClusterIdentifier` to equivalent filters.
     init(_ request: AWSRequest, allowing names: [String], shorthands: [String: String] = [:]) throws {
       values = try request.filters(allowing: names).mapValues { Set($0.map { $0.lowercased() }) }
       for (member, name) in shorthands {

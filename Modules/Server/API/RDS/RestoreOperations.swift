@@ -4,7 +4,7 @@
   import Borealis
 
   extension APIContext {
-    /// The operations that return to the data of an earlier time.
+    /// The operations for restores, backtracks and the retained backups of deleted clusters.
     var restoreOperations: [AWSOperation] {
       let fromSnapshot = ["SnapshotIdentifier", "Engine", "EngineVersion", "DatabaseName", "AvailabilityZones"]
       let toTime = [
@@ -124,7 +124,7 @@
       if request["UseEarliestTimeOnPointInTimeUnavailable"] == true, cluster.backtrackWindowSeconds > 0,
         let earliest = cluster.earliestBacktrack(in: service.state(of: cluster)), time < earliest
       {
-        // The start of the window moves on while the request is checked.
+        // Add 100 ms, because the start of the backtrack window advances while the request is validated.
         time = earliest + 100_000_000
       }
       return dbBacktrack(try await service.backtrack(cluster, to: time), of: cluster)
@@ -160,7 +160,7 @@
   }
 
   extension ClusterRecord {
-    /// Throws if one of the members of a request contradicts the value that it can only inherit from this cluster.
+    /// Throws if a request gives one of the fields in `members` a value other than this cluster's.
     func checkAgrees(with request: AWSRequest, in members: [String]) throws {
       let inherited = [
         "Engine": InstalledEngine.rdsName(of: engine), "EngineVersion": engineVersion, "DatabaseName": databaseName,

@@ -3,7 +3,7 @@
   import BorealisLifecycle
 
   extension APIContext {
-    /// The operations of RDS's own security groups, which `VpcSecurityGroupIds` can name like those of EC2.
+    /// The operations of RDS's DB security groups, which a cluster can list in `VpcSecurityGroupIds` like EC2's groups.
     var securityGroupOperations: [AWSOperation] {
       let name = "DBSecurityGroupName"
       func operation(

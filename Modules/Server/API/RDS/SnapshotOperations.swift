@@ -183,7 +183,7 @@
     fileprivate var isOfInstance: Bool { annotations.attributes["DBInstanceIdentifier"] != nil }
     fileprivate func rdsARN(_ type: String) -> String { APIContext.arn(type, identifier, region: region) }
 
-    /// The members that both structures for snapshots have.
+    /// The fields that the structures `DBClusterSnapshot` and `DBSnapshot` have in common.
     fileprivate var commonMembers: AWSValue {
       [
         "Status": .string(status.rawValue), "SnapshotType": "manual", "TagList": annotations.tagList,
@@ -197,7 +197,7 @@
   }
 
   extension ClusterRecord {
-    /// The tags of a snapshot for which none are specified.
+    /// The tags that a snapshot of this cluster gets if its request has none.
     var snapshotTags: [String: String] { annotations[attribute: "CopyTagsToSnapshot"] == true ? annotations.tags : [:] }
   }
 #endif

@@ -2,9 +2,9 @@
   import BorealisAWSProtocol
   import BorealisLifecycle
 
-  /// The members of a request for a cluster or an instance that are only stored and returned.
+  /// The fields of a request that are stored as attributes in the `Annotations` of a cluster or an instance.
   struct StoredSettings: Sendable {
-    /// The members that are returned under the same name.
+    /// The fields that have the same name in a request and in the resource's description.
     static let plainMembers = [
       "PreferredBackupWindow", "PreferredMaintenanceWindow", "AutoMinorVersionUpgrade", "CopyTagsToSnapshot",
       "NetworkType", "PubliclyAccessible", "EngineLifecycleSupport", "DatabaseInsightsMode", "AvailabilityZones",

@@ -4,7 +4,7 @@
   import BorealisSystem
   import Foundation
 
-  // A group is stored as its `SecurityGroup` structure, with its tags as a map and its rules in the member `rules`.
+  // A security group is stored as EC2's `SecurityGroup` structure, plus a map `tags` and a list `rules`.
   extension APIContext {
     private var groups: StoredResources {
       StoredResources(service: service, kind: "security group", missingCode: "InvalidGroup.NotFound")
@@ -60,7 +60,7 @@
         changing("ModifySecurityGroupRules", ["GroupId", "SecurityGroupRule"]) { try $0.modify($1) },
         AWSOperation(.ec2, "CreateTags", members: ["ResourceId", "Tag"]) { try await retag($0, removes: false) },
         AWSOperation(.ec2, "DeleteTags", members: ["ResourceId", "Tag"]) { try await retag($0, removes: true) },
-        // Clients look for the interfaces of a group before they delete it.
+        // Clients list a security group's network interfaces before they delete it, so this operation must exist.
         AWSOperation(.ec2, "DescribeNetworkInterfaces", members: listing) { _ in ["networkInterfaceSet": []] },
         AWSOperation(.ec2, "DescribeAvailabilityZones", members: ["Filter", "AllAvailabilityZones"]) { request in
           let zones = ["a", "b", "c"].map { letter -> AWSValue in
@@ -168,7 +168,8 @@
     var specifiedTags: [String: String] {
       AWSValue.list((self["TagSpecification"].list ?? []).flatMap { $0["Tag"].list ?? [] }).tagMap("Key", "Value")
     }
-    /// Returns the items that pass the filters of a request to EC2, given the member that each filter compares.
+    /// Returns the items that pass the filters of a request; `members` maps each filter name to the field that it
+    /// tests.
     fileprivate func selection(from items: [AWSValue], by members: [String: String]) throws -> [AWSValue] {
       try (self["Filter"].list ?? []).reduce(items) { items, filter in
         let (name, values) = (filter["Name"].string ?? "", filter["Value"].list ?? [])

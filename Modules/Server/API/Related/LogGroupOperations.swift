@@ -14,7 +14,7 @@
       StoredResources(service: service, kind: "log group", missingCode: "ResourceNotFoundException")
     }
 
-    /// The operations on log groups; a group has streams only if a cluster exports a log to its name.
+    /// The operations on CloudWatch log groups, which are empty unless a cluster exports a log to the group's name.
     var logGroupOperations: [AWSOperation] {
       let groups = logGroups
       func changing(
@@ -83,12 +83,15 @@
   }
 
   extension LogFile {
-    /// Returns the lines of the last mebibyte with distinct times in milliseconds, by which clients page; blocks.
+    /// Returns the lines in the last mebibyte of the log, with times in milliseconds; blocks.
+    ///
+    /// The times are made strictly increasing, because they also serve as paging tokens.
     func events() throws -> [(time: Int, message: [UInt8])] {
       var last = 0
       return try read(from: nil, lines: 10_000).text.split(separator: "\n").compactMap { line in
         if let time = LogTail.time(atStartOf: String(line.prefix(40).trimmingPrefix("# Time: "))) {
-          // A time in a user's text or in another time zone must not move the later lines into the future.
+          // Times are limited to that of the last write. One from a logged statement or in another time zone could
+          // otherwise move all later lines into the future.
           last = max(last, min(Int((time * 1000).rounded()), lastWrittenSeconds * 1000 + 999) - 1)
         }
         guard last > 0 else { return nil }

@@ -28,7 +28,9 @@
       throw AWSError("InvalidSecurityGroupRuleId.NotFound", "The rule \(id.prefix(64)) does not exist.")
     }
 
-    /// The networks that may open TCP connections; a rule for another group admits none, because groups are empty.
+    /// The networks that may open TCP connections.
+    ///
+    /// A rule whose source is another security group admits nothing, because there are no EC2 instances in any group.
     var admitted: [SecurityGroupRecord.Rule] {
       all.compactMap { rule in
         guard rule["isEgress"] == false, let written = rule["cidrIpv4"].string ?? rule["cidrIpv6"].string,
@@ -101,9 +103,10 @@
     private func position(of rule: AWSValue) -> Int? {
       all.firstIndex { one in Self.identity.allSatisfy { one[$0] == rule[$0] } }
     }
-    /// The members with which a request can give one rule, together with `CidrIp`.
+    /// The top-level fields that, together with `CidrIp`, describe one rule in a request without `IpPermissions`.
     static let portMembers = ["IpProtocol", "FromPort", "ToPort"]
-    /// Returns one rule for each source in the `IpPermissions` of a request, and the one in its own members.
+    /// Returns one rule for each source in a request's `IpPermissions`, and one for its top-level `CidrIp` if it has
+    /// that.
     private func rules(in request: AWSRequest, isEgress: Bool) throws -> [AWSValue] {
       let kinds = [
         ("IpRanges", "CidrIp", "CidrIpv4"), ("Ipv6Ranges", "CidrIpv6", "CidrIpv6"),

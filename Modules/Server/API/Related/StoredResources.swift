@@ -2,7 +2,7 @@
   import BorealisAWSProtocol
   import BorealisLifecycle
 
-  /// One kind of resource of a service other than RDS, each of which is a document in the catalog.
+  /// Stores one kind of resource of an AWS API other than RDS, such as IAM roles, as JSON in the catalog.
   struct StoredResources: Sendable {
     private static let countMax = 1000
 
@@ -40,7 +40,7 @@
       }
       catalog[kind: kind, key: prefix(request) + name] = value
     }
-    /// Changes a resource and the catalog atomically, and returns what `body` returns; `.null` deletes the resource.
+    /// Changes a resource and the catalog atomically; `body` can delete the resource by setting it to `.null`.
     @discardableResult
     func change<Value: Sendable>(
       _ name: String, for request: AWSRequest,
@@ -56,17 +56,17 @@
   }
 
   extension AWSValue {
-    /// Adds tags to this map of tags within the limits of AWS, and removes others.
+    /// Removes `keys` from this map of tags, and adds `new` within the limits of AWS.
     mutating func retag(adding new: [String: String] = [:], removing keys: [String] = []) throws {
       var annotations = Annotations(tags: textMembers.filter { !keys.contains($0.key) })
       try annotations.add(tags: new)
       textMembers = annotations.tags
     }
-    /// Returns this map of tags as a list of structures with the given names of members.
+    /// Converts this map of tags to a list of structures whose two fields are named `key` and `value`.
     func tagList(_ key: String, _ value: String) -> AWSValue {
       .list(textMembers.sorted { $0.key < $1.key }.map { .object([key: .string($0.key), value: .string($0.value)]) })
     }
-    /// Returns the tags in this list of structures with the given names of members.
+    /// Converts this list of structures, whose two fields are named `key` and `value`, to a map of tags.
     func tagMap(_ key: String, _ value: String) -> [String: String] {
       Dictionary((list ?? []).map { ($0[key].string ?? "", $0[value].string ?? "") }) { $1 }
     }

@@ -5,7 +5,7 @@
   import Foundation
 
   extension Catalog {
-    /// The limits for the secrets of users, which keep the catalog small enough to be rewritten with every change.
+    /// The limits for the entries of Secrets Manager, which keep the catalog small enough to rewrite with every change.
     private static let (maximumSecrets, maximumSecretBytes) = (500, 4 << 20)
 
     /// The secrets as JSON by Region and name.
@@ -33,7 +33,7 @@
       return named(name)
     }
 
-    /// Stores a user's secret, and removes the secrets whose recovery window has ended.
+    /// Stores a user's secret, and purges the deleted secrets that can no longer be restored.
     mutating func put(_ secret: Secret) throws(AWSError) {
       func size(_ documents: [String: String]) -> Int { documents.values.reduce(0) { $0 + $1.utf8.count } }
       secretDocuments = secretDocuments.filter { _, text in
@@ -69,23 +69,26 @@
 
     /// Returns the cluster whose master password a secret holds.
     func owner(of secret: Secret) -> ClusterRecord? { clusters.first { Self.masterSecretName(of: $0) == secret.name } }
-    /// Returns whether the master secret has a schedule, without decoding it.
+    /// Returns whether the master secret has a rotation schedule, without decoding it.
     func hasRotationSchedule(_ cluster: ClusterRecord) -> Bool {
       secretDocuments["\(cluster.region):\(Self.masterSecretName(of: cluster))"]?.contains("\"schedule\":") == true
     }
-    /// Returns a secret in which the pending version has become current if the database has its password.
+    /// Returns a master secret with its `AWSPENDING` version made `AWSCURRENT`, if the database has that password by
+    /// now.
     ///
-    /// A client therefore never reads a password that does not work yet.
+    /// A client that reads the current version therefore never gets a password that does not work yet.
     private func settled(_ stored: Secret) -> Secret {
       guard stored.isManaged, let pending = stored.version(labeled: Secret.pending),
         owner(of: stored)?.pendingPassword != pending.password
       else { return stored }
       var secret = stored
+      // `move` fails only for invalid or too many labels, and a master secret has just the three standard ones.
       try? secret.move(Secret.current, to: pending.id)
       try? secret.move(Secret.pending, to: nil)
       return secret
     }
-    /// Has the database get the current password, which a backtrack may have undone.
+    /// Requests that the secret's current password is set in the database again, because a backtrack may have undone
+    /// it.
     mutating func reapplyMasterSecret(of cluster: ClusterRecord, after backtrack: String?) {
       guard var secret = managedSecret(of: cluster), let password = secret.version(labeled: Secret.current)?.password
       else { return }
@@ -106,7 +109,7 @@
       secret.description = "The secret associated with the primary RDS DB cluster: \(owner)"
       secret.tags = ["aws:rds:primaryDBClusterArn": owner, "aws:secretsmanager:owningService": "rds"]
       let value = JSONCodec.object([("username", .string(cluster.masterUsername)), ("password", .string(password))])
-      // This cannot fail, because the version's ID is new and the secret has only the standard labels.
+      // `add` cannot fail here: callers pass an unused version ID, and a master secret has only the standard labels.
       var version = Secret.Version(string: value)
       version.id = versionID ?? version.id
       try? secret.add(version, stages: [secret.versions.isEmpty ? Secret.current : Secret.pending])

@@ -5,7 +5,7 @@
 
   /// A secret of Secrets Manager with its versions; times are in nanoseconds since the Unix epoch.
   struct Secret: Codable, Equatable, Sendable {
-    /// One value of a secret.
+    /// One value of a secret, whose `stages` are its labels, such as `AWSCURRENT`.
     struct Version: Codable, Equatable, Sendable {
       var id = UUID().uuidString.lowercased()
       var created = SystemClock.wallClock
@@ -33,11 +33,11 @@
     private(set) var versions: [Version] = []
     /// The time of the request to delete the secret.
     var deleted: UInt64?
-    /// The end of the recovery window of a deleted secret.
+    /// The time until which a deleted secret can be restored.
     var expires: UInt64?
     /// The rotation schedule of a master secret.
     var schedule: Schedule?
-    /// The last backtrack of the cluster after which the current password was set again.
+    /// The ID of the last backtrack after which the password was set in the database again, in case it had been undone.
     var lastBacktrack: String?
 
     init(region: String, name: String) {
@@ -72,7 +72,8 @@
           "Version \(version.id) exists with another value and cannot be changed. Use a new ClientRequestToken.")
       }
       versions.append(version)
-      // The first version is always current, and an explicit AWSPREVIOUS overrides the automatic one.
+      // The first version is always current. AWSCURRENT moves first, because that also moves AWSPREVIOUS, which
+      // `stages` may then override.
       if versions.count == 1 || stages.contains(Self.current) { try move(Self.current, to: version.id) }
       for stage in stages { try move(stage, to: version.id) }
     }

@@ -44,14 +44,15 @@
   }
 
   extension Secret {
-    /// The members with which most outputs name the secret.
+    /// The fields that identify the secret in most responses.
     var identity: AWSValue { ["ARN": .string(arn), "Name": .string(name)] }
 
     func identity(with members: [String: AWSValue]) -> AWSValue {
       members.reduce(into: identity) { $0[$1.key] = $1.value }
     }
 
-    /// Returns everything but the values; the operations differ in the name of the member for the labels.
+    /// Describes the secret without its values; `member` names the field for the versions' labels, which varies by
+    /// operation.
     func summary(stagesAs member: String) -> AWSValue {
       let stages = versions.filter { !$0.stages.isEmpty }.map { ($0.id, AWSValue($0.stages)) }
       let tagList = tags.sorted { $0.key < $1.key }.map {

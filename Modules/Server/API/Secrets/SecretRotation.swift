@@ -64,7 +64,7 @@
       try await service.modifyCluster(cluster, password: password, settings: settings)
     }
 
-    /// Starts the scheduled rotations, and sets the current password again after a backtrack, until it is cancelled.
+    /// Starts scheduled rotations and reapplies passwords that a backtrack may have undone, until the task is canceled.
     func maintainMasterSecrets() async {
       while (try? await Task.sleep(for: .seconds(1))) != nil {
         let catalog = service.catalog
@@ -74,9 +74,11 @@
             let secret = catalog.managedSecret(of: cluster)
           else { continue }
           if backtrack != secret.lastBacktrack {
+            // After a failure, `lastBacktrack` is unchanged, so this is retried in a second.
             try? await service.change { $0.reapplyMasterSecret(of: cluster, after: backtrack) }
           } else if secret.nextRotation.map({ $0 <= SystemClock.wallClock }) == true {
-            // This is refused, and tried again, while the cluster has not applied the previous rotation.
+            // A failed rotation stays due, and is retried in a second. It fails, for example, while the previous one is
+            // pending.
             try? await rotatePassword(of: cluster)
           }
         }
