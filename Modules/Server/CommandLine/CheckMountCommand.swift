@@ -6,8 +6,8 @@ import BorealisSystem
 
 /// `borealis check-mount`, with which the systemd units wait for the disk that held their data directory.
 ///
-/// The services create a missing directory, which is right at the first start and after the loss of its data. Below an
-/// empty mount point, it would give an empty cluster, node or etcd member.
+/// A unit creates its data directory if that is missing. If the disk were merely not mounted, the unit would therefore
+/// start an empty cluster, storage node or etcd member.
 struct CheckMountCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "check-mount", abstract: "Fail if the file system that held a directory is not mounted.",
@@ -19,7 +19,7 @@ struct CheckMountCommand: ParsableCommand {
 
   func run() throws {
     let name = directory.split(separator: "/").last ?? "root"
-    // A service must also start if /etc is read-only.
+    // An error is ignored, because a unit must also start if /etc is read-only.
     if !Files.exists(records) { try? Files.makeDirectory(records, mode: 0o700) }
     let mount = MountGuard(directory, record: "\(records)/\(name)")
     let deadline = ContinuousClock.now + .seconds(wait)

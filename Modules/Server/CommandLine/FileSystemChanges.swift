@@ -16,7 +16,7 @@ struct PutCommand: ParsableCommand {
     let (handle, first) = try openSource()
     try checkDatabase()
     try MountedDirectory.with(directory) { files in
-      // Into a folder, as `cp` does it.
+      // As with `cp`, a destination that is a directory receives the file under its own name.
       let isFolder = (try? files.attributes(at: path))?.type == .directory
       let path = isFolder ? "\(path)/\(URL(fileURLWithPath: source).lastPathComponent)" : path
       try checkReplaced(path, first, files)
@@ -26,6 +26,7 @@ struct PutCommand: ParsableCommand {
       let owner = try owner(in: files, path)
       let inode = try files.create(temporary, in: parent, .openExisting, owner: owner)
       do { try copy(first, handle, to: inode, owner, files) } catch {
+        // If the cleanup fails too, only the temporary file remains, which the next attempt reuses.
         try? files.unlink(temporary, in: parent)
         try? files.syncAll()
         throw error
@@ -33,7 +34,7 @@ struct PutCommand: ParsableCommand {
       try files.rename(temporary, in: parent, to: name, in: parent)
     }
   }
-  /// Opens the file, and reads its beginning.
+  /// Opens the source file, and returns it with its first `copyBytes` bytes.
   private func openSource() throws -> (FileHandle, Data) {
     var isFolder: ObjCBool = false
     guard FileManager.default.fileExists(atPath: source, isDirectory: &isFolder) else {
@@ -50,7 +51,7 @@ struct PutCommand: ParsableCommand {
       throw ControlError("cannot read \(source) completely: \(error.localizedDescription)")
     }
   }
-  /// Writes all of it; durable on return.
+  /// Replaces the contents of `inode` with `first` and the rest of `handle`.
   private func copy(
     _ first: Data, _ handle: FileHandle, to inode: InodeNumber, _ owner: FileOwner, _ files: VolumeFileSystem
   ) throws {
@@ -64,10 +65,10 @@ struct PutCommand: ParsableCommand {
       part = try read(handle)
     }
     try files.close(file)
-    // Only now is the length known of what comes through a pipe.
+    // The length is checked last, because it is not known in advance if the source is a pipe.
     try checkLength(at, ofFileWith: Array(first.prefix(100)))
   }
-  /// How every SQLite database begins.
+  /// The first bytes of every SQLite database.
   private static let sqliteMagic = Array("SQLite format 3\0".utf8)
   /// Refuses a SQLite database that is shorter than its header says: no cluster would start with it.
   ///
@@ -81,12 +82,13 @@ struct PutCommand: ParsableCommand {
     guard header.count == 100 else { throw refusal("its header is truncated") }
     let pageSize = number(16..<18) == 1 ? 65536 : number(16..<18)
     guard pageSize >= 512, pageSize.nonzeroBitCount == 1 else { throw refusal("its header has an invalid page size") }
-    // Versions before 3.7.0 leave the count of pages as it was, which the two counters of changes then show.
+    // SQLite before 3.7.0 does not update the page count. It is valid only if the change counter (offset 24) equals the
+    // version-valid-for number (offset 92).
     let isCounted = number(28..<32) > 0 && number(24..<28) == number(92..<96)
     let pages = isCounted ? number(28..<32) : (length + pageSize - 1) / pageSize
     guard length >= pages * pageSize else { throw refusal("it has \(length) of \(pages * pageSize) bytes") }
   }
-  /// Refuses to put something else in the place of a database, as a misspelt call would.
+  /// Refuses to overwrite a SQLite database with a file that is not one, which is probably a mistake.
   private func checkReplaced(_ path: String, _ first: Data, _ files: VolumeFileSystem) throws {
     let sqliteMagic = Self.sqliteMagic
     guard !first.starts(with: sqliteMagic), let old = try? files.attributes(at: path), old.type == .file else { return }
@@ -101,7 +103,7 @@ struct PutCommand: ParsableCommand {
       \(ShellWord.quoted(directory)) \(ShellWord.quoted(path))
       """)
   }
-  /// Refuses a SQLite database that is not whole: what its program has written last would be missing without a word.
+  /// Refuses a SQLite database with a WAL or a rollback journal, because its main file alone may be incomplete.
   private func checkDatabase() throws {
     for suffix in ["-wal", "-journal"] {
       let size = (try? FileManager.default.attributesOfItem(atPath: source + suffix))?[.size] as? Int ?? 0

@@ -43,7 +43,7 @@ struct FormatCommand: ParsableCommand {
   }
 }
 
-/// A volume's directory with its nodes running and its file system mounted.
+/// A volume directory whose storage nodes and file system are open in this process.
 ///
 /// The process that opens a volume becomes its writer, so no other process may be using the directory. The directory
 /// may belong to a stopped cluster.
@@ -61,7 +61,7 @@ struct MountedDirectory {
       throw ValidationError("\(directory) does not contain a volume; create one with `borealis format \(directory)`")
     }
     var options = VolumeOptions()
-    // The volume's own word: a cluster's file comes later than its volume, or never.
+    // The policy of a local volume comes from its own metadata, because the directory may have no `cluster.json`.
     if let name = file?.storage == nil && file?.nodes == nil ? metadata?.policy : file?.replication {
       guard let policy = PluginRegistry.policies.first(where: { $0.name == name }) else {
         throw ValidationError(
@@ -73,7 +73,8 @@ struct MountedDirectory {
       options.policy = policy
     }
     copies = options.policy.copies
-    // A volume without a file has an entry in this folder for each of its nodes.
+    // Without `cluster.json`, the number of spares follows from the folder `nodes`, which has one entry per storage
+    // node.
     let spares = max(0, Files.names(in: directory + "/nodes").count - copies)
     var storage = try file?.volume(in: directory)
     storage?.replication = options.policy
@@ -112,7 +113,7 @@ struct MountedDirectory {
 }
 
 extension VolumeFileSystem {
-  /// Bytes moved at once between a file of the host and one of the volume.
+  /// The number of bytes that are copied at a time between a local file and a file on the volume.
   static let copyBytes = 1 << 20
 
   /// Calls `body` with every entry of a directory.

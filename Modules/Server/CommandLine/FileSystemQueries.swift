@@ -60,7 +60,7 @@ struct GetCommand: ParsableCommand {
 
   func run() throws {
     try MountedDirectory.with(directory) { files in
-      // Before what is there is emptied.
+      // Check the source before the destination is truncated.
       guard try files.attributes(at: path).type == .file else { throw ValidationError("\(path) is not a regular file") }
       let descriptor = open(target, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
       guard descriptor >= 0 else {

@@ -1,6 +1,6 @@
 import BorealisSystem
 
-/// A program that shares the terminal of this process, and receives the signals that would end this process.
+/// A child process that shares this process's terminal, and to which SIGTERM and SIGHUP are forwarded.
 struct ForegroundProcess {
   /// The process to which signals are forwarded, which is set before the handlers are installed.
   nonisolated(unsafe) private static var waitedFor: pid_t = 0

@@ -12,7 +12,7 @@ enum LaboratoryLauncher {
   /// The hidden command with which benchmarks start their helper processes.
   private static let childCommand = "child"
 
-  /// Returns only if `arguments` name no laboratory command.
+  /// Replaces this process with `borealis-lab` if `arguments` name one of its commands, and otherwise returns.
   static func executeIfRequested(_ arguments: [String]) {
     let name = arguments.first == "help" ? arguments.dropFirst().first : arguments.first
     guard let name, name == childCommand || commands.contains(where: { $0.configuration.commandName == name }) else {

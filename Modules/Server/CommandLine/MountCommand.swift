@@ -123,7 +123,7 @@ struct MountCommand: AsyncParsableCommand {
     }
     return view
   }
-  /// Has `body` called when the volume no longer keeps what a view of it shows, if `isShown` then.
+  /// Calls `body` when the read point of a view expires, provided that the view is still mounted.
   static func onEnd(
     ofViewIn volume: Volume, while isMounted: @escaping @Sendable () -> Bool, _ body: @escaping @Sendable () -> Void
   ) {
@@ -136,9 +136,9 @@ struct MountCommand: AsyncParsableCommand {
 }
 
 extension MountOptions {
-  /// Reports only the free space above a reserve, and refuses growth when only the reserve is left.
+  /// Reports only the free space above a reserve, and refuses the growth of files when only the reserve is left.
   ///
-  /// On full disks every change waits, including those that would free some space.
+  /// If the storage nodes' disks filled up, every write would block, including the deletions that would free space.
   mutating func reserveSpace(of space: @escaping @Sendable () -> MountCapacity) {
     growingFreely = MountOptions.logSegment
     capacity = {
@@ -154,12 +154,12 @@ extension MountOptions {
   private static func reserve(in space: MountCapacity) -> ByteCount {
     min(reserveMax, ByteCount(space.total.value / reserveDivisor))
   }
-  /// A segment of PostgreSQL's log: the server fills each new one with zeros, and ends where it cannot.
+  /// The size up to which a file may grow even within the reserve.
   ///
-  /// SQLite's log needs 4 MiB until its checkpoint.
+  /// PostgreSQL exits if it cannot fill a new 16 MiB WAL segment, and SQLite's WAL needs 4 MiB until its checkpoint.
   private static let logSegment = ByteCount.mebibytes(16)
-  /// As for PostgreSQL: the nodes' logs need room until they are folded.
+  /// The maximum reserve, which leaves space for the storage nodes' logs until they are coalesced.
   private static let reserveMax = ByteCount.gibibytes(1)
-  /// The reserve is this part of all the room at most.
+  /// The reserve is at most the total space divided by this number.
   private static let reserveDivisor: UInt64 = 16
 }

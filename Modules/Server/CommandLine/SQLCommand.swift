@@ -63,8 +63,7 @@ struct SQLCommand: ParsableCommand {
       SessionExecutor(session), database: database, greeting: "\(database) on a volume", mode: mode, sql: sql)
   }
 
-  /// How long a cluster is waited for that is being started, and one that was killed and may be started again, in
-  /// seconds.
+  /// The seconds to wait for a cluster that is starting, and for a killed cluster to be restarted.
   private static let (startTimeout, restartTimeout) = (60, 15)
 
   private func onCluster(_ directory: String) throws -> Bool {
@@ -77,7 +76,7 @@ struct SQLCommand: ParsableCommand {
         return try onRunning(directory)
       } catch let error as ControlError where error.reason == .notRunning {
         do { return try onStopped(directory) } catch ClusterError.storage(let failure) where failure.code == .locked {
-          // Another `sql` has started it for itself, or `up` is about to.
+          // Another `borealis sql` has opened the stopped cluster, or `borealis up` is starting it.
           obstacle = ClusterError.storage(failure)
         }
       } catch let error as ControlError where error.reason == .changing || error.reason == .killed { obstacle = error }
@@ -95,12 +94,12 @@ struct SQLCommand: ParsableCommand {
     }
   }
   private func onRunning(_ directory: String) throws -> Bool {
-    // Where it takes no requests, this says why.
+    // If the cluster accepts no requests, this throws an error with the reason, on which `onCluster` acts.
     _ = try ControlClient(directory: directory)
     let file = try ClusterFile.load(from: directory)
     let kind = file?.engineKind ?? .standard
     var target = try kind.isServer ? file.flatMap { try ClientTarget($0, in: directory, endpoint: endpoint) } : nil
-    // A path is meant for --volume, and has no effect on a cluster.
+    // A `--database` that is a path applies only to `--volume`, and is ignored for a cluster.
     if kind.isServer, let database, !database.hasPrefix("/") {
       target?.database = database
       target?.isCSV = mode == .csv
@@ -157,9 +156,9 @@ struct SQLCommand: ParsableCommand {
 
 extension ResultFormat: ExpressibleByArgument {}
 
-/// A shell between an executor and the standard streams.
+/// Runs the built-in `SQLShell` on the standard streams.
 enum ShellRun {
-  /// Runs `sql`, or what comes from standard input where that is empty; false after an error that ended it.
+  /// Runs `sql`, or standard input if `sql` is empty, and returns false if an error has ended the run.
   static func run(
     _ executor: any SQLExecutor, database: String, greeting: String, mode: ResultFormat, sql: [String],
     dialect: StatementReader.Dialect = .sqlite, client: (any DatabaseClient)? = nil
@@ -185,7 +184,7 @@ enum ShellRun {
     } else {
       succeeded = sql.allSatisfy { shell.run(TextInput($0)) }
     }
-    // A dump that is cut off must not look like one.
+    // A truncated dump must not end with a successful exit code.
     guard borealis_output_failed() == 0 else {
       tell("error: the output is incomplete because writing to standard output failed")
       return false

@@ -28,14 +28,14 @@ struct MySQLFeed: ParsableCommand {
   }
 }
 
-/// Passes a script with any encoding and line ends to a client program.
+/// Passes a script with any encoding and line endings to a client program such as psql.
 ///
-/// A feed is a process of its own, so that the client is the one that is waited for and receives signals. The client
-/// then never takes the partial statement that a killed writer has left for a complete one.
+/// The feed runs as a separate process, while `borealis sql` waits for the client and forwards signals to it. If a
+/// signal ended the feed first, the client would run a truncated statement as if it were complete.
 private enum ScriptFeed {
   /// Writes the translation of each line of standard input, and returns false if the client has exited first.
   static func copy(translating translate: (ArraySlice<UInt8>) -> [UInt8]) throws -> Bool {
-    // The feed ends when the client does.
+    // Signals are ignored, so that the feed ends only at the end of the input or when the client has exited.
     signal(SIGINT, SIG_IGN)
     signal(SIGPIPE, SIG_IGN)
     var lines = ScriptLines()

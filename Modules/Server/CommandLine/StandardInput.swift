@@ -1,22 +1,22 @@
 import BorealisSQLShell
 import Foundation
 
-/// Standard input, line by line.
+/// Reads standard input line by line for the SQL shell.
 final class StandardInput: ShellInput {
-  /// Ctrl-C has come: set by the signal handler.
+  /// Nonzero once the signal handler has seen Ctrl-C.
   nonisolated(unsafe) private static var isInterrupted: sig_atomic_t = 0
-  /// Whose statement Ctrl-C ends: set before the handler is, and cleared after that was taken away.
+  /// The executor whose statement Ctrl-C cancels, which changes only while the signal handler is not installed.
   nonisolated(unsafe) private static var executor: (any SQLExecutor)?
   private let isInteractive: Bool
   private var lines = ScriptLines()
   private var part = [UInt8](repeating: 0, count: 1 << 18)
   private var isAtEnd = false
-  /// Why there is no more, where that is not the end.
+  /// The read error that has ended the input, if any.
   private(set) var failure: String?
 
   init(isInteractive: Bool) { self.isInteractive = isInteractive }
 
-  /// Ctrl-C ends the statement that runs instead of the process, while a person types.
+  /// Runs `body`, during which Ctrl-C on a terminal cancels the current statement instead of ending the process.
   static func withInterrupts<T>(of executor: any SQLExecutor, _ body: () -> T) -> T {
     guard isatty(STDIN_FILENO) != 0 else { return body() }
     StandardInput.executor = executor
@@ -26,7 +26,7 @@ final class StandardInput: ShellInput {
       StandardInput.executor?.interrupt()
     }
     var before = sigaction()
-    // Without SA_RESTART: a line that is being typed is given up.
+    // SA_RESTART is not set, so that Ctrl-C interrupts `read` and discards the line that is being typed.
     sigaction(SIGINT, &action, &before)
     defer {
       sigaction(SIGINT, &before, nil)
@@ -38,7 +38,7 @@ final class StandardInput: ShellInput {
   var hasLine: Bool { lines.hasNext }
   func next(prompt: String) -> ShellLine {
     if isInteractive { print(prompt, terminator: "") }
-    // Who waits for a result must not have to send more first.
+    // Flush before blocking, because the sender may wait for the results before it sends more input.
     if !lines.hasNext { fflush(nil) }
     StandardInput.isInterrupted = 0
     while true {

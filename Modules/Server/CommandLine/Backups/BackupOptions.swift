@@ -54,7 +54,8 @@ struct MovedSourceOptions: ParsableArguments {
   }
   func apply(to file: inout ClusterFile) throws {
     guard !backupSource.isEmpty else { return }
-    // A service repeats its options at every start, also when the cluster no longer needs its source.
+    // The destinations need not exist: a systemd unit passes the option at every start, even once the source is
+    // deleted.
     file.backupSources = try backupSource.map { try BackupSource.destination($0).place.location }
   }
 }
@@ -70,7 +71,8 @@ struct SourceOptions: ParsableArguments {
   @OptionGroup var moved: MovedSourceOptions
   @OptionGroup var keys: SourceKeyOptions
 
-  /// Also tries the key of a copy on its source, so that one option suffices if both have the same.
+  /// Returns the options with `key`, the key of a new copy, as a further source key, so that `--key` can serve for
+  /// both.
   func trying(_ key: String?) -> SourceOptions {
     var options = self
     if let key, key != "none" { options.keys.sourceKey.insert(key, at: 0) }
@@ -86,7 +88,7 @@ struct SourceOptions: ParsableArguments {
 }
 
 extension PointInTime {
-  /// Parses a point in time, and prints the moment that it means if it is a time.
+  /// Parses a point in time, and prints how a date or a relative time was interpreted.
   static func echoing(_ written: String) throws -> PointInTime {
     let point = try PointInTimeParser.point(written).absolute
     if let text = PointInTimeParser.describe(point) { tell("'\(printable(written))' means \(text)") }

@@ -15,7 +15,9 @@ struct ParameterOptions: ParsableArguments {
       throw ValidationError("invalid value '\(text)' for --parameter: specify NAME=VALUE, such as work_mem=32MB")
     }
   }
-  /// Sets the parameters; unless the cluster `isLive`, it first disables whatever would act on behalf of the original.
+  /// Sets the parameters in a new cluster's file.
+  ///
+  /// Unless `isLive` is set, it first disables the original's actions on other systems, such as its subscriptions.
   func apply(to file: inout ClusterFile, isLive: Bool) throws(ControlError) {
     if !parameter.isEmpty { try file.require(.parameters) }
     if !isLive { file.disableActionsOfOriginal() }
@@ -72,7 +74,7 @@ struct NewClusterOptions: ParsableArguments {
   @Option(help: KeyName.helpForCopies) var key: String?
   @OptionGroup var others: SetOption
 
-  /// The equivalent options of `borealis up`, which have the same rules.
+  /// Returns the equivalent options of `borealis up`, in order to reuse their validation.
   private func asFirstStart() throws -> FirstStartOptions {
     var first = try FirstStartOptions.parse([])
     (first.port, first.storage, first.zonePools, first.machines) = (port, storage, zonePools, machines)
@@ -85,7 +87,7 @@ struct NewClusterOptions: ParsableArguments {
   /// The shared storage that was requested, if any.
   func address() throws -> StorageAddress? { try asFirstStart().address() }
 
-  /// Applies the options to the cluster that was derived from the original.
+  /// Applies the options to the new cluster's file, which begins with the original's settings.
   func apply(to file: inout ClusterFile, in directory: String, isReplacement: Bool) throws {
     if let engine, engine != file.engine {
       throw ControlError(

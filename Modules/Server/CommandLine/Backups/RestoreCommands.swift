@@ -25,7 +25,7 @@ struct RestoreCommand: ParsableCommand {
   @OptionGroup(title: "Cluster options") var options: NewClusterOptions
   @OptionGroup(title: "Backup options") var backup: BackupOptions
 
-  /// A group of its own, so that the help text shows it first.
+  /// The options of the restore itself, which form a group so that the help text shows them first.
   struct Target: ParsableArguments {
     @Option(
       name: [.customLong("to"), .customLong("at")],
@@ -67,7 +67,7 @@ struct RestoreCommand: ParsableCommand {
 
   func run() throws {
     var source = source.trying(options.key)
-    // The keys of the backup also open the files of its storage nodes.
+    // Load the backup's keys first, because the files of `--lost-commits` are encrypted with them.
     if !target.lostCommits.isEmpty { _ = try BackupSource.destination(source.source, keys: source.keys.names()) }
     let lost = try target.lostCommits.isEmpty ? nil : LostCommitFiles(target.lostCommits)
     if let lost, source.backup == nil { source.backup = try source.open().earlierBackup(for: lost) }
@@ -133,7 +133,7 @@ struct CloneCommand: ParsableCommand {
   @OptionGroup(title: "Cluster options") var options: NewClusterOptions
   @OptionGroup(title: "Backup options") var backup: BackupOptions
 
-  /// A group of its own, so that the help text shows it first.
+  /// The options of the clone itself, which form a group so that the help text shows them first.
   struct Target: ParsableArguments {
     @Option(
       name: [.customLong("at"), .customLong("to")],
@@ -167,7 +167,10 @@ private struct NewCluster {
     (card, definition) = (try source.card(), try source.definition())
   }
 
-  /// Creates the directory and prints the next steps; without `derived`, only the server settings are inherited.
+  /// Creates the cluster directory, and prints how to continue.
+  ///
+  /// `derived` has the original's settings. If it is nil, the cluster takes only the database server's settings from
+  /// the backup, and otherwise has the defaults.
   func create(
     _ derived: ClusterFile?, _ options: NewClusterOptions, _ backup: BackupOptions, isCopied: Bool,
     isReplacement: Bool = false

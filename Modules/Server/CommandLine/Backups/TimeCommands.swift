@@ -56,7 +56,7 @@ struct BacktrackCommand: ParsableCommand {
         throw ControlError("backtrack was canceled; nothing was changed")
       }
     }
-    // A snapshot can be older than the retention period, in which its LSN would be refused.
+    // A snapshot is passed by name, because its LSN would be refused if it is older than the retention period.
     let target: PointInTime = if case .snapshot = moment { moment } else { .lsn(point.lsn) }
     try client.ask(ControlRequest(.backtrack(to: target))) { reply in
       if case .event(_, _, let text) = reply { tell("waiting: \(printable(text))") }
@@ -129,7 +129,8 @@ struct DetachCommand: ParsableCommand {
     }
     let progress = ByteProgress("copied")
     var (backup, problem): (BackupStatus?, String?)
-    // The status of a writer that has just started has no origin yet, so the cluster has the last word.
+    // A writer that has just started does not report its origin yet, so `inherits` must confirm that the copy is
+    // complete.
     repeat {
       Thread.sleep(forTimeInterval: 0.2)
       try client.ask(ControlRequest(.status)) { if case .status(let status) = $0 { backup = status.backup } }

@@ -166,7 +166,7 @@ struct FailoverCommand: ParsableCommand {
 }
 
 extension ControlClient {
-  /// Has the cluster changed, and tells on standard error what that waits for.
+  /// Sends a management request, and prints what the cluster is waiting for to standard error.
   @discardableResult
   fileprivate func change(
     _ request: ManagementRequest, _ body: (ControlReply) -> Void = { _ in }
@@ -231,9 +231,9 @@ struct DownCommand: ParsableCommand {
       print("`borealis serve` starts it again; use `aws rds stop-db-cluster` to keep it stopped")
     }
   }
-  /// Waits for the process to exit, and prints what it is waiting for.
+  /// Waits for the cluster's process to exit, prints its progress, and throws after one minute.
   ///
-  /// An instance that is shutting down has a timeout of its own, so that time does not count against the minute.
+  /// The time in which an instance shuts down does not count, because that has its own timeout.
   private func awaitEnd(_ client: ControlClient) throws {
     var busyAt = ContinuousClock.now
     while !client.waitForEnd(seconds: 5) {

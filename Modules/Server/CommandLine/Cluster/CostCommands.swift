@@ -69,7 +69,7 @@ struct CapacityCommand: ParsableCommand {
       Repeat --scaler or --reader-scaling to compare every combination in a table. Predictive scalers learn during the \
       replay, so they need a trace of several days.
       """)
-  /// A month of four instances, second by second.
+  /// The size limit of a trace, which is enough for one sample per second of four instances for a month.
   private static let bytesMax = 1 << 30
 
   @Argument(help: "The file that contains the load trace.") var trace: String
@@ -93,7 +93,7 @@ struct CapacityCommand: ParsableCommand {
     let overloads: Int
     let coldStarts: Int
     let points: [Forecast.Point]
-    /// The bill for 730 hours of the load of the trace.
+    /// The bill for the trace's load, extrapolated to a month of 730 hours.
     let month: Bill
 
     var title: String { scaler + (readerScaling.map { " with readers \($0)" } ?? "") }
@@ -158,7 +158,7 @@ struct CapacityCommand: ParsableCommand {
   }
 }
 
-/// The prices of a bill, and its form.
+/// The options that select the prices and the output format of a cost estimate.
 struct BillingOptions: ParsableArguments {
   @Option(help: ArgumentHelp("The price book to use. Default: \(PriceBook.auroraUSEast1.name).", valueName: "file"))
   var prices: String?

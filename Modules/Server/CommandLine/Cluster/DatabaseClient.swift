@@ -10,9 +10,9 @@ import Foundation
 /// The client programs of a server engine, which `borealis sql` uses for prompts, scripts and dumps.
 protocol DatabaseClient {
   var target: ClientTarget { get }
-  /// Runs `sql`, or the prompt or the script on standard input if that is empty.
+  /// Runs `sql`; if it is empty, runs the script on standard input or an interactive prompt.
   ///
-  /// - Returns: Whether there was no error; nil if the client is not installed or Borealis's shell is to do the work.
+  /// - Returns: Whether it succeeded, or nil if the caller should use the built-in `SQLShell` instead.
   func run(_ sql: [String]) throws -> Bool?
   /// Writes the database, or one table, as SQL to standard output.
   func dump(_ table: String?, hasData: Bool) throws
@@ -60,14 +60,14 @@ struct ClientTarget {
 
 /// Prepares this process's standard input, which a client program inherits.
 enum ClientInput {
-  /// Returns whether the script on standard input is for the client, or begins with a command of Borealis's shell.
+  /// Returns false if the script on standard input begins with a dot command, such as `.tables`, that the client lacks.
   ///
   /// - Parameter translates: Returns whether the client has an equivalent of a dot command.
   static func isForClient(translates: (String) -> Bool) throws -> Bool {
     var head = [UInt8](repeating: 0, count: 4096)
     let count = borealis_peek(STDIN_FILENO, &head, UInt(head.count))
     guard count >= 0 else {
-      // What cannot be looked at in advance can still be read.
+      // Input that does not support peeking, such as a socket, is passed to the client unchecked.
       if errno == EINVAL || errno == ESPIPE { return true }
       throw ControlError("cannot read standard input: \(String(cString: strerror(errno)))")
     }
@@ -81,7 +81,7 @@ enum ClientInput {
     }
     return true
   }
-  /// The file of `.read FILE`.
+  /// Returns the path in a command `.read FILE` or `\i FILE`, or nil for any other text.
   static func file(read command: String) -> String? {
     guard let words = try? SQLShell.words(command), words.count == 2, [".read", "\\i"].contains(words[0]) else {
       return nil
@@ -97,18 +97,21 @@ enum ClientInput {
   }
   static func take(text: String) throws {
     let path = NSTemporaryDirectory() + "/borealis-sql-\(UUID().uuidString)"
-    // Foundation would set the mode only after it has written the statements, which may contain a password.
+    // Foundation's functions are avoided, because they restrict the file mode only after writing, and the text may
+    // contain a password.
     try Files.write(text, to: path, mode: 0o600)
     defer { unlink(path) }
     try take(file: path)
   }
-  /// Starts a feed subcommand that reads standard input, and makes its output the new standard input.
+  /// Starts a feed, which is a `borealis` subprocess that translates standard input for the client.
+  ///
+  /// Its output becomes this process's standard input.
   static func translate(with arguments: [String]) throws -> ForegroundProcess {
     var ends: [Int32] = [-1, -1]
     guard pipe(&ends) == 0 else {
       throw ControlError("cannot create a pipe for the client: \(String(cString: strerror(errno)))")
     }
-    // Neither program may hold the other one's end.
+    // If a child inherited both ends of the pipe, it would not notice that the other child has exited.
     for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
     let feed = try ForegroundProcess(SystemInfo.executable, arguments, output: ends[1])
     dup2(ends[0], STDIN_FILENO)

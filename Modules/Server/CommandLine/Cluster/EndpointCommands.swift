@@ -23,7 +23,7 @@ struct EndpointCommand: ParsableCommand {
     ],
     defaultSubcommand: NoCommand<EndpointCommand>.self)
 
-  /// What an endpoint leads to.
+  /// The options that select the instances of a custom endpoint.
   struct Members: ParsableArguments {
     @Option(
       help: """
@@ -162,7 +162,7 @@ struct EndpointCommand: ParsableCommand {
 
 extension ClusterStatus.Endpoint {
   fileprivate var type: String { kind.map { "custom, \($0.rawValue)" } ?? (name == "reader" ? "readers" : "writer") }
-  /// Who belongs to it.
+  /// The endpoint's member list or exclusion list, as text.
   fileprivate var rule: String {
     if let staticMembers { return staticMembers.joined(separator: " ") }
     guard let excludedMembers else { return "" }

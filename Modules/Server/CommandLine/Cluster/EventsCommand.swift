@@ -36,7 +36,7 @@ struct EventsCommand: ParsableCommand {
         results = try client.perform(MergedEvents.request(after: last?.positions ?? [:]))
       } catch {
         guard error.code == .refused else { throw ControlError(error.description) }
-        // The host has been told to stop, which also ends the stream of a single process.
+        // A refusal after earlier replies means that the host is stopping, which ends `--follow` without an error.
         if last != nil { return true }
         tell("warning: only the events of this host are shown, because it is starting or runs an earlier release")
         return false

@@ -1,7 +1,7 @@
 import ArgumentParser
 import BorealisClusterDirectory
 
-/// The options of `borealis up` and `borealis host` for the replica lag, several writers, Parallel Query and models.
+/// The options of `borealis up` and `borealis host` for the replica lag limit and for optional engine features.
 struct FeatureOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(

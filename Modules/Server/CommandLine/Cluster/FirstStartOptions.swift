@@ -55,7 +55,7 @@ struct FirstStartOptions: ParsableArguments {
   var zonePools: String?
   @OptionGroup var machines: NodesOptions
 
-  /// The shared storage that is asked for; nil where none is.
+  /// Returns the shared storage that the options request, if any.
   func address() throws(ControlError) -> StorageAddress? {
     guard let storage else { return nil }
     return try StorageAddress(
@@ -72,12 +72,13 @@ struct FirstStartOptions: ParsableArguments {
     }
   }
 
-  /// The cluster that is to run: as its file says, or as the options do where there is none.
+  /// Returns the `cluster.json` of an existing cluster, or builds one from the options for a new cluster.
   ///
-  /// - Parameter defaultReaders: those of a new cluster, unless the options say how many.
+  /// - Parameter defaultReaders: The number of readers of a new cluster without `--readers`.
   func cluster(in directory: String, defaultReaders: Int = 1) throws(ControlError) -> ClusterFile {
     let known = try ClusterFile.load(from: directory)
-    // A service prepares the file of a new cluster that it manages.
+    // The options may replace a file whose first start is incomplete (`isBegun`), unless the API service has written
+    // it.
     if let known, known.isBegun != true || ManagedNetwork.exists(in: directory) {
       try compare(with: known, in: directory)
       return known
@@ -98,7 +99,7 @@ struct FirstStartOptions: ParsableArguments {
     guard readers >= 0 else { throw ControlError("--readers must be from 0 to 15, not \(readers)") }
     var file = ClusterFile(identifier: name ?? "demo", readers: readers, size: size ?? InstanceClass.localSmall.name)
     file.storage = try address()?.text ?? known?.storage
-    // That was the default of the release which may have begun to create the cluster.
+    // Keep the default policy of earlier releases if one of them has begun to create the cluster.
     if known?.replication == AuroraPolicy().name { file.replication = AuroraPolicy().name }
     file.replication =
       replication ?? (file.storage == nil ? file.replication : zonePools == nil ? "single" : "majority")
@@ -111,7 +112,7 @@ struct FirstStartOptions: ParsableArguments {
     (file.engine, file.initialVersion) = (kind.name, engineVersion)
     file.isBegun = true
     if let port, port > 0 { file.ports = ["cluster": port, "reader": port + 1] }
-    // The first start has failed after it had made the volume, perhaps.
+    // A failed first start may already have created the volume, so the engine and the replication policy cannot change.
     if let known, (known.engine, known.replication) != (file.engine, file.replication) {
       throw ControlError(
         "the cluster in \(directory) was partly created with --engine \(known.engine) "
@@ -121,7 +122,7 @@ struct FirstStartOptions: ParsableArguments {
     return file
   }
 
-  /// Refuses what would have the cluster be another one, and tells what counts the first time only.
+  /// Refuses another engine or replication policy for an existing cluster, and warns of the options that are ignored.
   private func compare(with known: ClusterFile, in directory: String) throws(ControlError) {
     for (option, given, made) in [
       ("--engine", engine, known.engine), ("--replication", replication, known.replication),

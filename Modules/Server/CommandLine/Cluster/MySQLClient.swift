@@ -19,7 +19,7 @@
       }
       guard !target.isCSV, let client = target.engine.mySQLProgram(.shell, at: target.address) else { return nil }
       func options() throws -> [String] {
-        // The default database may have been dropped.
+        // Ask the cluster for its default database instead of assuming one, because it may have been dropped.
         let query = "SELECT COALESCE(DATABASE(), '')"
         var database = target.database
         if database == nil,
@@ -46,7 +46,7 @@
       let arguments = try options() + ["--binary-mode", "--table", "--unbuffered", "--skip-reconnect"]
       try providePassword()
       let feed = try ClientInput.translate(with: [MySQLFeed.name])
-      // After a reconnection, the rest of a script would run without its transaction and its session settings.
+      // `--skip-reconnect` keeps the rest of a script from running without its transaction and its session settings.
       guard try start(client.path, arguments) else {
         return false
       }
@@ -76,7 +76,7 @@
       let words = try SQLShell.words(sql[0])
       return words.count <= 2 && [".dump", ".schema"].contains(words[0]) ? words : nil
     }
-    /// Passes the password of the secrets file to the programs, unless the user has set another one.
+    /// Passes the cluster's stored password to the client programs, unless the user has set `MYSQL_PWD`.
     private func providePassword() throws {
       if getenv("MYSQL_PWD") == nil { setenv("MYSQL_PWD", try target.engine.password(), 1) }
     }

@@ -8,8 +8,9 @@ import BorealisService
 import BorealisSystem
 import Foundation
 
-/// PostgreSQL's own programs on an endpoint of a running cluster: psql for a prompt, for scripts and for what only it
-/// can do (`\d`, `\copy`, `COPY … FROM stdin`, `\gx`), and pg_dump.
+/// Runs psql and pg_dump on an endpoint of a running cluster.
+///
+/// psql handles the interactive prompt, scripts, and what the built-in `SQLShell` lacks, such as `\d` and `\copy`.
 struct PSQL: DatabaseClient {
   private static let searchPath = ["/usr/bin", "/usr/local/bin", "/opt/homebrew/bin"]
   let target: ClientTarget
@@ -24,10 +25,9 @@ struct PSQL: DatabaseClient {
 
   // MARK: psql
 
-  /// Runs `sql`, or the prompt or the script that is meant where that is empty, with psql; nil where psql is not
-  /// installed or the shell here does it as well.
+  /// Runs `sql` with psql; if it is empty, runs the script on standard input or an interactive prompt.
   ///
-  /// - Returns: whether it has ended without an error.
+  /// - Returns: Whether it succeeded, or nil if psql is not installed or `SQLShell` should run the input.
   func run(_ sql: [String]) throws -> Bool? {
     guard let program = program("psql") else { return nil }
     if sql.isEmpty {
@@ -36,7 +36,7 @@ struct PSQL: DatabaseClient {
     } else if sql.count == 1, let path = ClientInput.file(read: sql[0]) {
       try ClientInput.take(file: path)
     } else if sql.contains(where: PSQLScript.copiesFromInput) {
-      // The data is on standard input.
+      // The statements are passed as arguments, because standard input has the data for `COPY … FROM stdin`.
       return try start(program, [ownTarget()] + scriptOptions + sql.flatMap { ["-c", $0] })
     } else if target.database != nil || sql.contains(where: PSQLScript.isNeeded) {
       try ClientInput.take(text: sql.joined(separator: "\n;\n") + "\n")
@@ -47,7 +47,8 @@ struct PSQL: DatabaseClient {
     _ = try ClientInput.translate(with: [PSQLFeed.name, engine.engine.options.superuser])
     return try start(program, [own] + scriptOptions)
   }
-  /// As the shell here: no tags, NULL can be seen, and the first error ends a script.
+  /// The options that make psql behave like `SQLShell`: it hides command tags, shows NULL, and stops at the first
+  /// error.
   private var scriptOptions: [String] {
     ["-X", "-q", "-v", "ON_ERROR_STOP=1", "-P", "pager=off"] + (target.isCSV ? ["--csv"] : ["-P", "null=[null]"])
   }
@@ -61,10 +62,12 @@ struct PSQL: DatabaseClient {
 
   // MARK: Logging in
 
-  /// The socket of the instance that the endpoint leads to now, where the cluster's user is the superuser without a
-  /// password, as for the cluster's own connections: people may change the password, and so may the script itself.
+  /// Returns the connection string for the Unix socket of the instance to which the endpoint currently routes.
+  ///
+  /// The socket admits the cluster's operating system user as the superuser without a password. It therefore works even
+  /// if a user or the script has changed the password.
   private func ownTarget() throws -> String {
-    // The instance may be on another machine: there is only the way by the endpoint, and the password.
+    // In a multi-host cluster, the instance may be on another machine, so the endpoint and the password must be used.
     if engine.isOfHost {
       setenv("PGPASSWORD", try engine.password(), 0)
       return endpointTarget
@@ -77,12 +80,14 @@ struct PSQL: DatabaseClient {
           + "connect over TCP instead: \(target.line)"
       )
     }
-    // What is set for other servers would lead elsewhere, or ask for a password.
+    // The user's settings for other servers could redirect the connection, or demand an authentication that it lacks.
     for name in ["PGHOSTADDR", "PGSERVICE", "PGCHANNELBINDING", "PGREQUIREAUTH", "PGREQUIREPEER"] { unsetenv(name) }
-    // Of two values libpq takes the later one.
+    // The appended host and port override those of the endpoint.
     return "\(endpointTarget) host=\(ConnectionTarget.quoted(folder)) port=\(port)"
   }
-  /// Returns the endpoint if it accepts a known password, because psql can then reconnect after a failover.
+  /// Returns the connection string for an interactive session.
+  ///
+  /// The endpoint is preferred if it accepts a known password, because psql can then reconnect after a failover.
   private func promptTarget(_ psql: String) throws -> String {
     let given = ProcessInfo.processInfo.environment["PGPASSWORD"]
     for password in [try? engine.password(), given].compactMap({ $0 }) {

@@ -81,7 +81,7 @@ struct ParametersCommand: ParsableCommand {
     try client.ask(ControlRequest(.status)) { if case .status(let found) = $0 { status = found } }
     try show(report, status, changes)
   }
-  /// Notes the names that a reset does not change, which may be misspelled.
+  /// Prints a note for each parameter that is reset but was not set, because its name may be misspelled.
   private func noteUnset(_ changes: [String: String?], _ report: ParameterReport) {
     for name in changes.keys.sorted() where report.parameters[name] == nil {
       tell("note: the parameter '\(printable(name))' was not set")

@@ -145,7 +145,7 @@ struct ServeCommand: AsyncParsableCommand {
       await LineWriter.output.finish()
     }
 
-    /// Serves the requests that the machines forward, until another machine takes over.
+    /// Runs as the leader, and serves the requests that the agents forward until another leader takes over.
     private func runLeader(_ options: LifecycleService.Options, _ certificate: APICertificate?, _ stop: StopSignal)
       async throws
     {

@@ -66,7 +66,7 @@ struct UpCommand: AsyncParsableCommand {
   }
 }
 
-/// What `borealis up` and `borealis host` have in common.
+/// The options and the startup code that `borealis up` and `borealis host` share.
 struct ServiceOptions: ParsableArguments {
   @OptionGroup(title: "Cluster options") var first: FirstStartOptions
   #if Router
@@ -97,7 +97,7 @@ struct ServiceOptions: ParsableArguments {
 
   /// Runs the cluster until it is stopped.
   ///
-  /// - Parameter asHost: Makes the file that of one of several hosts.
+  /// - Parameter asHost: Adds the settings of a host to the cluster file; nil for `borealis up`.
   func run(
     in directory: String, regions: RegionOptions? = nil, asHost: (@Sendable (inout ClusterFile) throws -> Void)? = nil
   ) async throws {

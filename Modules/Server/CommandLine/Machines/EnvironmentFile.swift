@@ -46,7 +46,7 @@ struct EnvironmentFile {
     guard let value = self[variable], !value.isEmpty else { return [] }
     return value.components(separatedBy: " ")
   }
-  /// Returns the words that hold an option and its value.
+  /// Returns the indexes of an option and its value in `words`.
   private static func place(of option: String, in words: [String]) -> ClosedRange<Int>? {
     guard let i = words.lastIndex(where: { $0 == option || $0.hasPrefix(option + "=") }) else { return nil }
     return words[i] == option ? i...(words[(i + 1)...].firstIndex { !$0.isEmpty } ?? i) : i...i

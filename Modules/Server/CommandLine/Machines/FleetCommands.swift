@@ -67,7 +67,8 @@ struct MachineCommand: ParsableCommand {
       if IdentifierRules.problem(of: file) != nil || !setup.isInstalled { setup = try install(file, root) }
       let (address, editor) = (try setup.option("--listen", in: "NODE_OPTIONS"), try setup.connect())
       try setup.checkMount(of: setup.nodeDirectory)
-      // Whatever fails, the services that were stopped run again.
+      // Restart the services even if a step below fails. An error of that restart is dropped in favor of the step's
+      // error.
       let wasRunning = (try? setup.systemctl("is-active", "--quiet", setup.target)) == true
       defer { if wasRunning { _ = try? setup.systemctl("start", setup.target) } }
       if try editor.hasNodes(of: address, in: setup.nodeDirectory) {
@@ -165,7 +166,7 @@ struct MachineCommand: ParsableCommand {
       (try? TCPAddress(machine.address))?.host ?? machine.address
     }
 
-    /// Returns this machine if it has to take over an etcd member, or refuses if it cannot.
+    /// Returns this machine's setup if `leaving` has an etcd member, or throws if this machine cannot take that over.
     private func etcdSuccessor(of leaving: FleetEditor.Machine, _ file: ClusterFile, _ editor: FleetEditor) throws
       -> MachineSetup?
     {
@@ -233,7 +234,7 @@ struct MachineCommand: ParsableCommand {
         keyProvider: { try? KeyName.provider($0) })
     )
   }
-  /// Installs a machine's file, unless this is another machine.
+  /// Installs an invitation, or throws if it was created for another machine.
   private static func install(_ path: String, _ root: RootOption) throws -> MachineSetup {
     let invitation = try Invitation.read(path).invitation
     let (setup, own) = (MachineSetup(cluster: invitation.cluster, prefix: root.prefix), invitation.own)
@@ -263,7 +264,7 @@ extension MachineSetup {
   fileprivate func etcdEndpoints(_ editor: FleetEditor) throws -> [String] {
     try editor.etcdEndpoints ?? listed(option("--etcd", in: "HOST_OPTIONS"))
   }
-  /// Starts the machine's services, or says how to.
+  /// Starts the machine's services, or prints the command for that if systemd does not manage them.
   fileprivate func start() throws {
     if try systemctl("enable", "--now", target) { return print("The services are running.") }
     print("Start the services now:\n  systemctl enable --now \(target)")

@@ -92,7 +92,7 @@ struct GlobalCommand: ParsableCommand {
 }
 
 extension GlobalStatus {
-  /// For a terminal.
+  /// The status as a table for a terminal.
   fileprivate var formatted: String {
     let bound = recoveryPointMilliseconds.map { "\($0) ms" } ?? "none"
     let rows = regions.map { region in

@@ -5,13 +5,15 @@ import BorealisMachines
 import BorealisSQLShell
 import Foundation
 
-/// What one machine needs to join a cluster: a line of JSON in front of its bundle, which readers of PEM skip.
+/// The description of a cluster that a machine needs to join it.
+///
+/// It is stored as a line of JSON before the machine's bundle, where PEM parsers ignore it.
 struct Invitation: Codable, Equatable {
   /// A machine, whose name is also that of its host and of its etcd member.
   struct Machine: Codable, Equatable {
     var name: String
     var address: String
-    /// The zone of an added machine; each of the first three machines is in the zone of its own name.
+    /// The zone of a machine that was added later, or nil for the first three, whose zones are named after them.
     var zone: String?
 
     var effectiveZone: String { zone ?? name }
@@ -21,7 +23,7 @@ struct Invitation: Codable, Equatable {
   /// The ports of the storage nodes, the host, and etcd's clients and members.
   static let (node, host, etcd, etcdPeers): (UInt16, UInt16, UInt16, UInt16) = (7400, 7401, 7402, 7403)
 
-  /// 3 for a service, 2 if release 0.2.0 would misread the file, and otherwise 1.
+  /// The file format: 3 for a service on several machines, 2 if release 0.2.0 would misread the file, and otherwise 1.
   var format = 1
   var cluster: String
   var engine: String
@@ -33,7 +35,7 @@ struct Invitation: Codable, Equatable {
   /// Whether the machines run `borealis serve` instead of one cluster; nil for no.
   var isService: Bool?
   var machines: [Machine]
-  /// The name of the one that is invited.
+  /// The name of the machine that this invitation is for.
   var machine: String
 
   var own: Machine { machines.first { $0.name == machine } ?? Machine(name: machine, address: "") }
@@ -41,7 +43,7 @@ struct Invitation: Codable, Equatable {
   var etcdMachines: [Machine] {
     machines.filter { one in machines.first { $0.effectiveZone == one.effectiveZone } == one }
   }
-  /// What `borealis serve` reads, if the machines form a service; the founders are in the zones a, b and c.
+  /// The machine's identity for `borealis serve`, in which the zones are renamed to a, b and c; nil unless `isService`.
   var identity: MachineIdentity? {
     guard isService == true else { return nil }
     func member(_ machine: Machine) -> MachineIdentity.Member {
@@ -56,7 +58,7 @@ struct Invitation: Codable, Equatable {
     return Self.mark + String(decoding: (try? encoder.encode(self)) ?? Data(), as: UTF8.self) + "\n"
   }
 
-  /// Refuses what could not stand as words in the file that systemd reads.
+  /// Validates the invitation, whose values must be safe to write unquoted into a systemd environment file.
   func check() throws(ControlError) {
     guard (1...3).contains(format) else {
       throw ControlError(
@@ -108,7 +110,7 @@ struct Invitation: Codable, Equatable {
     for variable in ["HOST_OPTIONS", "CONTROL_OPTIONS"] {
       let nodes = machines.map { $0.at(Self.node) }.joined(separator: ",")
       file.setOptions(["--name": cluster, "--bundle": bundle, "--nodes": nodes], in: variable)
-      // Members on other ports are those of the operator's own etcd.
+      // An `--etcd` list with other ports refers to an etcd that the operator runs, so it is kept.
       if listed(file.option("--etcd", in: variable) ?? "").allSatisfy({ $0.hasSuffix(":\(Self.etcd)") }) {
         file.setOptions(["--etcd": etcdMachines.map { $0.at(Self.etcd) }.joined(separator: ",")], in: variable)
       }
@@ -126,7 +128,7 @@ struct Invitation: Codable, Equatable {
   private func applyEtcd(to file: inout EnvironmentFile, in folder: String, data: String, hasRevocations: Bool) {
     let (bundle, authority) = (folder + "/bundle.pem", folder + "/authority.crt")
     let revocations = hasRevocations ? folder + "/revoked.crl" : nil
-    // etcd listens on numbers only.
+    // etcd can listen only on IP addresses, so a machine with a host name listens on all of them.
     let bound = Machine(
       name: "", address: own.address.contains { $0.isLetter } && !own.address.contains(":") ? "0.0.0.0" : own.address)
     let fixed: KeyValuePairs<String, String?> = [
@@ -151,7 +153,7 @@ struct Invitation: Codable, Equatable {
     for (name, value) in defaults where file[name] == nil { file[name] = value }
   }
 
-  /// Reads a machine's file, as whatever editor or mail program has left it.
+  /// Reads an invitation file, tolerating the changes of encoding and white space that editors and mail programs make.
   static func read(_ path: String) throws(ControlError) -> (invitation: Invitation, bundle: String) {
     let data = FileHandle(forReadingAtPath: path).flatMap { try? $0.read(upToCount: 1 << 20) }
     guard let text = data.flatMap(ScriptText.decode) else { throw ControlError("\(path) cannot be read") }

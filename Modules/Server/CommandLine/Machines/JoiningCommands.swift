@@ -100,7 +100,8 @@ struct CertsCommand: ParsableCommand {
       _ = try described(given, after: nil)
       if !Files.exists(directory) { try Files.makeDirectory(directory, mode: 0o700) }
     }
-    // Two commands at once would lose each other's entries in the record.
+    // Two concurrent commands would lose each other's entries in `certificates.json`. On a file system that cannot lock
+    // a directory, the command runs without the lock.
     let lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     defer { Files.closeLocked(lock) }
     flock(lock, LOCK_EX)
@@ -166,10 +167,11 @@ struct CertsCommand: ParsableCommand {
       return Invitation.Machine(name: parts[0], address: parts[1].lowercased(), zone: zone)
     }
   }
-  /// Returns the cluster that results from the recorded one and the arguments.
+  /// Returns the description of the cluster after applying the command's arguments to the recorded one.
   private func described(_ given: [Invitation.Machine], after recorded: Invitation?) throws -> Invitation? {
     var known = recorded
-    // Three other machines, or another name, describe another cluster of the same authority.
+    // Three machines with new names, or with a new `--name`, begin another cluster under the same certificate
+    // authority.
     if let old = known, given.count == 3, zone == nil,
       name ?? old.cluster != old.cluster || !Set(given.map(\.name)).isSubset(of: old.machines.map(\.name))
     {

@@ -15,9 +15,10 @@ enum RotationStep: String, CaseIterable, ExpressibleByArgument {
   case finish
 }
 
-/// The directory of `borealis certs`: the authority, one file for each holder, and a record of what was issued.
+/// The directory of `borealis certs`, with the certificate authority, the bundles, and a record of what was issued.
 ///
-/// The record is saved before the files that depend on it, so repeating an interrupted command completes it.
+/// Each bundle belongs to a holder, which is a machine, a host or an application. The record is saved before the files
+/// that depend on it, so repeating an interrupted command completes it.
 struct KeyDirectory {
   enum Role: String, Codable { case machine, host, application }
   struct Issued: Codable {
@@ -46,7 +47,7 @@ struct KeyDirectory {
   private var previous: String { path + "/authority.previous.pem" }
   func file(of name: String) -> String { "\(path)/\(name).pem" }
 
-  /// Reads the record, and adds the files that it lacks, such as those of release 0.2.0.
+  /// Reads the record, and adds the bundles in the directory that it does not list, such as those from release 0.2.0.
   init(_ path: String) throws {
     self.path = path
     if Files.exists(recordFile) {
@@ -82,7 +83,7 @@ struct KeyDirectory {
   }
 
   func certificate(of name: String) -> Certificate? { Certificate.all(in: Files.text(of: file(of: name)) ?? "").first }
-  /// The authorities that are trusted, with the one that signs first.
+  /// The trusted authorities, of which the first one signs new certificates.
   var authorities: [(path: String, role: String, certificate: Certificate)] {
     var found: [(path: String, role: String, certificate: Certificate)] = []
     for (path, role) in [(current, "authority"), (next, "next authority"), (previous, "previous authority")] {
@@ -102,7 +103,7 @@ struct KeyDirectory {
     for i in record.issued.indices where record.issued[i].name == name { record.issued[i].isRevoked = true }
   }
 
-  /// Changes the authorities; `publish` then brings the files into agreement with them.
+  /// Performs a step of the rotation on the authority files; the caller must then `publish` every bundle again.
   func rotate(_ step: RotationStep) throws {
     switch step {
     case .start:
@@ -145,7 +146,8 @@ struct KeyDirectory {
       defer { unlink(fresh) }
       switch role {
       case .machine:
-        // The gateway of etcd dials its own server by the loopback where that listens on all addresses.
+        // If etcd listens on all addresses, its built-in HTTP proxy connects to it at 127.0.0.1, which must be
+        // certified too.
         let addresses = [invitation?.own.address, "127.0.0.1"].compactMap(\.self).map { TCPAddress(host: $0, port: 0) }
         try authority.makeBundle(for: .node, named: name, at: fresh, addresses: addresses)
       case .host: try authority.makeBundle(for: .host, named: name, at: fresh)

@@ -26,7 +26,7 @@ struct LocalEtcdMember {
   #if Etcd
     /// Returns whether a member serves a read, which it does only as part of a majority.
     private static func isServing(_ member: EtcdMembership) -> Bool {
-      // A client allows a slow member more time after a failure.
+      // Try twice, because the etcd client uses a longer timeout after a failure.
       (0..<2).contains { _ in (try? member.members()) != nil }
     }
 
@@ -47,7 +47,7 @@ struct LocalEtcdMember {
       }
       try setup.checkMount(of: data)
       let remaining = endpoints.filter { ![Self.endpoint(on: former), Self.endpoint(on: host)].contains($0) }
-      // With one of two members silent, no majority would be left after the removal.
+      // Both other members must respond, because etcd would otherwise have no majority after the removal.
       for other in remaining {
         let member = try EtcdMembership(endpoints: [other], bundle: setup.bundle)
         _ = try retrying("reach the etcd member at \(other)", for: .seconds(30)) { try member.members() }
@@ -75,7 +75,8 @@ struct LocalEtcdMember {
       return true
     }
 
-    /// Runs etcd as a new member of an existing cluster until it has its data, which later starts rely on.
+    /// Runs etcd as a new member until it has received its data, after which systemd can start it with the usual
+    /// settings.
     private func initialize(_ etcd: String, cluster: String, _ local: EtcdMembership) throws {
       let variables =
         EnvironmentFile(Files.text(of: setup.folder + "/environment.local") ?? "").variables

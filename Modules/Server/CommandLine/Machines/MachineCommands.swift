@@ -118,7 +118,7 @@ struct HostCommand: AsyncParsableCommand {
     if let problem = IdentifierRules.problem(of: name) {
       throw ValidationError("'\(name)' is not a valid host name: it \(problem); pass --host-name")
     }
-    // Those of a cluster that ran by itself before keep their names, which other hosts' instances do not have.
+    // A new host's instances include its name, which makes them unique. Those of an existing cluster keep their names.
     for i in file.instances.indices where file.isBegun == true {
       file.instances[i].identifier = "\(file.identifier)-\(name)-\(i + 1)"
       if file.zones.contains(host.zone ?? name) { file.instances[i].zone = host.zone ?? name }

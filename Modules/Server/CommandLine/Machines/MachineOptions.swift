@@ -6,7 +6,7 @@ import BorealisService
 import BorealisSystem
 import Foundation
 
-/// Who a process is to those of other machines.
+/// The options with which a process authenticates itself to other machines.
 struct SecurityOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
@@ -22,7 +22,7 @@ struct SecurityOptions: ParsableArguments {
   }
 }
 
-/// The machines of a cluster's storage nodes; these options count whenever they are given, and stay.
+/// The options for storage nodes on other machines, which apply at any start and are saved in `cluster.json`.
 struct NodesOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
@@ -50,7 +50,7 @@ struct NodesOptions: ParsableArguments {
   }
 }
 
-/// The further names in the certificates of the database servers.
+/// The option that adds host names to the certificates of the database servers.
 struct ServerNamesOption: ParsableArguments {
   @Option(
     help: ArgumentHelp(
@@ -66,7 +66,7 @@ struct ServerNamesOption: ParsableArguments {
   }
 }
 
-/// Tells the terminal of a long-running command what happens, with the time.
+/// Prints an event of a long-running command with the current time.
 @Sendable func printEvent(_ level: LogLevel, _ text: String) {
   LineWriter.output.add(line(time: SystemClock.wallClock, level: level.rawValue, text: text))
 }

@@ -12,7 +12,7 @@ struct RootOption: ParsableArguments {
   @Option(help: ArgumentHelp("An alternative root directory, for example when building an image.", valueName: "dir"))
   var root = "/"
 
-  /// What precedes absolute paths; empty for the real root.
+  /// The text to put before absolute paths, which is empty if the root is `/`.
   var prefix: String {
     let base = URL(fileURLWithPath: root).standardizedFileURL.path
     return base == "/" ? "" : base
@@ -24,7 +24,7 @@ struct RootOption: ParsableArguments {
   }
 }
 
-/// The files and the services that one machine has for one cluster; all calls block.
+/// The files and the systemd services that one machine has for one cluster; all calls block.
 struct MachineSetup {
   let cluster: String
   let prefix: String
@@ -83,7 +83,7 @@ struct MachineSetup {
       tell("warning: a certificate in \(path) \(warning); see `borealis certs --help`")
     }
 
-    // The mark outlasts an interruption, so that the next run still restarts etcd.
+    // The need to restart etcd is recorded in a file, so that the next run still does it if this one is interrupted.
     let (authorities, restartMark) = (certificates.dropFirst().map(\.text).joined(), folder + "/restart-etcd")
     let isTrustChanged =
       Files.text(of: folder + "/authority.crt") != authorities || Files.text(of: folder + "/revoked.crl") != lists.first
@@ -92,7 +92,8 @@ struct MachineSetup {
       try Files.write("", to: noEtcdMark, mode: 0o644)
     }
     try Files.write(authorities, to: folder + "/authority.crt", mode: 0o644)
-    // etcd reads only one list, and each of them names all revoked certificates.
+    // etcd reads only one revocation list. The first suffices, because each authority's list has all revoked
+    // certificates.
     if let list = lists.first { try Files.write(list, to: folder + "/revoked.crl", mode: 0o644) }
     try Files.move(trial, to: bundle)
     var file = environment
@@ -110,7 +111,7 @@ struct MachineSetup {
     unlink(restartMark)
   }
 
-  /// Refuses a file that was copied before a revocation that this machine already knows.
+  /// Refuses an outdated invitation that lacks revocations that the installed bundle has.
   private func checkRevocations(of path: String, _ new: String, against old: String) throws(ControlError) {
     let known = Certificate.all(in: old).dropFirst()
     guard Certificate.revokedCount(in: old) > Certificate.revokedCount(in: new),
@@ -153,7 +154,7 @@ struct MachineSetup {
       failing: SystemError.self)
     return true
   }
-  /// Refuses a data directory whose disk is only not mounted.
+  /// Throws if the disk that used to hold a data directory is not mounted, so that its data is not taken for lost.
   func checkMount(of directory: String) throws(ControlError) {
     let record = "\(prefix)/etc/borealis/mounts.d/\(directory.split(separator: "/").last ?? "root")"
     if Files.exists(record), let problem = MountGuard(directory, record: record).problem() {

@@ -72,7 +72,7 @@ struct MaintenanceCommand: ParsableCommand {
   }
 
   private typealias Answer = (verdict: String, obstacles: [String])
-  /// Answers for a machine of a multi-host cluster, and makes the reservation.
+  /// Decides whether a machine of a multi-host cluster may be taken down, and takes the lock for `--reserve`.
   private func ask(_ check: MaintenanceCheck, _ lock: MaintenanceLock, _ reservation: Duration?) throws(ControlError)
     -> Answer
   {
@@ -102,7 +102,7 @@ struct MaintenanceCommand: ParsableCommand {
     }
     return (verdict, obstacles)
   }
-  /// Answers for a cluster or a Region whose instances run in one process.
+  /// Decides whether a cluster or a Region whose instances run in one process may be taken down.
   private func ask(_ check: MaintenanceCheck) -> Answer {
     guard let global = check.global else { return ("", ["it runs all instances of the cluster"]) }
     guard global.primary != global.region else {
@@ -115,7 +115,7 @@ struct MaintenanceCommand: ParsableCommand {
   }
   private func end(_ lock: MaintenanceLock) throws(ControlError) {
     var name = machine ?? ""
-    // The holder may be a machine that has left the cluster.
+    // The name is not looked up if it matches the lock's holder, because that machine may have left the cluster.
     if try lock.holder()?.machine != name { name = try MaintenanceCheck(observing: directory).machine(machine).name }
     let remaining = try lock.release(of: name)
     print("Machine \(name) does not hold the maintenance lock" + (remaining.map { ", but \($0)." } ?? " any more."))

@@ -4,9 +4,9 @@ import BorealisClusterDirectory
 import BorealisMachines
 import Foundation
 
-/// What makes a cluster a Region of a global database; these options stay.
+/// The options that make a cluster a Region of a global database; they are saved in `cluster.json`.
 struct RegionOptions: ParsableArguments {
-  /// The port of a Region that is given none.
+  /// The default port for connections between Regions.
   fileprivate static let port = 7500
 
   @Option(
@@ -32,7 +32,7 @@ struct RegionOptions: ParsableArguments {
     help: "When this Region starts as the primary, accept no writes until a secondary confirms that it still is.")
   var waitForSecondary: Bool?
 
-  /// Gives a cluster that is to be made the name and the engine of the one that it follows; blocks.
+  /// Sets the name and the engine of a new secondary Region to those of the database at `--follow`; blocks.
   func ask(for first: inout FirstStartOptions, in directory: String) throws {
     guard let follow, try ClusterFile.load(from: directory).map({ $0.isBegun == true }) ?? true else { return }
     let other = try RegionHost.describe(at: listed(follow).first ?? follow, security: first.machines.security.security)
@@ -66,7 +66,7 @@ struct RegionOptions: ParsableArguments {
     file.region?.bundle = known?.bundle
     file.region?.waitsForSecondary = (waitForSecondary ?? known?.waitsForSecondary) == true ? true : nil
   }
-  /// Others keep the address, so it is not left to chance at each start.
+  /// Returns a loopback address with a free port, which is chosen once because other Regions store it.
   private static func freeAddress() throws -> String {
     for port in port..<port + 100 {
       var options = TCPOptions(cluster: "")

@@ -28,7 +28,7 @@ extension MachineCommand {
   }
 }
 
-// What `borealis machine` prints for a service of several machines.
+// The subcommands of `borealis machine` for a service on several machines.
 extension LeaderClient {
   func printMachines() throws {
     let status = try status()
@@ -51,7 +51,7 @@ extension LeaderClient {
         : "These clusters lack a copy: \(status.degraded.prefix(10).joined(separator: ", "))\(more).")
   }
 
-  /// Changes the state of a machine, and waits until its instances, or also its copies, have moved.
+  /// Changes the state of a machine, and waits until it has no instances (`draining`) or has been removed (`removing`).
   func change(_ name: String, to state: MachineRecord.State) throws {
     try set(state, of: name)
     var shown = ""

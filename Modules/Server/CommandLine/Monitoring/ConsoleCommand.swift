@@ -75,7 +75,7 @@ struct ConsoleCommand: AsyncParsableCommand {
       let nothing = FileHandle(forWritingAtPath: "/dev/null") ?? .standardError
       opener.files = (nil, nothing.fileDescriptor, nothing.fileDescriptor)
       opener.signalAtDeath = 0
-      // The link has been printed, so the user can still open it.
+      // If the browser cannot be started, the user can still open the printed link.
       withExtendedLifetime(nothing) { _ = try? ChildProcess(opener, failing: SystemError.self) }
     }
   #else

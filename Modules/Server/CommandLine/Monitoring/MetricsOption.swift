@@ -6,7 +6,7 @@ import BorealisService
 
 /// The option with which a process serves its metrics to Prometheus for as long as it runs.
 struct MetricsOption: ParsableArguments {
-  /// What a process has metrics of.
+  /// The component whose metrics are served.
   enum Source {
     case cluster(directory: String)
     case nodes(NodeServer)

@@ -45,7 +45,7 @@ struct TopCommand: ParsableCommand {
       let (reading, now, seconds) = (
         SystemReading(), Int(SystemClock.wallClock / 1_000_000_000), Int(span / .seconds(1))
       )
-      // Whole minutes are read faster.
+      // Long ranges are aligned to minutes, so that they can be read from per-minute totals instead of single samples.
       let unit = seconds >= 3600 ? 60 : 1
       let (start, period) = ((now - seconds) / unit * unit, (seconds / unit + 59) / 60 * unit)
       var view = LoadView(dimension: by)

@@ -4,12 +4,12 @@ import BorealisClusterDirectory
 import BorealisService
 import BorealisSystem
 
-/// Records a command that reaches a cluster's data without asking its process.
+/// Adds a command to a cluster's audit trail if it accesses the data directly, bypassing the cluster's process.
 struct CommandAudit {
   private let trail: AuditTrail
   private let caller = SystemInfo.describe(user: geteuid(), process: getpid())
 
-  /// Opens the trail, or returns nil if `directory` is not that of a cluster.
+  /// Opens the trail, or returns nil if `directory` is not a cluster directory or its trail cannot be opened.
   init?(in directory: String) {
     guard !directory.contains("://"), let file = try? ClusterFile.load(from: directory),
       let trail = try? AuditTrail(file, in: directory)
@@ -60,7 +60,7 @@ extension SnapshotCommand.Create: AuditedCommand { var auditText: String { "snap
 extension SnapshotCommand.Delete: AuditedCommand { var auditText: String { "snapshot delete \(name)" } }
 extension SnapshotCommand.Copy: AuditedCommand {
   var auditText: String {
-    // An invalid URL may contain credentials.
+    // The text before an `@` is omitted, because a user may have put credentials into the URL.
     "snapshot copy \(name) to \(to.split(separator: "@").last ?? "")" + (key.map { " with the key \($0)" } ?? "")
   }
 }

@@ -35,7 +35,7 @@ struct ProtectionOptions: ParsableArguments {
       Assignment("iamCredentials", iamCredentials, from: "--iam-credentials"),
     ]
   }
-  /// Applies the keys, and checks the file of access keys that the options name.
+  /// Applies the encryption keys to the cluster file, and validates the file of `--iam-credentials`.
   func apply(to file: inout ClusterFile, in directory: String) throws {
     file.setKey(file.key, reading: try otherKey.map(KeyName.normalized))
     if let key { try apply(key: KeyName.normalized(key), to: &file, in: directory) }
@@ -44,7 +44,8 @@ struct ProtectionOptions: ParsableArguments {
   }
 
   private func apply(key: String, to file: inout ClusterFile, in directory: String) throws {
-    // A service repeats its options at every start, also after a rotation.
+    // A current or former key changes nothing, because a systemd unit still passes the original `--key` after a
+    // rotation.
     guard file.key == nil || !file.keyNames.contains(key) else { return }
     let folder = file.secretFolder(in: directory)
     if file.isBegun != true, !folder.isEncrypted {
@@ -55,7 +56,8 @@ struct ProtectionOptions: ParsableArguments {
           `borealis restore \(ShellWord.quoted(directory)) NEW_DIRECTORY --key \(ShellWord.quoted(key))`
           """)
     }
-    // The same key may have been moved, or may be known under another name.
+    // An unknown name may refer to the same key, such as a moved key file, so it is accepted if it decrypts the
+    // secrets.
     do { try Keyring(key: KeyName.provider(key)).verify(folder) } catch {
       throw ControlError("\(error). No data was changed")
     }
@@ -64,7 +66,7 @@ struct ProtectionOptions: ParsableArguments {
   }
 }
 
-/// The keys of an encrypted backup that is named by its destination.
+/// The keys of an encrypted backup, for commands that are given its destination instead of a cluster directory.
 struct SourceKeyOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
@@ -81,7 +83,8 @@ extension KeyName {
       "Encrypt the copy with this key, or not at all with none. Default: the key of an encrypted source.",
       valueName: "key")
   }
-  /// Returns the key of a copy of `source`.
+  /// Returns the key that encrypts a copy of `source`: the value of `--key`, nil for `none`, or by default the
+  /// source's.
   static func ofCopy(_ written: String?, of source: BackupSource) throws -> String? {
     guard let written else { return try source.inheritedKey() }
     return written == "none" ? nil : try normalized(written)

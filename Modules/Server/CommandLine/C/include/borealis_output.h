@@ -1,7 +1,7 @@
 #ifndef BOREALIS_OUTPUT_H
 #define BOREALIS_OUTPUT_H
 
-/// Whether something that was printed could not be written: a disk is full, or nobody reads any more. Flushes first.
+/// Flushes standard output, and returns nonzero if any write to it has failed, as with a full disk or a closed pipe.
 int borealis_output_failed(void);
 
 #endif
