@@ -7,12 +7,12 @@
   import BorealisService
   import BorealisSystem
 
-  // What the pages of the console show of a cluster. Nothing here resumes a paused cluster.
+  // The data that the console's pages show for a cluster. Nothing here resumes a paused cluster.
   extension MonitoredCluster {
     private static let (groupsMax, entriesMax) = (10, 500)
     private static var now: Int { Int(SystemClock.wallClock / 1_000_000_000) }
 
-    /// The status, the findings and the names.
+    /// Returns the cluster's status, its names and addresses, and the findings of `borealis check`.
     func overview() async -> JSON {
       let (seen, findings) = isMeantToRun ? await check() : (nil, [])
       return [
@@ -24,7 +24,7 @@
         "findings": findings, "now": SystemClock.wallClock,
       ]
     }
-    /// What the catalog of a service has of the cluster, which is known also while that is stopped.
+    /// The cluster's settings from the API service's catalog, which are available even while the cluster is stopped.
     private var configuration: JSON? {
       guard let record else { return nil }
       let instances = (state?.instances ?? []).map { instance -> JSON in
@@ -54,7 +54,7 @@
         return ["overview": overview, "load": series, "cost": try? cost()]
       }
     }
-    /// The use of the machine and of the cluster's processes during half a second.
+    /// Measures the resource usage of the machine and of the cluster's processes for half a second.
     func system() async -> JSON {
       guard !isOnMachines else { return [:] }
       let before = await onThread { SystemReading() }
@@ -62,7 +62,7 @@
       return ["system": await onThread { SystemReading().sample(since: before, ofClusterIn: directory) }]
     }
 
-    /// Returns the reply to a call that only reads files, or nil if there is no such call; blocks.
+    /// Answers one of the console's read-only calls, or returns nil if `call` is not among them; blocks.
     func report(_ call: String, _ request: ConsoleRequest, _ backend: any ConsoleBackend) throws -> JSON? {
       switch call {
       case "api/load": try load(request)
@@ -156,7 +156,7 @@
   }
 
   extension ConsoleRequest {
-    /// Whether a text contains what the user searches for, in any case.
+    /// Returns whether a text contains the request's search term, ignoring case.
     fileprivate func finds(_ text: String) -> Bool {
       guard let search, !search.isEmpty else { return true }
       return strstr(text.lowercased(), search.lowercased()) != nil

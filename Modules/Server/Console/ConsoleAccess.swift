@@ -15,10 +15,11 @@
     }
   }
 
-  /// A link with which one browser tab logs in to the console, once and within ten minutes.
+  /// A link with a random code that logs one browser tab in to the console, once and within ten minutes.
   ///
-  /// Each link is a file in the folder `console-links`, so only a user who can write to the directory can create one.
-  /// The file is a page that redirects to the link, which keeps the code out of the browser's command line.
+  /// Each link is a file in the folder `console-links` of the cluster or service, so creating one needs write access
+  /// there. The file is an HTML redirect to the link. Opening it keeps the code out of the browser's command line,
+  /// which other users can see.
   package struct LoginLink: Sendable {
     private static let lifetimeSeconds = 600
     private static let marker = "#code="
@@ -35,7 +36,7 @@
       try Files.write("<meta http-equiv=\"refresh\" content=\"0; url=\(url)\">\n", to: path, mode: 0o600)
     }
 
-    /// Uses up the link with a code, and returns whether there was one; blocks.
+    /// Deletes the valid link that has `code`, and returns whether there was one; blocks.
     static func redeem(_ code: String, in directory: String) -> Bool {
       validFiles(in: directory).contains { path in
         let parts = (Files.text(of: path) ?? "").split(separator: marker)
@@ -56,7 +57,7 @@
     }
   }
 
-  /// The bearer tokens of the tabs that have logged in, which end with the process.
+  /// The bearer tokens of the browser tabs that have logged in, which are kept only in memory.
   struct ConsoleSessions: Sendable {
     private static let (countMax, idleTime) = (256, Duration.seconds(12 * 3600))
     private var sessions: [(token: String, usedAt: ContinuousClock.Instant)] = []

@@ -4,10 +4,10 @@
   import BorealisService
   import BorealisSystem
 
-  /// What differs between the console of a service and that of a cluster's directory; all calls block.
+  /// The part of the console that differs between the API service and a single cluster directory; all calls block.
   protocol ConsoleBackend: Sendable {
     var clusters: [MonitoredCluster] { get }
-    /// The engines of which clusters can be created.
+    /// The engines that are available for new clusters.
     var engines: [String] { get }
     /// Returns the recent events of a cluster, the oldest first.
     func events(of cluster: MonitoredCluster) throws -> [ConsoleEvent]
@@ -19,23 +19,23 @@
   struct ConsoleEvent: Encodable, Sendable {
     /// Nanoseconds since the Unix epoch.
     let time: UInt64
-    /// The level or the category.
+    /// The log level of a cluster's event, or the RDS category of an event of the API service.
     let kind: String
     let text: String
   }
 
-  /// A command, as the console shows it and as it runs it.
+  /// One step of a console action, with the equivalent shell command that is shown to the user.
   struct ConsoleStep: Sendable {
     private static let timeoutMilliseconds: UInt64 = 120_000
 
     let command: String
-    /// Returns what the command has printed.
+    /// Performs the step, and returns its output.
     let run: @Sendable () async throws -> String
 
     /// Returns the text of a command for a shell.
     static func line(_ words: [String]) -> String { words.map { ShellWord.quoted($0) }.joined(separator: " ") }
 
-    /// Returns a step that runs this program.
+    /// Returns a step that runs `borealis` with the given arguments.
     static func tool(_ arguments: String...) -> ConsoleStep { tool(arguments) }
     static func tool(_ arguments: [String]) -> ConsoleStep {
       let program = Program.inheriting(ToolProgram.path, arguments)
@@ -47,7 +47,7 @@
       }
     }
 
-    /// Returns the failure drill that an action stands for, which is the same command for all clusters.
+    /// Returns the `borealis chaos` step for an action that kills the writer, or stops or restarts a zone.
     static func drill(_ action: ConsoleRequest.Action, _ request: ConsoleRequest, in directory: String) throws
       -> ConsoleStep
     {

@@ -44,13 +44,13 @@
     private var isReadOnly: Bool { request.allowsWrites != true || point != nil }
     private var database: String? { request.database.flatMap { $0.isEmpty ? nil : $0 } ?? cluster.record?.databaseName }
 
-    /// The statement that turns the superuser of a service's PostgreSQL cluster into its master user.
+    /// The statement that reduces a superuser session to the master user's privileges, for managed PostgreSQL clusters.
     private var roleSetting: String? {
       guard dialect == .postgresql, let user = cluster.record?.masterUsername else { return nil }
       return "SET SESSION AUTHORIZATION \"\(user.replacing("\"", with: "\"\""))\""
     }
 
-    /// Returns the results up to the first error, and the command that runs the same text.
+    /// Returns the results up to the first error, and the equivalent `borealis` command.
     func run() async throws -> JSON {
       let start = ContinuousClock.now
       let (results, isRolledBack) = try await onThread(throwing: {
@@ -121,7 +121,7 @@
 
     // MARK: SQLite
 
-    /// `ControlClient.interrupt` may be called from any thread.
+    /// Passes a client to the timeout thread, which is safe because `ControlClient.interrupt` is thread-safe.
     private struct Shared: @unchecked Sendable {
       let value: ControlClient
       init(_ value: ControlClient) { self.value = value }
@@ -162,7 +162,7 @@
 
     // MARK: Database servers
 
-    /// Logs in as the user of `borealis sql`.
+    /// Connects to an instance as the cluster's superuser, as `borealis sql` does.
     private func connect(to instance: String, in directory: String, _ client: ControlClient) throws
       -> any UserConnection
     {
@@ -187,7 +187,7 @@
     private func run(_ sql: String, with connection: any UserConnection) -> Outcome {
       do throws(SQLError) {
         let result = try connection.run(sql, [], limit: Self.bytesMax, describesSources: false)
-        // A result that is too large cancels its statement.
+        // The connection cancels a statement whose result exceeds the limit, possibly after it has committed.
         let doubt = "The result exceeds 1 MiB, so the statement was canceled. Check whether it has taken effect."
         return Outcome(
           columns: result.columns?.map(\.label) ?? [],

@@ -2,7 +2,7 @@
   import BorealisClusterDirectory
   import BorealisParsing
 
-  /// The body of a call from a page of the console; each call reads some of the members.
+  /// The JSON body of a request from the console's web pages; each kind of request uses only some of the fields.
   struct ConsoleRequest: Decodable, Sendable {
     /// A change that a user can make.
     enum Action: String, Decodable, Sendable {
@@ -11,7 +11,7 @@
 
       /// Whether the action concerns an existing cluster.
       var needsCluster: Bool { ![.create, .restoreSnapshot, .deleteSnapshot].contains(self) }
-      /// Whether the user has to type the name of the cluster or the snapshot.
+      /// Whether the user must confirm the action by typing the name of the cluster or the snapshot.
       var isDestructive: Bool {
         [.stop, .delete, .removeInstance, .killWriter, .loseZone, .backtrack, .deleteSnapshot].contains(self)
       }
@@ -21,7 +21,7 @@
     /// The `id` of a `MonitoredCluster`.
     var cluster: String?
     var instance: String?
-    /// A range in seconds since the Unix epoch, and the length of its periods.
+    /// The time range of a chart in seconds since the Unix epoch, and the seconds that each of its points covers.
     var start: UInt32?
     var end: UInt32?
     var period: UInt32?
@@ -47,20 +47,20 @@
     /// The new value of the setting `name`.
     var value: String?
 
-    /// The range and the period, which must make at most 1500 periods.
+    /// Returns the time range and the period of a chart, or throws if it would have more than 1500 points.
     func range() throws(ControlError) -> (times: Range<Int>, period: Int) {
       guard let start, let end, let period, start < end, period > 0, (end - start) / period <= 1500 else {
         throw ControlError("The time range must have a start, a later end, and at most 1500 periods.")
       }
       return (Int(start)..<Int(end), Int(period))
     }
-    /// The point in time in the form `2026-12-21T14:03:09.871Z`, which both command lines accept.
+    /// The point in time in the form `2026-12-21T14:03:09.871Z`, which `borealis` and the AWS CLI accept.
     func timestamp() throws(ControlError) -> String {
       guard let time, time / 1000 <= UInt32.max else { throw ControlError("Choose a point in time.") }
       let seconds = TimestampFormatter.dateAndTime(Int(time / 1000), offset: 0).replacing(" ", with: "T")
       return "\(seconds).\(String(1000 + time % 1000).dropFirst())Z"
     }
-    /// Returns a member that names something, which can be neither an option nor a path.
+    /// Returns a field that holds a name, or throws if a command could take it for an option or a path.
     func word(_ member: KeyPath<Self, String?>, _ what: String) throws(ControlError) -> String {
       guard let text = self[keyPath: member], text.wholeMatch(of: /[A-Za-z0-9][A-Za-z0-9._-]{0,127}/) != nil else {
         throw ControlError("Enter \(what) that begins with a letter, and consists of letters, digits and hyphens.")

@@ -22,7 +22,7 @@
     private let backend: any ConsoleBackend
     /// The directory with the login links.
     private let directory: String
-    /// Whether the server uses TLS, whose certificate already ties it to its names.
+    /// Whether the server uses TLS, which prevents DNS rebinding, so that the `Host` header need not be checked.
     private let isSecure: Bool
     private let sessions = Guarded(ConsoleSessions())
 
@@ -36,7 +36,8 @@
       (backend, self.directory, isSecure) = (DirectoryBackend(directory), directory, false)
     }
 
-    /// Uses up the login link of a request to log in, and returns whether that was one of a directory.
+    /// Returns whether `request` is a login with a valid one-time `LoginLink` from `directory`, and invalidates that
+    /// link.
     package static func redeemLink(of request: HTTPRequest, in directory: String) async -> Bool {
       guard request.path == root + "api/login", !request.isRead, request.isSameOrigin,
         let code = (try? JSONDecoder().decode(ConsoleRequest.self, from: Data(request.body)))?.code
@@ -44,7 +45,8 @@
       return await onThread { LoginLink.redeem(code, in: directory) }
     }
 
-    /// Answers a request; with `hasRedeemedLink`, another machine of the service has accepted its login link.
+    /// Answers a request; `hasRedeemedLink` means that the agent that has forwarded it has already verified its login
+    /// link.
     package func respond(to request: HTTPRequest, hasRedeemedLink: Bool = false) async -> HTTPResponse {
       var response = await route(request, hasRedeemedLink)
       response.add(headers: [

@@ -21,7 +21,7 @@
     var engines: [String] { EngineKind.all.map(\.name) }
 
     func events(of cluster: MonitoredCluster) throws -> [ConsoleEvent] {
-      // A cluster keeps its events in memory.
+      // A stopped cluster has no events, because they are kept only in memory.
       guard ControlClient.isRunning(cluster.directory) else { return [] }
       let client = try ControlClient(directory: cluster.directory, duringStart: true)
       if try ClusterFile.load(from: cluster.directory)?.host != nil,

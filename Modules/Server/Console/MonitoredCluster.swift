@@ -8,7 +8,7 @@
   import BorealisSystem
   import Foundation
 
-  /// A cluster that the console or Prometheus looks at, with the names by which its users know it.
+  /// A cluster as the console and the Prometheus endpoint see it.
   struct MonitoredCluster: Sendable {
     private static let timeout = Duration.seconds(3)
 
@@ -17,17 +17,19 @@
     let name: String
     let engine: String
     let directory: String
-    /// These two are nil unless a service manages the cluster.
+    /// The catalog's record and the state of the cluster, which are nil unless the API service manages it.
     var record: ClusterRecord?
     var state: ClusterState?
-    /// The hosts and ports of a service's endpoints, by the names that they have inside the cluster.
+    /// The `host:port` of each endpoint of a managed cluster, by `cluster`, `reader` or a custom endpoint's resource
+    /// ID.
     var addresses: [String: String]?
-    /// The file with which clients verify the servers of a service.
+    /// The path of the CA certificate with which clients verify the servers of a managed cluster.
     var authority: String?
-    /// Whether the cluster runs on other machines too, and whether it has no process until a client connects.
+    /// Whether the cluster belongs to a service on several machines.
     var isOnMachines = false
+    /// Whether such a service has paused the cluster, and ended all its processes.
     var isPaused = false
-    /// Copies its logs and metrics from those machines, unless that was done within a time; blocks.
+    /// Copies the logs and metrics from the cluster's machines, unless that was done within the given time; blocks.
     var fetchFiles: @Sendable (Duration) -> Void = { _ in }
 
     /// Describes the cluster in a directory; blocks.
@@ -55,7 +57,7 @@
           && ![.creating, .starting, .stopping, .stopped, .deleting].contains($0.status)
       } ?? true
     }
-    /// The identifiers of a service's instances and custom endpoints, by the names that they have inside the cluster.
+    /// The identifiers of a managed cluster's instances and custom endpoints, by resource ID.
     var names: [String: String] {
       let pairs = (state?.instances ?? []).map { ($0.record.id, $0.record.identifier) }
       return Dictionary(pairs + (record?.endpoints ?? []).map { ($0.id, $0.identifier) }) { first, _ in first }
@@ -71,7 +73,7 @@
       case .failed(let finding): (nil, [finding])
       }
     }
-    /// Returns the last samples, which a process of an earlier release does not have.
+    /// Returns the latest metric samples, or none if the cluster does not respond or its release cannot report them.
     func currentMetrics() async -> [MetricSample] {
       let text = await withTimeLimit(milliseconds: 2000) {
         await onThread { (try? ControlClient(directory: directory).perform(MetricSampler.operation))?["samples"] ?? "" }

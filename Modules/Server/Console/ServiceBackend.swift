@@ -133,7 +133,7 @@
           ("RestoreType", isClone ? "copy-on-write" : "full-copy"),
         ]
       }
-      // The group of a deleted cluster may have been deleted too.
+      // If the source is the snapshot of a deleted cluster, its parameter group may no longer exist.
       if let group = source.parameterGroup,
         (try? service.catalog.parameterGroup(group, kind: .cluster, region: region)) != nil
       {

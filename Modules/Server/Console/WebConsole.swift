@@ -12,7 +12,7 @@
     private let directory: String
     private let server: HTTPServer
 
-    /// Serves the console of a deployment that has a `Directory`, on a port or for 0 on any free one.
+    /// Serves the console of a deployment that has a cluster directory; port 0 selects any free port.
     public init(_ deployment: Deployment, port: UInt16 = 0) async throws {
       try await self.init(clusterIn: deployment.directory, port: port)
     }

@@ -59,7 +59,9 @@
       return await collect()
     }
 
-    /// Starts a server for nothing but the metrics; one on the loopback interface accepts only loopback names.
+    /// Starts an HTTP server for the metrics alone.
+    ///
+    /// On the loopback interface, it refuses other names in the `Host` header, which prevents DNS rebinding.
     package func listen(on address: String, port: UInt16) async throws(ControlError) -> HTTPServer {
       let isLoopback = HTTPServer.isLoopback(address) == true
       do {

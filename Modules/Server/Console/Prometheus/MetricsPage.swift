@@ -47,7 +47,8 @@
       self.init(name: metric.prometheus.name, kind: metric.prometheus.kind, help: metric.summary)
     }
 
-    // The metrics that come from the status, which have no history and are not in CloudWatch.
+    // The following metrics describe the current status. Unlike a `ClusterMetric`, they are not recorded for
+    // CloudWatch.
     static let up = Self(name: "borealis_cluster_up", help: "Whether the cluster has answered the scrape.")
     static let status = Self(name: "borealis_cluster_status", help: "Is 1 for the status that the RDS API reports.")
     static let paused = Self(name: "borealis_cluster_paused", help: "Whether the cluster is paused.")
@@ -90,7 +91,7 @@
       guard cluster.isMeantToRun else { return }
       let (seen, findings) = await cluster.check()
       add(.up, seen != nil, labels)
-      // Without a status, the other rules have not been checked.
+      // If the cluster has not responded, rules without findings were never checked, so they must not be reported as 0.
       for rule in HealthCheck.rules where seen != nil || findings.contains(where: { $0.reason == rule.reason }) {
         let count = findings.count { $0.reason == rule.reason }
         add(.findings, count, labels + ["reason": rule.reason, "severity": rule.severity.rawValue])
@@ -99,7 +100,7 @@
       add(status, of: cluster, labels)
       for sample in await cluster.currentMetrics() {
         guard let metric = ClusterMetric(rawValue: sample.metric) else { continue }
-        // The totals of an instance are kept for a while after its removal.
+        // Skip removed instances, whose counters the cluster keeps reporting for a while.
         if let name = sample.instance, !status.instances.contains(where: { $0.identifier == name }) { continue }
         let own = labels + (sample.instance.map { ["db_instance": cluster.name(ofInstance: $0)] } ?? [:])
         let isSummary = metric.prometheus.kind == .summary
