@@ -190,7 +190,7 @@ public enum RejectReason: UInt8, Hashable, Sendable {
 
 /// A message of the volume protocol, which instances and storage nodes exchange.
 ///
-/// `Documentation/Internals/Formats.md` has the byte layouts. Every message is idempotent, and may be lost, delayed,
+/// `Modules/Storage/Formats.md` has the byte layouts. Every message is idempotent, and may be lost, delayed,
 /// reordered or duplicated.
 public enum Message: Hashable, Sendable {
   // MARK: Writer to node

@@ -12,7 +12,7 @@ public enum RecordKind: UInt8, Sendable, Hashable {
 
 /// The fixed part of a log record: one change of one page, with its three back-links.
 ///
-/// The byte table is in `Documentation/Internals/Formats.md`. Source of the back-links: P18 §2.2.
+/// The byte table is in `Modules/Storage/Formats.md`. Source of the back-links: P18 §2.2.
 public struct RecordHeader: Hashable, Sendable {
   /// Bytes of the header on the wire and in the log; the payload follows.
   public static let encodedSize = 80

@@ -1,7 +1,7 @@
 import Borealis
 import Foundation
 
-/// A message between two RPC endpoints; `Documentation/Internals/Network.md` describes its encoding.
+/// A message between two RPC endpoints; `Plugins/Transport/Network.md` describes its encoding.
 ///
 /// A *notice* is a one-way message that may be lost. A *call* consists of a request and its reply.
 struct RPCMessage: Hashable, Sendable {

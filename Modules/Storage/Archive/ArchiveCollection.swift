@@ -3,7 +3,7 @@ import BorealisCore
 /// One round of garbage collection in a history, which is the backup of one volume.
 ///
 /// It deletes the objects that are not needed by the restorable window, a snapshot or a hold (invariant I20 in
-/// Documentation/Internals/Protocol.md). This is a pure state machine, whose driver performs the steps one at a time.
+/// Modules/Storage/Protocol.md). This is a pure state machine, whose driver performs the steps one at a time.
 ///
 /// The collection stores an announcement with the names that it will delete, reads the snapshots and holds again,
 /// deletes the objects that are still not needed, and then deletes the announcement. A process that reads the backup

@@ -13,7 +13,7 @@ package enum VerifierBug: CaseIterable, Sendable {
 /// This is a pure state machine. Its driver reports its own writes and deletions, which may overlap with a listing, and
 /// runs one verification at a time: `beginListing`, the listing itself, `learn` for each of `unknownBases`, and
 /// `verify`. A time is shown as restorable only if the latest listing contains everything that it needs (invariant I20
-/// in Documentation/Internals/Protocol.md).
+/// in Modules/Storage/Protocol.md).
 package struct ArchiveVerifier: Sendable {
   /// The result of one verification.
   package struct Report: Sendable {

@@ -6,7 +6,7 @@ import BorealisVolume
 /// The state is stored in ordinary pages, so the volume protocol needs no special case for it. A header page identifies
 /// the source. Each object has an ownership bitmap (`map`) with one bit per page, which is set by the mini-transaction
 /// that first changes the page. A bitmap page is valid only if it has the header's generation, so a single commit that
-/// writes a header with a new generation makes a volume inherit every page. Documentation/Internals/Formats-Archive.md
+/// writes a header with a new generation makes a volume inherit every page. Modules/Storage/Formats-Archive.md
 /// specifies the format.
 package struct Inheritance: Sendable {
   /// Reads a page from the nodes without regard to inheritance, and returns the LSN of its last change.

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisWire
 
 // A layer is the file format of both log files and the parts of base backups. Its changes are sorted by page, so that
-// one range read returns all changes of a page. Documentation/Internals/Formats-Archive.md specifies the format.
+// one range read returns all changes of a page. Modules/Storage/Formats-Archive.md specifies the format.
 
 /// The end of a mini-transaction: a state that can be restored.
 package struct ArchivedCommit: Hashable, Sendable {

@@ -2,7 +2,7 @@ import BorealisCore
 
 /// Encodes and decodes the values of the metadata tree: inode attributes and directory entries.
 ///
-/// Documentation/Internals/Formats-FileSystem.md specifies the format.
+/// Modules/Storage/Formats-FileSystem.md specifies the format.
 enum InodeRecord {
   static let version: UInt8 = 1
   static let size = 80

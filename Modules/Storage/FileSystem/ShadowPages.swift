@@ -5,7 +5,7 @@ package import BorealisVolume
 ///
 /// That separate object is the *shadow*. It begins with a map of runs, sorted by their position in the file, and the
 /// pages follow. The map is immutable: a later commit to one of these pages overwrites it in the shadow, and only
-/// `live` shrinks as pages are merged. Documentation/Internals/Formats-FileSystem.md specifies the format.
+/// `live` shrinks as pages are merged. Modules/Storage/Formats-FileSystem.md specifies the format.
 struct ShadowPages: Hashable, Sendable {
   /// Pages that are consecutive both in the file and in the shadow.
   struct Run: Equatable {

@@ -4,7 +4,7 @@ import BorealisCore
 ///
 /// A cell holds one key and its value, which in an inner page (a *branch*) is the index of a child. An insertion writes
 /// one cell and shifts only the 2-byte offsets, so that few bytes of the page change. `validate` checks the bytes once,
-/// and all other methods assume that they are valid. Documentation/Internals/Formats-FileSystem.md specifies the
+/// and all other methods assume that they are valid. Modules/Storage/Formats-FileSystem.md specifies the
 /// format.
 struct TreePage: Sendable, Equatable {
   static let magic: UInt32 = 0x4E53_4642

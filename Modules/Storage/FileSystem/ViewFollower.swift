@@ -17,7 +17,7 @@ import Synchronization
 /// file sizes, truncated pages, and files that the writer has removed or replaced but the view has not.
 ///
 /// Only one thread may call the follower, but other threads may use the view concurrently.
-/// Documentation/Internals/PostgreSQL.md explains why PostgreSQL meets the contract.
+/// Plugins/ComputeEngine/PostgreSQL.md explains why PostgreSQL meets the contract.
 public final class ViewFollower {
   /// The limit on the pages that are copied for one file that the writer has removed and the view has not.
   private static let keptPagesMax = 8192

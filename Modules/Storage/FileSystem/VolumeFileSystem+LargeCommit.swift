@@ -56,7 +56,7 @@ package enum LargeCommitBug: String, CaseIterable, Sendable {
   case reclaimedUnderReader
 }
 
-// Atomic commits of any size, by shadow paging (Documentation/Guides/SQLite.md, "Large transactions").
+// Atomic commits of any size, by shadow paging (Plugins/ComputeEngine/SQLite.md).
 //
 // 1. One mini-transaction marks everything that will be written as garbage: a new object, and pages beyond the file's
 // end. Anything that a crash leaves behind is therefore freed. 2. The pages are written in many small mini-transactions

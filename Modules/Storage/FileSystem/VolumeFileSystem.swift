@@ -8,7 +8,7 @@ import Synchronization
 /// prefix of the operations. `write`, `truncate` and `punchHole` use several for large ranges, each of which leaves a
 /// consistent state. An operation is visible to all threads when it returns, and durable when a later `sync` returns.
 /// All methods are thread-safe and blocking, and are intended for an engine's threads.
-/// Documentation/Internals/FileSystem.md describes the semantics.
+/// Modules/Storage/FileSystem.md describes the semantics.
 ///
 ///     let files = try VolumeFileSystem.format(on: volume)
 ///     let log = try files.open(try files.create("log", in: .root))

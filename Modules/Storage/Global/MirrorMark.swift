@@ -9,7 +9,7 @@ import BorealisWire
 /// Recovery of an ordinary volume voids all LSNs that may have been issued. A mirroring volume must keep them, because
 /// the primary resends its records with the same LSNs. This is safe because the resent records are identical to those
 /// that were in flight. The volume writes records of its own only in an LSN gap, and so few at a time that voiding them
-/// does not reach the end of the gap. `Documentation/Internals/Formats-Archive.md` specifies the format.
+/// does not reach the end of the gap. `Modules/Storage/Formats-Archive.md` specifies the format.
 package struct MirrorMark: Hashable, Sendable {
   package static let page = PageID(object: ObjectID(.max - 3), index: 0)
   private static let magic: UInt64 = 0x524F_5252_494D_4252

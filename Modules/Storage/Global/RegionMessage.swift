@@ -3,7 +3,7 @@ import BorealisCore
 /// A replication message between a secondary Region and its primary, in a session that the secondary starts.
 ///
 /// Data is never retransmitted within a session. If a message is lost, the secondary starts a new session from its
-/// durable position. `Documentation/Internals/Formats-Archive.md` specifies the format.
+/// durable position. `Modules/Storage/Formats-Archive.md` specifies the format.
 ///
 /// A secondary that cannot catch up from the log sends lists of page digests (`DigestList`), and the primary responds
 /// with the pages that differ. A secondary mirrors the log when it stores records under the primary's LSNs.

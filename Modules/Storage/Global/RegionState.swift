@@ -5,7 +5,7 @@ import BorealisVolume
 /// A Region's membership and replication position in a global database, stored on its own volume.
 ///
 /// It changes in the same mini-transaction as the pages that it describes, so the two are consistent after a crash.
-/// `Documentation/Internals/Formats-Archive.md` specifies the format.
+/// `Modules/Storage/Formats-Archive.md` specifies the format.
 package struct RegionState: Hashable, Sendable {
   /// The object that stores the state, and the one that buffers changes that are too large for one mini-transaction.
   package static let (object, spool) = (ObjectID(.max - 1), ObjectID(.max - 2))

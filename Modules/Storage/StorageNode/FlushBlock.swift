@@ -4,7 +4,7 @@ import BorealisWire
 
 /// The header of a flush block, which is the unit that one flush appends to the log.
 ///
-/// `Documentation/Internals/Formats-Node.md` specifies the layout.
+/// `Modules/Storage/Formats-Node.md` specifies the layout.
 struct FlushBlock: Hashable, Sendable {
   static let magic: UInt32 = 0x4246_4C42  // "BLFB"
   static let version: UInt16 = 1

@@ -8,7 +8,7 @@ struct StoreIdentity: Hashable, Sendable {
 
 /// Encodes and decodes the index at the end of a sealed log chunk: a header, a Bloom filter and the record entries.
 ///
-/// `Documentation/Internals/Formats-Node.md` specifies the layout.
+/// `Modules/Storage/Formats-Node.md` specifies the layout.
 enum IndexBlock {
   static let magic: UInt32 = 0x4943_4C42  // "BLCI"
   static let version: UInt16 = 1

@@ -16,7 +16,7 @@ struct InstalledPage: Hashable, Sendable {
 
 /// One entry of the journal, which holds a node's durable metadata.
 ///
-/// `Documentation/Internals/Formats-Node.md` specifies the layouts in this file.
+/// `Modules/Storage/Formats-Node.md` specifies the layouts in this file.
 enum JournalEntry: Hashable, Sendable {
   case fact(JournalFact)
   case chunkSealed(SealedChunk)

@@ -2,7 +2,7 @@ import BorealisCore
 
 /// The header that precedes each page image in the page file.
 ///
-/// `Documentation/Internals/Formats-Node.md` specifies the layout.
+/// `Modules/Storage/Formats-Node.md` specifies the layout.
 struct PageSlot: Hashable, Sendable {
   static let magic: UInt32 = 0x5350_4C42  // "BLPS"
   static let version: UInt16 = 1

@@ -8,7 +8,7 @@ struct LogMark: Sendable {
 }
 
 extension VolumeWriter {
-  /// The bytes that a storage node adds to its log to index one record (Documentation/Internals/Formats-Node.md).
+  /// The bytes that a storage node adds to its log to index one record (Modules/Storage/Formats-Node.md).
   static var logBytesOfRecord: UInt64 { 66 }
   /// The most bytes that a node adds to its log when it flushes one batch: a header, and padding to a whole sector.
   static var logBytesOfBatch: UInt64 { 64 + 511 }

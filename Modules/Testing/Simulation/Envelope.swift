@@ -2,7 +2,7 @@ import BorealisCore
 
 /// The header fields that the simulator inspects without decoding the whole message.
 ///
-/// The offsets follow `Documentation/Internals/Formats.md`. Nothing is validated, so the message must be as its sender
+/// The offsets follow `Modules/Storage/Formats.md`. Nothing is validated, so the message must be as its sender
 /// encoded it, without corruption by the network.
 struct Envelope {
   var kind: UInt8

@@ -163,7 +163,7 @@ public enum PlantedBugCampaign {
     return finding
   }
 
-  /// Searches for every bug and returns the text of `Documentation/Internals/PlantedBugs.md`.
+  /// Searches for every bug and returns the text of `Modules/Testing/PlantedBugs.md`.
   ///
   /// - Parameter onFinding: receives one line for each bug as soon as its result is known.
   public static func table(seedsMax: Int, onFinding: (String) -> Void = { _ in }) -> (text: String, found: Int) {

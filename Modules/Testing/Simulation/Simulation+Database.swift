@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisVolume
 
-// Clients that use the volume as SQLite does (see Documentation/Guides/SQLite.md).
+// Clients that use the volume as SQLite does (see Plugins/ComputeEngine/SQLite.md).
 //
 // A transaction takes its instance's write lock, reads the latest version of some pages, and submits its changes to
 // them and to page 0 as one mini-transaction. The next transaction may begin before that one is durable. A snapshot

@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisWire
 
-/// The unit of transmission on a connection, whose format is specified in `Documentation/Internals/Network.md`.
+/// The unit of transmission on a connection, whose format is specified in `Plugins/Transport/Network.md`.
 struct Frame: Hashable, Sendable {
   enum Kind: UInt8, CaseIterable, Sendable {
     /// The first frame of each end: a `Hello`.

@@ -4,7 +4,7 @@
   import BorealisDatabaseServer
   import BorealisSystem
 
-  /// The system variables of a server; Documentation/Internals/MySQL.md gives the reasons for them.
+  /// The system variables of a server; Plugins/ComputeEngine/MySQL.md gives the reasons for them.
   struct ServerSettings: Sendable {
     let flavor: MySQLFlavor
     let isReader: Bool

@@ -30,7 +30,7 @@ public struct ViewStatistics: Sendable, Hashable {
 /// never reads a page from its future. If the old read point would expire first, the view *moves ahead of replay*: it
 /// copies the old versions of the changed pages into the overlay.
 ///
-/// Documentation/Internals/PostgreSQL.md explains why this is safe.
+/// Plugins/ComputeEngine/PostgreSQL.md explains why this is safe.
 final class ViewMaintenance: Sendable {
   /// A read point that the view may move to when the standby has replayed up to a position of the writer's log.
   private struct Candidate {
