@@ -209,7 +209,7 @@ package final class ChildProcess: Sendable {
   package func signal(_ number: Int32) -> Bool { state.withLock { $0.isStarted && kill($0.pid, number) == 0 } }
 
   /// Calls `body` with the PID, which cannot be reused during the call, or returns false if the process has exited.
-  package func whileThere(_ body: (pid_t) -> Void) -> Bool {
+  package func whileRunning(_ body: (pid_t) -> Void) -> Bool {
     state.withLock { state in
       if state.isStarted { body(state.pid) }
       return state.isStarted

@@ -301,14 +301,14 @@ package enum FileOperations<Failure: SystemFailure> {
   /// Checks that a user can traverse the parent directories of a path.
   ///
   /// - Throws: `.file`, with the first inaccessible directory and the remedy.
-  package static func checkWay(to path: String, for user: ServiceUser?) throws(Failure) {
-    guard let user, let closed = impassable(path, for: user) else { return }
+  package static func checkTraversal(to path: String, for user: ServiceUser?) throws(Failure) {
+    guard let user, let closed = firstInaccessibleParent(path, for: user) else { return }
     let advice = "choose another directory, or run 'chmod o+x \(closed)'"
     throw Failure(
       SystemError(.file, closed, "the server runs as user \(user.name), who cannot access this directory; \(advice)"))
   }
   /// Returns the first parent directory of `path` that `user` cannot traverse, or nil if there is none.
-  package static func impassable(_ path: String, for user: ServiceUser) -> String? {
+  package static func firstInaccessibleParent(_ path: String, for user: ServiceUser) -> String? {
     var at = ""
     for part in path.split(separator: "/").dropLast() {
       at += "/" + part

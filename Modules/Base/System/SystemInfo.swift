@@ -43,16 +43,17 @@ package enum SystemInfo {
     return line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
   }
   /// Returns the number of runnable threads per processor, or 1 if that is lower or unknown.
-  package static func crowding() -> Double {
+  package static func runnableThreadsPerProcessor() -> Double {
     let file = open("/proc/loadavg", O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { return 1 }
     defer { close(file) }
     var bytes = [UInt8](repeating: 0, count: 128)
     let count = read(file, &bytes, bytes.count)
-    return crowding(String(decoding: bytes.prefix(max(0, count)), as: UTF8.self), processors: processors)
+    return runnableThreadsPerProcessor(
+      String(decoding: bytes.prefix(max(0, count)), as: UTF8.self), processors: processors)
   }
-  /// Computes `crowding()` from the text of `/proc/loadavg`, whose fourth field is `RUNNABLE/TOTAL`.
-  package static func crowding(_ load: String, processors: Int) -> Double {
+  /// Computes `runnableThreadsPerProcessor()` from the text of `/proc/loadavg`, whose fourth field is `RUNNABLE/TOTAL`.
+  package static func runnableThreadsPerProcessor(_ load: String, processors: Int) -> Double {
     let fields = load.split(separator: " ")
     guard fields.count > 3, let running = Double(fields[3].prefix { $0 != "/" }) else { return 1 }
     return max(1, running / Double(processors))

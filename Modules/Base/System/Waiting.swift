@@ -32,7 +32,7 @@ package func blocking<T: Sendable, Failure>(on body: @escaping @Sendable () asyn
 }
 
 /// Returns the result of `body`, or nil after the timeout, in which case `body` keeps running.
-package func withTimeLimit<T: Sendable>(
+package func withTimeout<T: Sendable>(
   milliseconds: UInt64, _ body: @escaping @Sendable () async -> T
 ) async -> T? {
   await withCheckedContinuation { (continuation: CheckedContinuation<T?, Never>) in

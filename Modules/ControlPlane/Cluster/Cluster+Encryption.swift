@@ -17,7 +17,7 @@ extension ClusterConfiguration {
     guard let keys = source.keys else { return }
     if let encryption { return encryption.adoptKeys(of: keys) }
     // The inherited keys exist only in this process. A volume that outlives it needs a key in its own configuration.
-    guard storage.place.isPassing else {
+    guard storage.place.isEphemeral else {
       throw BackupError(.refused, "the backup is encrypted, so the new cluster needs a key; add `Encryption(key:)`")
     }
     encryption = keys

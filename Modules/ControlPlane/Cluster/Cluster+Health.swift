@@ -101,7 +101,9 @@ extension Cluster {
       $0.cause == .writerUnresponsive && $0.endpointMovedAt > windowStart
     }
     let restarted = members.first { $0.identifier == name }?.unresponsiveAt.count { $0 > windowStart } ?? 0
-    return min(Cluster.halvingsMax, max(silent, Int(SystemInfo.crowding().exponent)) + max(replaced, restarted))
+    return min(
+      Cluster.halvingsMax,
+      max(silent, Int(SystemInfo.runnableThreadsPerProcessor().exponent)) + max(replaced, restarted))
   }
 
   /// Marks an instance as failed, removes it from the endpoints, and starts a failover if it is the writer.

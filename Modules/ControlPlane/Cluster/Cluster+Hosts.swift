@@ -84,7 +84,7 @@ extension Cluster {
   }
   /// The state for this host's reports: its writer, whether that was fenced or failed to start, and its lowest
   /// promotion tier.
-  package var standing: (writer: FollowedWriter?, hasFailed: Bool, tier: Int) {
+  package var writerState: (writer: FollowedWriter?, hasFailed: Bool, tier: Int) {
     (ownWriter, isFenced || hosts?.hasFailed == true, members.map(\.tier.value).min() ?? PromotionTier.range.upperBound)
   }
   /// The instances of this host.

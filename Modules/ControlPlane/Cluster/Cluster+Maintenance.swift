@@ -30,7 +30,7 @@ extension Cluster {
       activities.end(Self.trialName)
     }
     let run = try await give(order, to: nil)
-    let failure = await withTimeLimit(milliseconds: 60_000) { [host] () -> String in
+    let failure = await withTimeout(milliseconds: 60_000) { [host] () -> String in
       do {
         let connection = try await host.engine(of: run)?.connect()
         defer { connection?.close() }

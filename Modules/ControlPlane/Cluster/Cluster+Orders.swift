@@ -93,7 +93,7 @@ extension Cluster {
   static func listener(
     _ beginning: ClusterStart, _ servers: History<ServerLogEntry>, _ activities: Activities
   ) -> @Sendable (InstanceNotice) -> Void {
-    let (log, filter) = (beginning.log, NewsFilter())
+    let (log, filter) = (beginning.log, RepeatFilter())
     return { notice in
       switch notice {
       case .starting(let name, let role): beginning.enterInstance("starting \(role) \(name)")
@@ -117,7 +117,7 @@ extension Cluster {
         switch event {
         // The writer reports these only when a problem begins or ends, so they need no deduplication.
         case .nodeTrouble, .nodeTroubleEnded: log.add(.volume(event))
-        default: if filter.isNews("\(event)") { log.add(.volume(event)) }
+        default: if filter.shouldReport("\(event)") { log.add(.volume(event)) }
         }
       }
     }

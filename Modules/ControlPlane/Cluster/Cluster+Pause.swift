@@ -30,7 +30,7 @@ extension Cluster {
   /// Registers a callback that runs when instances leave the endpoints, for example before an idle instance is stopped.
   ///
   /// The callback must not return until its router sends clients only to the current targets of the endpoints.
-  package nonisolated func whenEndpointsNarrow(_ follow: @escaping @Sendable () async -> Void) {
+  package nonisolated func whenTargetsAreRemoved(_ follow: @escaping @Sendable () async -> Void) {
     directory.addRouter(follow)
   }
 

@@ -48,7 +48,7 @@ extension Cluster {
 }
 
 /// Suppresses repeated messages, so that a problem is reported again only after it has been absent for a minute.
-package final class NewsFilter: Sendable {
+package final class RepeatFilter: Sendable {
   /// The time for which a message must be absent before it counts as new.
   private static let quietNanoseconds: UInt64 = 60_000_000_000
   private static let keptMax = 256
@@ -58,8 +58,8 @@ package final class NewsFilter: Sendable {
   package init() {}
 
   /// Records a message, and returns whether it should be reported.
-  func isNews(_ sentence: String) -> Bool { isNews(sentence, at: SystemClock.now.nanoseconds) }
-  package func isNews(_ sentence: String, at now: UInt64) -> Bool {
+  func shouldReport(_ sentence: String) -> Bool { shouldReport(sentence, at: SystemClock.now.nanoseconds) }
+  package func shouldReport(_ sentence: String, at now: UInt64) -> Bool {
     lastSeenAt.withLock { lastSeenAt in
       let last = lastSeenAt.updateValue(now, forKey: sentence)
       if lastSeenAt.count > Self.keptMax { lastSeenAt = lastSeenAt.filter { now < $0.value + Self.quietNanoseconds } }

@@ -58,7 +58,7 @@ extension Cluster {
     let (point, retention) = (given.absolute, archiving.window)
     var prompt: BackupEnd?
     if point != .latest {
-      prompt = await withTimeLimit(milliseconds: 3000) { try? await self.archive() } ?? nil
+      prompt = await withTimeout(milliseconds: 3000) { try? await self.archive() } ?? nil
       if prompt == nil, let number = host.backup?.history.flatMap({ UInt64($0, radix: 16) }) {
         let stored = BackupHistory(number, in: archiving.place).unspooled
         if let found = try? await stored.resolve(point, retention: retention) { return (stored, found) }
@@ -147,7 +147,7 @@ extension Cluster {
     _ described: ClusterConfiguration, from history: BackupHistory, at point: ArchivedPoint, isCopied: Bool,
     defaultEngine: any ComputeEngine
   ) async throws(BackupError) -> Cluster {
-    let (properties, engine) = (try await history.card(), described.engine ?? defaultEngine)
+    let (properties, engine) = (try await history.manifest(), described.engine ?? defaultEngine)
     guard properties.engine == engine.name else {
       throw BackupError(
         .refused, "the backup was made with the engine \(properties.engine), but the new cluster uses \(engine.name)")
@@ -156,12 +156,12 @@ extension Cluster {
     configuration.storage.nodes.pageSize = properties.pageSize
     configuration.backup.sources.append(history.place)
     if properties.isEncrypted { try configuration.inheritKeys(of: history.place) }
-    let (places, isPassing) = (
-      configuration.archiving(engine: engine.name).places, configuration.storage.place.isPassing
+    let (places, isEphemeral) = (
+      configuration.archiving(engine: engine.name).places, configuration.storage.place.isEphemeral
     )
     let (origin, rejection) = try await history.readableOrigin(
       at: point, for: "\(configuration.identifier) in \(configuration.storage.place.name)", isCopied: isCopied,
-      expires: isPassing ? SystemClock.wallClock + temporaryHold.nanoseconds : .max, places)
+      expires: isEphemeral ? SystemClock.wallClock + temporaryHold.nanoseconds : .max, places)
     let release: @Sendable () async -> String? = {
       let problem = await releaseHold(of: origin, in: history, places)
       // A destination that has rejected the hold has none to release.
@@ -170,7 +170,7 @@ extension Cluster {
     do throws(ClusterError) {
       let cluster = try await start(
         configuration, defaultEngine: engine, observedBy: ClusterStart(), .create(from: origin))
-      if isPassing {
+      if isEphemeral {
         await cluster.setAtEnd { [log = cluster.log] in
           guard let problem = await release() else { return }
           log.add(ClusterEvent("holdNotReleased", problem, level: .warning, fields: ["hold": origin.hold]))
@@ -185,7 +185,7 @@ extension Cluster {
       return cluster
     } catch {
       // If only an engine has failed, the volume exists and needs the hold at its next start.
-      if case .engine = error, !isPassing { throw BackupError(.cluster, "\(error)") }
+      if case .engine = error, !isEphemeral { throw BackupError(.cluster, "\(error)") }
       if let problem = await release() { throw BackupError(.cluster, "\(error); \(problem)") }
       throw BackupError(.cluster, "\(error)")
     }

@@ -211,7 +211,7 @@ public struct StorageLocation: Sendable {
   /// Creates the default backup destination; if it is nil, the backup is kept in memory.
   package var backupBeside: (@Sendable () -> BackupDestination)?
   /// Whether the volume is discarded when its cluster stops.
-  package private(set) var isPassing = false
+  package private(set) var isEphemeral = false
   /// Whether the storage nodes are subdirectories of `name`.
   package var isInFiles = false
   /// Creates a location that builds its own `StorageFleet`, with any topology and `MetadataStore`.
@@ -226,7 +226,7 @@ public struct StorageLocation: Sendable {
     var place = StorageLocation("memory") { storage throws(StorageBackendError) in
       try StorageFleet.inMemory(policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
     }
-    place.isPassing = true
+    place.isEphemeral = true
     return place
   }
 }

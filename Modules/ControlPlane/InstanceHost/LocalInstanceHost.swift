@@ -99,7 +99,7 @@ package final class LocalInstanceHost: InstanceHost {
   {
     var origin = target
     // The previous origin is needed only to release its hold. If it cannot be decoded, the hold stays, which is safe.
-    let former = volume.heir.flatMap { try? VolumeOrigin(decoding: $0.inheritance.origin) }
+    let former = volume.inheritedReader.flatMap { try? VolumeOrigin(decoding: $0.inheritance.origin) }
     do throws(InstanceError) {
       do throws(BackupError) { origin.left = try await archiver.flush().head } catch { throw .backup(error) }
       try await storage.inherit(origin, on: volume)

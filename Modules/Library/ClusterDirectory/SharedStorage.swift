@@ -25,7 +25,7 @@ package protocol SharedStorage: Sendable {
     atStop: @escaping @Sendable () -> Void
   ) throws(StorageBackendError) -> StorageFleet
   /// Returns a nonblocking function that reports the total and free space per copy of the volume, or nil if unknown.
-  func watchRoom() -> (@Sendable () -> (total: ByteCount, free: ByteCount))?
+  func watchFreeSpace() -> (@Sendable () -> (total: ByteCount, free: ByteCount))?
   /// Returns the text of the last `writeNotes`, or nil if there is none.
   func readNotes() throws(StorageBackendError) -> String?
   /// Replaces the notes, a text beside the volume that holds the cluster's settings and secrets; durable on return.

@@ -65,7 +65,7 @@ final class SecretReplica: Sendable {
   }
   /// Stores a password that another host or Region has sent, if the writer in this process accepts it.
   func consider(offered password: String) async {
-    guard let writer = await cluster.standing.writer?.address else { return }
+    guard let writer = await cluster.writerState.writer?.address else { return }
     await onThread { [self] in if accepts(password, at: writer) == true { store(password) } }
   }
 

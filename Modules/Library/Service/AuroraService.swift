@@ -105,7 +105,7 @@ final class AuroraService: Sendable {
   }
   /// Installs the functions once for each new writer, because a backtrack or an earlier release may have left none.
   private func prepareWriter() async {
-    guard let server = engine.engine as? PostgreSQLEngine, let address = await cluster.standing.writer?.address,
+    guard let server = engine.engine as? PostgreSQLEngine, let address = await cluster.writerState.writer?.address,
       let running = server.parameters.servers.first(where: { $0.address == address })
     else { return }
     let run = "\(running.pid) \(cluster.openedVolume?.epoch.value ?? 0)"

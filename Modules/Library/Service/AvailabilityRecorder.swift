@@ -49,7 +49,7 @@ final class AvailabilityRecorder: Sendable {
   func stop() async {
     for task in tasks.withLock({ $0 }) { task.cancel() }
     await sample()
-    _ = await withTimeLimit(milliseconds: 3000) { [self] in await onThread { self.save() } }
+    _ = await withTimeout(milliseconds: 3000) { [self] in await onThread { self.save() } }
   }
 
   private func sample() async {

@@ -33,7 +33,7 @@ extension BackupSource {
     new.setKey(new.key, reading: keyNames)
     try new.checkKeyLocation(in: directory)
     if new.key != nil { try new.keyring()?.prepare() }
-    let pageSize = try card().pageSize
+    let pageSize = try manifest().pageSize
     new.pageSize = pageSize == Storage.defaultNodes.pageSize ? nil : pageSize
     var plain = new
     plain.engine = EngineKind.standard.name

@@ -222,9 +222,9 @@ package struct BackupSource: Sendable {
   /// Returns the last commit that a restore from the destination alone would select.
   package func lastArchivedCommit() throws -> ArchivedPoint { try resolve(.latest, .unknown) }
 
-  package func card() throws -> HistoryCard { try wait { try await history.card() } }
+  package func manifest() throws -> HistoryManifest { try wait { try await history.manifest() } }
   /// Returns the default key for a cluster that is restored from this backup: the backup's key, if it is encrypted.
-  package func inheritedKey() throws -> String? { try card().isEncrypted ? keyNames.last : nil }
+  package func inheritedKey() throws -> String? { try manifest().isEncrypted ? keyNames.last : nil }
   package func summary() throws -> BackupSummary {
     defer { reportWarnings() }
     return try wait { try await history.summary(retention: retention, places) }

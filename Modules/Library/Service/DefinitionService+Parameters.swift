@@ -68,7 +68,7 @@ extension DefinitionService {
   }
   /// Runs a query on the writer, or returns nil if no writer responds within five seconds.
   func askWriter(_ sql: String) async -> [SQLRow]? {
-    await withTimeLimit(milliseconds: 5000) { [cluster] in try? await cluster.writer.rows(sql) }.flatMap(\.self)
+    await withTimeout(milliseconds: 5000) { [cluster] in try? await cluster.writer.rows(sql) }.flatMap(\.self)
   }
   /// Runs a check of parameters or a change of secrets after those that were begun before it.
   func serialized<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) async throws -> T {
@@ -163,7 +163,7 @@ extension DefinitionService {
       return state.password != nil || text.isEmpty
     }
     guard isDue else { return }
-    guard let address = await cluster.standing.writer?.address else { return report(nil, of: .password) }
+    guard let address = await cluster.writerState.writer?.address else { return report(nil, of: .password) }
     let isAccepted = await onThread {
       text.isEmpty ? false : engine.engine.accepts(password: text, at: address, of: engine.cluster)
     }

@@ -30,7 +30,7 @@ extension DefinitionService {
       }
       try Self.check(password: wanted)
       try await serialized { [cluster] in
-        guard let passwords, await passwords.rotation != nil, await cluster.standing.writer != nil else {
+        guard let passwords, await passwords.rotation != nil, await cluster.writerState.writer != nil else {
           return try await engine.changePassword(to: wanted, in: cluster)
         }
         try await passwords.set(
@@ -45,7 +45,8 @@ extension DefinitionService {
         throw ManagementError(.invalidArgument, "the step must be start, switch or finish")
       }
       _ = try await cluster.writer.rows("select 1")
-      guard await cluster.standing.writer?.address != nil || deployment.host == nil && deployment.region == nil else {
+      guard await cluster.writerState.writer?.address != nil || deployment.host == nil && deployment.region == nil
+      else {
         throw ManagementError(
           .refused,
           "this directory does not run the writer; run the command again, in the primary Region if there are several")

@@ -96,7 +96,7 @@ final class DefinitionService: Sendable {
     guard fileWriter.shared?.storage.isTaken != true else { return }
     await apply()
     // An unreachable backup must not delay the stop. The next start stores the definition again.
-    _ = await withTimeLimit(milliseconds: 3000) { [backup] in try? await backup.update(isLast: true) }
+    _ = await withTimeout(milliseconds: 3000) { [backup] in try? await backup.update(isLast: true) }
   }
   private var receivers: [DefinitionReceiver] {
     [deployment.host?.definitionReceiver, deployment.region?.definitionReceiver].compactMap(\.self)
@@ -240,7 +240,7 @@ final class DefinitionService: Sendable {
   /// Sends the definition to every other copy, and waits for those that respond within ten seconds.
   func distribute() async {
     let tasks = [Task { await exchangeWithStore() }, Task { await exchangeWithPeers() }, Task { await backUp() }]
-    _ = await withTimeLimit(milliseconds: 10_000) { for task in tasks { await task.value } }
+    _ = await withTimeout(milliseconds: 10_000) { for task in tasks { await task.value } }
     await fileWriter.shared?.storeOrWarn()
   }
   private func receive(_ text: String) async -> String {
@@ -304,13 +304,13 @@ final class DefinitionService: Sendable {
   ///
   /// The data matters more than the settings, so both steps have a timeout, and the status reports a failure.
   private func backUpEdits() async {
-    _ = await withTimeLimit(milliseconds: 60_000) { [self] in
+    _ = await withTimeout(milliseconds: 60_000) { [self] in
       await apply()
       if let engine, await !snapshot().parameterChanges.isEmpty {
         try? await serialized { [self] in await reviewEdits(engine) }
       }
     }
-    _ = await withTimeLimit(milliseconds: 10_000) { [self] in await backUp() }
+    _ = await withTimeout(milliseconds: 10_000) { [self] in await backUp() }
   }
   /// Tries to store the definition every 50 ms during the first second, so that a new backup has one from its start.
   private func backUpFirst() async {

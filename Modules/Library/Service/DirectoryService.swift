@@ -98,7 +98,7 @@ package struct DirectoryService: Sendable {
     let store = try await DefinitionStore.open(described, given: givenSettings, in: directory)
     let file = store.started
     let fleet = Guarded<StorageFleet?>(nil)
-    var freeSpace = await onThread { shared?.watchRoom() }
+    var freeSpace = await onThread { shared?.watchFreeSpace() }
     if file.nodes != nil || file.backend != nil || file.program?.contains("storage") == true {
       freeSpace = { MountCapacity(of: fleet.withLock { $0 }) }
     }
@@ -276,7 +276,7 @@ package struct DirectoryService: Sendable {
 extension MountCapacity {
   /// Takes the space per copy of the volume from remote storage nodes, or assumes 1 TiB if none is reported.
   fileprivate init(of fleet: StorageFleet?) {
-    let space = fleet?.remote?.room ?? (.tebibytes(1), .tebibytes(1))
+    let space = fleet?.remote?.diskSpace ?? (.tebibytes(1), .tebibytes(1))
     self.init(total: space.total, free: space.free)
   }
 }

@@ -9,7 +9,7 @@ enum ExistingBackups {
     // A host or a secondary Region joins a cluster that is expected to have a backup.
     guard file.isBegun == true, file.host == nil, file.region?.follow == nil, backup.isOn else { return }
     let place = backup.place ?? .beside(directory)
-    let all = await withTimeLimit(milliseconds: 10_000) { (try? await BackupHistory.all(in: place)) ?? [] } ?? []
+    let all = await withTimeout(milliseconds: 10_000) { (try? await BackupHistory.all(in: place)) ?? [] } ?? []
     let own = await onThread { BackupState.load(from: directory)?.history }
     let found = all.filter { $0.cluster == file.identifier }.map(\.history.identifier).filter { $0 != own }
     guard !found.isEmpty else { return }

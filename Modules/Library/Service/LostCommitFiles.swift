@@ -136,7 +136,7 @@ extension BackupSource {
   /// A cluster begins a new history when its backup has commits that its volume lacks, so the commit may be in an
   /// earlier one. The result is nil if this history contains the commit, or if none does.
   package func earlierBackup(for lost: LostCommitFiles) throws -> String? {
-    let (cluster, after, place) = (try card().cluster, lost.after, history.place)
+    let (cluster, after, place) = (try manifest().cluster, lost.after, history.place)
     let found = try blocking { () async throws(BackupError) -> [String] in
       var found: [String] = []
       for (other, name) in try await BackupHistory.all(in: place) where name == cluster {

@@ -40,7 +40,7 @@ extension PostgreSQLAdapter {
       options += " VALID UNTIL 'infinity' PASSWORD '\(verifier)'"
     }
     let name = Self.quoted(user.name)
-    if let engine = server.engine as? PostgreSQLEngine, let address = await cluster.standing.writer?.address {
+    if let engine = server.engine as? PostgreSQLEngine, let address = await cluster.writerState.writer?.address {
       try await engine.installAuroraObjects(of: server.cluster, at: address)
     }
     try await run("\(role == nil ? "CREATE" : "ALTER") ROLE \(name) \(options)")

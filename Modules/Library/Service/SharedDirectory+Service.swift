@@ -24,8 +24,8 @@ extension SharedDirectory {
   }
 
   /// Returns a function for the storage's free space, or nil if that is unknown; blocks.
-  func watchRoom() -> (@Sendable () -> MountCapacity)? {
-    guard let space = storage.watchRoom() else { return nil }
+  func watchFreeSpace() -> (@Sendable () -> MountCapacity)? {
+    guard let space = storage.watchFreeSpace() else { return nil }
     return {
       let (total, free) = space()
       return MountCapacity(total: total, free: free)

@@ -21,7 +21,7 @@ package struct TemporaryClone {
     var file = ClusterFile(identifier: "past", readers: readers, size: InstanceClass.localSmall.name)
     file.replication = "single"
     file.backupTo = ClusterFile.noBackup
-    (file.engine, file.key) = (try source.card().engine, try source.inheritedKey())
+    (file.engine, file.key) = (try source.manifest().engine, try source.inheritedKey())
     if let definition = try source.definition() { file.adoptServerSettings(of: definition) }
     try adjust(&file)
     // The hold expires by itself, in case this process is killed or cannot release it.

@@ -55,7 +55,7 @@
       for task in tasks { task.cancel() }
       // Audit records that cannot be uploaded to the backup destination now stay on disk, and are uploaded at the next
       // start.
-      _ = await withTimeLimit(milliseconds: 3000) { [audit] in try? await audit.ship() }
+      _ = await withTimeout(milliseconds: 3000) { [audit] in try? await audit.ship() }
     }
   }
 

@@ -23,11 +23,11 @@ struct CheckMountCommand: ParsableCommand {
     if !Files.exists(records) { try? Files.makeDirectory(records, mode: 0o700) }
     let mount = MountGuard(directory, record: "\(records)/\(name)")
     let deadline = ContinuousClock.now + .seconds(wait)
-    if wait > 0, let problem = mount.problem() { tell("waiting up to \(wait) s: \(problem)") }
+    if wait > 0, let problem = mount.problem() { printToStderr("waiting up to \(wait) s: \(problem)") }
     while let problem = mount.problem() {
       guard ContinuousClock.now < deadline else { throw ControlError(problem) }
       ThreadSignal().wait(milliseconds: 200)
     }
-    if let warning = mount.warning { tell("warning: \(warning)") }
+    if let warning = mount.warning { printToStderr("warning: \(warning)") }
   }
 }

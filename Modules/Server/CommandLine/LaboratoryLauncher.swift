@@ -25,7 +25,7 @@ enum LaboratoryLauncher {
     pthread_sigmask(SIG_SETMASK, &noSignals, nil)
     execv(path, ([path] + arguments).map { strdup($0) } + [nil])
     let reason = String(cString: strerror(errno))
-    tell(
+    printToStderr(
       """
       Error: 'borealis \(name)' needs the program \(path), which cannot be started: \(reason). Build it with \
       'make tool' or 'swift build --product borealis-lab', or install it in the same directory as borealis.

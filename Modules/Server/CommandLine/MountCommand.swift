@@ -100,7 +100,7 @@ struct MountCommand: AsyncParsableCommand {
     watcher.cancel()
     for mount in mounts.reversed() {
       do { try mount.unmount(timeoutMilliseconds: unmountTimeout ?? 10_000) } catch {
-        tell("\(error)")
+        printToStderr("\(error)")
         mount.abort()
       }
     }
@@ -115,7 +115,7 @@ struct MountCommand: AsyncParsableCommand {
     let overlay = OverlaySpace(on: ReadPointSpace(volume), limit: viewLimit ?? .mebibytes(256))
     let view = try FUSEMounter().mount(try VolumeFileSystem.mount(overlay), at: path, options: options)
     MountCommand.onEnd(ofViewIn: volume, while: { view.isMounted }) {
-      tell(
+      printToStderr(
         """
         the view at \(path) has expired because too much was written to the volume; reads from it fail until you \
         run this command again

@@ -19,7 +19,7 @@ struct NoCommand<Parent: ParsableCommand>: ParsableCommand {
     let commands = Parent.configuration.subcommands.map { $0.configuration }.filter(\.shouldDisplay).compactMap(
       \.commandName)
     let near = NearestWord.of(word, among: commands).map { "did you mean '\($0)'?" }
-    tell("Error: unknown command '\(word)'; \(near ?? "the commands are \(commands.joined(separator: ", "))")")
+    printToStderr("Error: unknown command '\(word)'; \(near ?? "the commands are \(commands.joined(separator: ", "))")")
     // This is the exit code that ArgumentParser uses for all usage errors.
     throw ExitCode.validationFailure
   }

@@ -88,7 +88,7 @@ struct SQLCommand: ParsableCommand {
       else { throw obstacle }
       if !hasReportedWait, waited > .seconds(2) {
         hasReportedWait = true
-        tell("waiting: \(obstacle)")
+        printToStderr("waiting: \(obstacle)")
       }
       Thread.sleep(forTimeInterval: 0.05)
     }
@@ -170,7 +170,7 @@ enum ShellRun {
       output: { print($0, terminator: "") },
       errors: { text in
         fflush(nil)
-        tell(text, terminator: "")
+        printToStderr(text, terminator: "")
       })
     shell.format = mode
     if let client {
@@ -186,7 +186,7 @@ enum ShellRun {
     }
     // A truncated dump must not end with a successful exit code.
     guard borealis_output_failed() == 0 else {
-      tell("error: the output is incomplete because writing to standard output failed")
+      printToStderr("error: the output is incomplete because writing to standard output failed")
       return false
     }
     return succeeded

@@ -22,7 +22,7 @@ struct MySQLFeed: ParsableCommand {
   static let configuration = CommandConfiguration(commandName: name, shouldDisplay: false)
 
   func run() throws {
-    var script = MySQLScript { tell("note: \($0)") }
+    var script = MySQLScript { printToStderr("note: \($0)") }
     guard try ScriptFeed.copy(translating: { script.translated($0) }) else { return }
     _ = ScriptFeed.write(try script.end())
   }

@@ -75,7 +75,7 @@
     }
     /// Returns the latest metric samples, or none if the cluster does not respond or its release cannot report them.
     func currentMetrics() async -> [MetricSample] {
-      let text = await withTimeLimit(milliseconds: 2000) {
+      let text = await withTimeout(milliseconds: 2000) {
         await onThread { (try? ControlClient(directory: directory).perform(MetricSampler.operation))?["samples"] ?? "" }
       }
       return (try? JSONDecoder().decode([MetricSample].self, from: Data((text ?? "").utf8))) ?? []

@@ -38,7 +38,7 @@ package struct ArchiveCollection: Sendable {
   private let announcement: String
   private var announcements: [String]
   /// The objects to delete, given the snapshots and holds that have been read so far.
-  package private(set) var doomed: Set<String>
+  package private(set) var obsolete: Set<String>
   private var stage = Stage.readingPins
   private var steps: ArraySlice<Step> = [.readPins]
   /// Whether the last step was `readPins` and the driver has not called `spare` yet.
@@ -58,7 +58,7 @@ package struct ArchiveCollection: Sendable {
   ///   - unusable: Listed objects that a restore cannot use. They never make an older object obsolete, and stay until
   ///     they expire, because an operator may still repair them, for example by restoring them from an archive class.
   package init(
-    of listed: ArchiveMap, upTo head: ArchivePosition, keeping kept: Kept, runs: [UInt32], underWay: [String],
+    of listed: ArchiveMap, upTo head: ArchivePosition, keeping kept: Kept, runs: [UInt32], inProgress: [String],
     number: UInt64, unusable: Set<String> = []
   ) {
     // A delayed write of a fenced writer's archiver can store the list of a base backup after its parts were deleted.
@@ -74,25 +74,29 @@ package struct ArchiveCollection: Sendable {
     announcement = ArchiveName.trash + hexadecimal(number, digits: 16)
     announcements = Array(all.names(in: ArchiveName.trash))
     let stretches = all.stretches(upTo: head)
-    doomed = Set(listed.objects(of: Set(runs + stretches.flatMap { $0.steps.map(\.layer.through.run) })))
+    obsolete = Set(listed.objects(of: Set(runs + stretches.flatMap { $0.steps.map(\.layer.through.run) })))
     switch kept {
     case .window(let start, let budget):
-      doomed.subtract(all.needed(upTo: head, since: start, budget: budget))
-      if let withUnusable, budget > 0 { doomed.subtract(withUnusable.needed(upTo: head, since: start, budget: budget)) }
+      obsolete.subtract(all.needed(upTo: head, since: start, budget: budget))
+      if let withUnusable, budget > 0 {
+        obsolete.subtract(withUnusable.needed(upTo: head, since: start, budget: budget))
+      }
     case .newestBase:
       let base = stretches.lazy.compactMap(\.bases.last).first
-      if let plan = base.flatMap({ all.plan(to: .init($0.end, run: $0.run)) }) { doomed.subtract(all.names(of: plan)) }
+      if let plan = base.flatMap({ all.plan(to: .init($0.end, run: $0.run)) }) {
+        obsolete.subtract(all.names(of: plan))
+      }
     case .nothing: break
     }
     // The archiver keeps writing during the collection, so its new objects are excluded.
-    doomed = doomed.filter { name in !underWay.contains { name.hasPrefix($0) } && !all.isBeyond(head, name) }
-    for base in bases where !doomed.contains(base.name) { doomed.subtract(all.names(of: base)) }
+    obsolete = obsolete.filter { name in !inProgress.contains { name.hasPrefix($0) } && !all.isBeyond(head, name) }
+    for base in bases where !obsolete.contains(base.name) { obsolete.subtract(all.names(of: base)) }
   }
 
   /// The usable objects that remain after the collection.
-  package var left: ArchiveMap { all.without(doomed) }
+  package var left: ArchiveMap { all.without(obsolete) }
   /// The number of bytes to delete, given the snapshots and holds that have been read so far.
-  package var freedBytes: UInt64 { all.bytes(of: doomed) }
+  package var freedBytes: UInt64 { all.bytes(of: obsolete) }
 
   /// Returns the next step, or nil at the end; the driver must have completed the previous step.
   package mutating func next() -> Step? {
@@ -105,7 +109,7 @@ package struct ArchiveCollection: Sendable {
       case .announcing:
         checkDeletions()
         // The list of a base backup sorts before its parts and is deleted first, so no list outlives its parts.
-        steps += (doomed.sorted() + announcements).map(Step.delete)
+        steps += (obsolete.sorted() + announcements).map(Step.delete)
         stage = .deleting
       case .deleting: return nil
       }
@@ -114,16 +118,16 @@ package struct ArchiveCollection: Sendable {
     return steps.popFirst()
   }
   private func checkDeletions() {
-    guard !doomed.isEmpty else { return }
-    ensure(doomed.isSubset(of: announced), "backup objects would be deleted without an announcement")
+    guard !obsolete.isEmpty else { return }
+    ensure(obsolete.isSubset(of: announced), "backup objects would be deleted without an announcement")
     ensure(hasRereadPins || all.plantedBug != nil, "backup objects would be deleted without regard to new holds")
-    for base in all.allBases where !doomed.contains(base.name) {
-      ensure(doomed.isDisjoint(with: all.names(of: base)), "parts of a base backup that is kept would be deleted")
+    for base in all.allBases where !obsolete.contains(base.name) {
+      ensure(obsolete.isDisjoint(with: all.names(of: base)), "parts of a base backup that is kept would be deleted")
     }
   }
   private mutating func announce() {
-    let names = doomed.sorted()
-    announced = doomed
+    let names = obsolete.sorted()
+    announced = obsolete
     for (part, first) in stride(from: 0, to: names.count, by: Self.namesMax).enumerated() {
       announcements.append("\(announcement)-\(part)")
       steps.append(.announce("\(announcement)-\(part)", TrashList(Array(names[first...].prefix(Self.namesMax)))))
@@ -142,18 +146,20 @@ package struct ArchiveCollection: Sendable {
     // A pinned position may be in a log file that was stored after the listing, even by a fenced writer's archiver.
     // That file continues the last listed position of its run, so everything that restores that position is kept too.
     for position in Set(pinned + pinned.compactMap(all.endOfRun(before:))) {
-      if let withUnusable, let plan = withUnusable.plan(to: position) { doomed.subtract(withUnusable.names(of: plan)) }
+      if let withUnusable, let plan = withUnusable.plan(to: position) {
+        obsolete.subtract(withUnusable.names(of: plan))
+      }
       guard let plan = all.plan(to: position) else {
         keepObjectsOfLateBase(of: position)
         continue
       }
-      doomed.subtract(all.plantedBug == .collectLogOfSnapshot ? all.names(of: plan.base) : all.names(of: plan))
+      obsolete.subtract(all.plantedBug == .collectLogOfSnapshot ? all.names(of: plan.base) : all.names(of: plan))
     }
   }
   /// Keeps every object that a position could need if its base backup was completed after the listing.
   private mutating func keepObjectsOfLateBase(of position: ArchivePosition) {
     let layers = all.steps(backFrom: position).map(\.layer)
-    doomed.subtract(layers.map(\.name))
-    doomed.subtract(all.objects(of: Set(layers.map(\.through.run))).filter { $0.hasPrefix("pages/") })
+    obsolete.subtract(layers.map(\.name))
+    obsolete.subtract(all.objects(of: Set(layers.map(\.through.run))).filter { $0.hasPrefix("pages/") })
   }
 }

@@ -44,7 +44,7 @@ extension ArchiveDocument {
 }
 
 /// The manifest of a history (the backup of one volume), which identifies the cluster that it belongs to.
-package struct HistoryCard: ArchiveDocument, Hashable {
+package struct HistoryManifest: ArchiveDocument, Hashable {
   package static let kind: UInt16 = 1
   package var cluster: String
   package var engine: String

@@ -59,7 +59,7 @@ package struct ArchiveMap: Sendable {
   }
   /// The names that begin with `prefix`.
   package func names(in prefix: String) -> ArraySlice<String> {
-    names[firstPlace(names.count) { names[$0] >= prefix }...].prefix { $0.hasPrefix(prefix) }
+    names[partitionPoint(names.count) { names[$0] >= prefix }...].prefix { $0.hasPrefix(prefix) }
   }
   package func bytes(of names: some Sequence<String>) -> UInt64 { names.reduce(0) { $0 + UInt64(sizes[$1] ?? 0) } }
   /// The furthest position that is archived.
@@ -73,7 +73,7 @@ package struct ArchiveMap: Sendable {
 
   private func layer(holding position: ArchivePosition) -> LogLayer? {
     guard let run = runs[position.run] else { return nil }
-    let at = firstPlace(run.count) { run[$0].through.lsn >= position.lsn }
+    let at = partitionPoint(run.count) { run[$0].through.lsn >= position.lsn }
     return at < run.count && run[at].after.lsn < position.lsn ? run[at] : nil
   }
   /// The last archived position of a position's run, if the run ends before that position.
@@ -135,7 +135,7 @@ package struct ArchiveMap: Sendable {
         }
       }
       if !steps.isEmpty { found.append(Stretch(steps: steps, bases: usable)) }
-      let before = firstPlace(layers.count) { layers[$0].through.lsn > start }
+      let before = partitionPoint(layers.count) { layers[$0].through.lsn > start }
       next = before > 0 ? layers[before - 1].through : nil
     }
     return found
@@ -160,7 +160,7 @@ extension ArchiveMap {
         // The log file that contains the end of a base backup provides its commit time, so it is needed even if no
         // record has to be applied.
         let begin = plantedBug == .collectLogOfBase ? base.end : base.begin
-        let first = firstPlace(steps.count) { steps[$0].upTo > begin || steps[$0].upTo >= base.end }
+        let first = partitionPoint(steps.count) { steps[$0].upTo > begin || steps[$0].upTo >= base.end }
         let more = names(of: base) + steps[first...].map(\.layer.name)
         bytes += self.bytes(of: more.lazy.filter { [needed] in !needed.contains($0) })
         if isRestorable, bytes > budget { return needed }

@@ -62,7 +62,7 @@ package struct BaseList: ArchiveDocument {
     return part
   }
   /// The position of the part whose range contains a page; the last part also covers all later pages.
-  package func position(of page: PageID) -> Int { firstPlace(max(0, parts.count - 1)) { parts[$0].last >= page } }
+  package func position(of page: PageID) -> Int { partitionPoint(max(0, parts.count - 1)) { parts[$0].last >= page } }
   /// The first page of the range of a part.
   package func first(ofPart number: Int) -> PageID {
     guard number > 0 else { return PageID(object: ObjectID(1), index: 0) }

@@ -55,7 +55,7 @@ extension Inheritance {
   ///
   /// Nil bytes denote an absent page. No ownership bit is set, so the copies are not read until the inheritance ends.
   package func copy(
-    _ pages: [(page: PageID, bytes: [UInt8]?)], goingOnAt next: PageID, into transaction: inout MiniTransaction,
+    _ pages: [(page: PageID, bytes: [UInt8]?)], resumingAt next: PageID, into transaction: inout MiniTransaction,
     _ read: RawRead
   ) throws(VolumeError) {
     var maps = ChangedMaps(self)

@@ -84,7 +84,7 @@ package struct LayerWriter: Sendable {
       table.appendInteger(commit.time)
     }
     var foot: [UInt8] = []
-    for number in [LayerFoot.magic, version, UInt32(pageSize), UInt32(data.count)] {
+    for number in [LayerFooter.magic, version, UInt32(pageSize), UInt32(data.count)] {
       foot.appendInteger(number)
     }
     for part in [table, index] {
@@ -100,7 +100,7 @@ package struct LayerWriter: Sendable {
 }
 
 /// The footer of a layer, with the locations and checksums of its commit table and index.
-package struct LayerFoot: Sendable {
+package struct LayerFooter: Sendable {
   package static let size = 36
   static let magic: UInt32 = 0x594C_5242
   package let isCompressed: Bool
@@ -185,7 +185,7 @@ package struct LayerIndex: Sendable {
 
   /// Returns the frame that contains an offset of the uncompressed changes, or nil if the layer is not compressed.
   package func frame(at position: Int) -> LayerFrame? {
-    let at = firstPlace(frames.count) { frames[$0].contents.upperBound > position }
+    let at = partitionPoint(frames.count) { frames[$0].contents.upperBound > position }
     return at < frames.count ? frames[at] : nil
   }
   package var count: Int { bytes.count / Self.entrySize }
@@ -199,7 +199,7 @@ package struct LayerIndex: Sendable {
     }
   }
   /// Returns the position of the first entry at or after `page`.
-  package func place(of page: PageID) -> Int { firstPlace(count) { self[$0].page >= page } }
+  package func place(of page: PageID) -> Int { partitionPoint(count) { self[$0].page >= page } }
   package func entry(of page: PageID) -> Entry? {
     let at = place(of: page)
     return at < count && self[at].page == page ? self[at] : nil
@@ -275,7 +275,7 @@ package struct WholeLayer: Sendable {
   private let bytes: [UInt8]
 
   package init(_ object: [UInt8]) throws(DecodeError) {
-    let foot = try LayerFoot(tail: object, objectSize: object.count)
+    let foot = try LayerFooter(tail: object, objectSize: object.count)
     pageSize = foot.pageSize
     commits = try foot.commits(Array(object[foot.commitRange]))
     index = try foot.index(Array(object[foot.indexRange]))
@@ -304,7 +304,7 @@ package struct WholeLayer: Sendable {
 /// Returns the first index in `0..<count` that satisfies `holds`, or `count` if none does.
 ///
 /// This is a binary search, so `holds` must also be true for all later indexes.
-package func firstPlace(_ count: Int, where holds: (Int) -> Bool) -> Int {
+package func partitionPoint(_ count: Int, where holds: (Int) -> Bool) -> Int {
   var (low, high) = (0, count)
   while low < high {
     let middle = (low + high) / 2

@@ -30,7 +30,7 @@ package struct LayerLookup: Sendable {
 
   private func place(of page: PageID) -> Int {
     let group = Self.group(of: page)
-    return firstPlace(groups.count) { groups[$0].first >= group }
+    return partitionPoint(groups.count) { groups[$0].first >= group }
   }
   private static func group(of page: PageID) -> PageID {
     PageID(object: page.object, index: page.index - page.index % groupPages)

@@ -26,7 +26,7 @@ package struct LogArchiver: Sendable {
     package var isEmpty: Bool { layer.through.lsn == layer.after.lsn }
     /// Sorts the records by page, which takes milliseconds, and returns the encoded log file.
     package func encoded(pageSize: Int, compresses: Bool = false) -> [UInt8] {
-      var writer = LayerWriter(pageSize: pageSize, capacity: size + LayerFoot.size, compresses: compresses)
+      var writer = LayerWriter(pageSize: pageSize, capacity: size + LayerFooter.size, compresses: compresses)
       payloads.withUnsafeBytes { raw in
         for record in records.sorted(by: { ($0.page, $0.lsn) < ($1.page, $1.lsn) }) {
           writer.add(record.page, lsn: record.lsn, kind: record.kind, payload: .init(rebasing: raw[record.payload]))

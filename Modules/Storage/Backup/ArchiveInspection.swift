@@ -56,10 +56,10 @@ extension BackupHistory {
     return found
   }
   /// Rewrites the history's manifest if it is missing or damaged, and returns whether it was rewritten.
-  func repair(_ replacement: HistoryCard) async throws(BackupError) -> Bool {
+  func repair(_ replacement: HistoryManifest) async throws(BackupError) -> Bool {
     let isMissing: Bool
     do throws(BackupError) {
-      _ = try await card()
+      _ = try await manifest()
       return false
     } catch {
       guard error.code == .damaged else { throw error }

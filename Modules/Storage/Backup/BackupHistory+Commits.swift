@@ -45,7 +45,7 @@ extension BackupHistory {
         found = Array(found.sorted { weight($0) > weight($1) }.prefix(count))
       }
       guard times == nil else { return found.sorted { $0.commit.lsn < $1.commit.lsn } }
-      let after = firstPlace(found.count) { found[$0].commit.lsn > lsn.value }
+      let after = partitionPoint(found.count) { found[$0].commit.lsn > lsn.value }
       let first = max(0, min(after - (count + 1) / 2, found.count - count))
       return Array(found[first...].prefix(count))
     }
@@ -88,7 +88,7 @@ private struct CommitSizer {
     var sums = [open] + commits.map { _ in Sum() }
     for entry in 0..<layer.index.count where layer.index[entry].page.object < Inheritance.firstReserved {
       let changes = layer.changes(of: layer.index[entry].page).filter { $0.lsn <= end }
-      let owners = changes.map { change in firstPlace(commits.count) { commits[$0].lsn >= change.lsn } }
+      let owners = changes.map { change in partitionPoint(commits.count) { commits[$0].lsn >= change.lsn } }
       for (i, change) in changes.enumerated() {
         sums[owners[i]].bytes += UInt64(change.payload.count)
         // A commit's last change of a page determines whether the page counts as written or freed.

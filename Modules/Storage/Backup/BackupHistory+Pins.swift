@@ -50,7 +50,7 @@ extension BackupHistory {
     do throws(BackupError) {
       guard let (_, origin) = try await PastPages(self, at: position).origin() else { return }
       let source = try await places.history(of: origin, own: place)
-      guard (try? await source.card()) != nil else {
+      guard (try? await source.manifest()) != nil else {
         // The source's manifest cannot be read, but deleting the hold may still work.
         try? await source.delete(ArchiveName.hold(name, at: origin.position))
         return
@@ -171,14 +171,14 @@ extension BackupHistory {
     _ name: String, to target: BackupDestination, sources: [BackupDestination] = [],
     progress: @Sendable (UInt64) -> Void = { _ in }
   ) async throws(BackupError) -> BackupHistory {
-    let (pin, card) = (try await snapshot(name), try await card())
+    let (pin, manifest) = (try await snapshot(name), try await manifest())
     let source = try await PastVolume(self, at: pin.position, KnownPlaces([place] + sources))
-    let keys = target.keys ?? (card.isEncrypted ? place.keys : nil)
+    let keys = target.keys ?? (manifest.isEncrypted ? place.keys : nil)
     let copy = BackupHistory(.random(in: 1...UInt64.max), in: target.using(keys))
     let point = ArchivedPoint(commit: ArchivedCommit(lsn: pin.position.lsn, time: pin.time), run: pin.position.run)
     try await copy.writeState(of: source, at: point, compresses: source.isCompressed, progress: progress)
     try await copy.write(ArchiveName.snapshots + name.lowercased(), pin.encoded)
-    try await copy.writeManifestIfAbsent(card)
+    try await copy.writeManifestIfAbsent(manifest)
     return copy
   }
   /// Writes a base backup and a log file that restore exactly one commit of `source`, with all inherited pages.

@@ -30,7 +30,7 @@ extension BackupHistory {
       let point = ArchivedPoint(commit: origin.commit, run: origin.run)
       let copy = BackupHistory(.random(in: 1...UInt64.max), in: destination(forCopyOf: origin))
       try await copy.writeState(of: source, at: point, compresses: compresses) { _ in }
-      try await copy.writeManifestIfAbsent(try await card())
+      try await copy.writeManifestIfAbsent(try await manifest())
     } catch {
       // An incomplete copy would take the space that the log needs. If the deletion fails, the next attempt repeats it.
       if error.sinkError?.code == .full { try? await deleteCopies() }
@@ -82,7 +82,7 @@ extension KnownPlaces {
     let first = try? recorded.get()
     for place in [first].compactMap(\.self) + places.filter({ $0.location != first?.location }) {
       let history = BackupHistory(origin.history, in: place)
-      if (try? await history.card()) != nil { return history }
+      if (try? await history.manifest()) != nil { return history }
     }
     return BackupHistory(origin.history, in: try recorded.get())
   }

@@ -62,7 +62,7 @@ extension BackupHistory {
           owner: pin.owner, expires: pin.expires == .max ? nil : pin.expires)
       }
     }
-    let card = try await card()
+    let manifest = try await manifest()
     let (timeline, windows) = try await repeatingAfterJoins { () async throws(BackupError) in
       let timeline = try await Timeline(self, retention: retention)
       return (timeline, try await timeline.windows())
@@ -73,7 +73,7 @@ extension BackupHistory {
       guard error.code == .damaged else { throw error }
     }
     return BackupSummary(
-      history: identifier, cluster: card.cluster, engine: card.engine,
+      history: identifier, cluster: manifest.cluster, engine: manifest.engine,
       windows: windows,
       snapshots: try await described(ArchiveName.snapshots), holds: try await described(ArchiveName.holds),
       bytes: timeline.map.bytes(of: timeline.map.names), source: source)

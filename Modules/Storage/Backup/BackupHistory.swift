@@ -28,7 +28,7 @@ public struct BackupHistory: Sendable {
     let all = try await all(in: place)
     let found = all.filter { name == nil || $0.cluster == name || $0.history.identifier == name }
     if found.count == 1 {
-      _ = try await found[0].history.card()
+      _ = try await found[0].history.manifest()
       return found[0].history
     }
     guard !all.isEmpty else { throw await noBackups(in: place) }
@@ -80,24 +80,26 @@ public struct BackupHistory: Sendable {
   }
 
   /// Returns the history's manifest, and throws if the history is encrypted and the destination has no keys.
-  package func card() async throws(BackupError) -> HistoryCard {
-    let card = try await storedManifest()
-    try checkKeys(for: card)
-    return card
+  package func manifest() async throws(BackupError) -> HistoryManifest {
+    let manifest = try await storedManifest()
+    try checkKeys(for: manifest)
+    return manifest
   }
-  func storedManifest() async throws(BackupError) -> HistoryCard {
+  func storedManifest() async throws(BackupError) -> HistoryManifest {
     let bytes = try await calling { () async throws(BackupSinkError) in
       try await place.sink.read(Self.manifestFolder + identifier, nil)
     }
-    return try decoding(Self.manifestFolder + identifier) { () throws(DecodeError) in try HistoryCard(decoding: bytes) }
+    return try decoding(Self.manifestFolder + identifier) { () throws(DecodeError) in
+      try HistoryManifest(decoding: bytes)
+    }
   }
   /// Writes the manifest that lists the history in its destination, unless it exists.
-  func writeManifestIfAbsent(_ described: HistoryCard) async throws(BackupError) {
-    var card = described
-    card.isEncrypted = place.keys?.keyName != nil
+  func writeManifestIfAbsent(_ described: HistoryManifest) async throws(BackupError) {
+    var manifest = described
+    manifest.isEncrypted = place.keys?.keyName != nil
     guard try await Self.list(Self.manifestFolder + identifier, in: place).isEmpty else { return }
     try await calling { () async throws(BackupSinkError) in
-      try await place.sink.write(Self.manifestFolder + identifier, card.encoded)
+      try await place.sink.write(Self.manifestFolder + identifier, manifest.encoded)
     }
   }
 
@@ -139,15 +141,15 @@ public struct BackupHistory: Sendable {
     return try decoding(name) { () throws(DecodeError) in try Document(decoding: bytes) }
   }
   /// Reads up to 64 KiB from the end of a layer in one request, and returns the footer and those bytes.
-  func foot(of name: String, size: Int) async throws(BackupError) -> (foot: LayerFoot, tail: [UInt8]) {
+  func foot(of name: String, size: Int) async throws(BackupError) -> (foot: LayerFooter, tail: [UInt8]) {
     let tail = try await read(name, max(0, size - (64 << 10))..<size)
-    return (try decoding(name) { () throws(DecodeError) in try LayerFoot(tail: tail, objectSize: size) }, tail)
+    return (try decoding(name) { () throws(DecodeError) in try LayerFooter(tail: tail, objectSize: size) }, tail)
   }
   func index(of name: String, size: Int) async throws(BackupError) -> LayerIndex {
     let (foot, tail) = try await foot(of: name, size: size)
-    let count = foot.indexRange.count + LayerFoot.size
+    let count = foot.indexRange.count + LayerFooter.size
     let bytes =
-      count <= tail.count ? Array(tail.suffix(count).dropLast(LayerFoot.size)) : try await read(name, foot.indexRange)
+      count <= tail.count ? Array(tail.suffix(count).dropLast(LayerFooter.size)) : try await read(name, foot.indexRange)
     return try decoding(name) { () throws(DecodeError) in try foot.index(bytes) }
   }
   func commits(of layer: LogLayer) async throws(BackupError) -> [ArchivedCommit] {

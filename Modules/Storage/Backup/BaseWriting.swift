@@ -28,7 +28,7 @@ struct LivePages: PageSource {
 
   var pageSize: Int { volume.pageSize }
   func span(from page: PageID) -> PageSpan? {
-    for object in objects[firstPlace(objects.count) { objects[$0] >= page.object }...] {
+    for object in objects[partitionPoint(objects.count) { objects[$0] >= page.object }...] {
       guard let range = volume.rawPagesInUse(of: object, from: object == page.object ? page.index : 0) else { continue }
       return PageSpan(first: PageID(object: object, index: range.lowerBound), count: min(256, range.count))
     }
@@ -63,7 +63,7 @@ final class MergedPages: PageSource {
       current = (images.keys.sorted(), images, next)
     }
     batch.withLock { [current] in $0 = current }
-    let at = firstPlace(current.pages.count) { current.pages[$0] >= page }
+    let at = partitionPoint(current.pages.count) { current.pages[$0] >= page }
     return at < current.pages.count ? PageSpan(first: current.pages[at], count: 1) : nil
   }
   func read(_ page: PageID) -> [UInt8]? { batch.withLock { $0?.images[page] } }

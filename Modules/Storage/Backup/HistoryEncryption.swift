@@ -25,7 +25,7 @@ final class HistoryEncryption: Sendable {
     var (isEncrypted, isMissing): (Bool?, Bool) = (nil, false)
     do throws(BackupSinkError) {
       let bytes = try await base.read(BackupHistory.manifestFolder + history, nil)
-      isEncrypted = (try? HistoryCard(decoding: bytes))?.isEncrypted
+      isEncrypted = (try? HistoryManifest(decoding: bytes))?.isEncrypted
     } catch {
       guard error.code == .notFound || error.code == .damaged else { throw error }
       isMissing = error.code == .notFound
@@ -106,8 +106,8 @@ extension BackupHistory {
     try await pins(in: ArchiveName.holds).map(\.pin.owner)
   }
   /// Throws unless the history is in plaintext or the destination has keys.
-  func checkKeys(for card: HistoryCard) throws(BackupError) {
-    guard card.isEncrypted, place.encryption == nil else { return }
+  func checkKeys(for manifest: HistoryManifest) throws(BackupError) {
+    guard manifest.isEncrypted, place.encryption == nil else { return }
     throw BackupError(
       .refused,
       "backup \(identifier) in \(place.address) is encrypted; specify its key with --source-key, or with "

@@ -46,7 +46,7 @@ final class PastPages: Sendable {
   /// Reads the indexes of the log files since the base backup; the base backup's indexes are read on demand.
   init(_ history: BackupHistory, at position: ArchivePosition) async throws(BackupError) {
     (self.history, self.position) = (history, position)
-    pageSize = try await history.card().pageSize
+    pageSize = try await history.manifest().pageSize
     layers = Guarded(try await Self.plan(history, position))
   }
   private static func plan(_ history: BackupHistory, _ position: ArchivePosition, tries: Int = 4)
@@ -123,7 +123,7 @@ final class PastPages: Sendable {
   ) {
     try withRetries { layers throws(BackupError) in
       var (sources, found) = ([(source: Source, index: LayerIndex, upTo: LSN)](), 0)
-      var at = firstPlace(layers.base.count) { layers.base[$0].last >= first }
+      var at = partitionPoint(layers.base.count) { layers.base[$0].last >= first }
       while at < layers.base.count, found <= count, at == 0 || layers.base[at - 1].last < last {
         let index = try index(of: layers.base[at].source)
         sources.append((layers.base[at].source, index, .max))
@@ -164,7 +164,7 @@ final class PastPages: Sendable {
   }
 
   private func part(from page: PageID, _ layers: Layers) -> Source? {
-    let at = firstPlace(layers.base.count) { layers.base[$0].last >= page }
+    let at = partitionPoint(layers.base.count) { layers.base[$0].last >= page }
     return at < layers.base.count ? layers.base[at].source : nil
   }
   private func index(of part: Source) throws(BackupError) -> LayerIndex {

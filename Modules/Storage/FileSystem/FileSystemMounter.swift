@@ -65,7 +65,7 @@ public struct MountOptions: Sendable {
   /// Returns whether a file may grow although `refusesGrowth` is true, such as a log that is not preallocated.
   package var alwaysGrows: @Sendable (InodeNumber) -> Bool = { _ in false }
   /// Tracks the disk space that accepted writes will still consume, so that `refusesGrowth` can allow for it.
-  package var promised: PromisedRoom?
+  package var promised: PromisedSpace?
   /// The size below which a file may grow regardless of free space.
   ///
   /// For an engine that preallocates log segments, set this to the segment size, because the engine exits if it cannot

@@ -54,7 +54,7 @@ package final class SpillFile: Sendable {
   /// The size of the pages in the file.
   package var usedBytes: UInt64 { places.withLock { $0.usedBytes } }
   /// The space that the file may still use, and the reserve that it leaves for storage nodes on the same disk.
-  package var room: (bytes: UInt64, reserve: UInt64) {
+  package var availableSpace: (bytes: UInt64, reserve: UInt64) {
     var disk = statvfs()
     guard fstatvfs(descriptor, &disk) == 0 else { return (0, 0) }
     let (free, total) = (UInt64(disk.f_bavail) * UInt64(disk.f_frsize), UInt64(disk.f_blocks) * UInt64(disk.f_frsize))
@@ -65,7 +65,7 @@ package final class SpillFile: Sendable {
   private func allocate() -> Int? {
     places.withLock { places in
       if places.partial.isEmpty {
-        guard places.usedBytes < grantedBytes || room.bytes >= Self.extentBytes else { return nil }
+        guard places.usedBytes < grantedBytes || availableSpace.bytes >= Self.extentBytes else { return nil }
         let extent = places.holes.popLast() ?? places.free.count
         if extent == places.free.count { places.free.append([]) }
         let start = extent * Self.extentBytes

@@ -121,7 +121,7 @@ package struct RegionMachine<Volume: RegionVolume> {
     return state.position.map { LSN($0.lsn) }
   }
   /// Makes a secondary begin a new session immediately, because the primary lost its sessions when it reopened.
-  package mutating func beginSessionAnew() { follower?.endSession() }
+  package mutating func restartSession() { follower?.endSession() }
   /// Whether `step` should be called before further messages are given to it.
   package var isFull: Bool { follower?.isFull == true }
 
@@ -155,7 +155,7 @@ package struct RegionMachine<Volume: RegionVolume> {
   package mutating func stopMirroring() throws(VolumeError) {
     guard mirror != nil, let record = state?.record else { return }
     volume.stopReaders()
-    try volume.openAnew()
+    try volume.reopenVolume()
     follower?.endSession()
     (mirror, state) = (nil, try RegionState.load(volume.localPage))
     guard var new = state, new.record != record else { return }
@@ -177,7 +177,7 @@ package struct RegionMachine<Volume: RegionVolume> {
         if limits.plantedBug != .commitBeforeReleaseIsDurable { try save(state) }
         source.endComparison(at: volume.vdl)
       }
-      if let message = source.end ?? step.parcel { out.append((secondaries[i].name, message)) }
+      if let message = source.end ?? step.batch { out.append((secondaries[i].name, message)) }
       isBusy = isBusy || step.isBusy
       secondaries[i].known.bytesSent += source.bytesSent - before
       (secondaries[i].known.isConnected, secondaries[i].known.isComparing) = (source.end == nil, source.isComparing)
@@ -250,7 +250,7 @@ package struct RegionMachine<Volume: RegionVolume> {
   ///
   /// This demotes a primary, so its engines must have stopped. A secondary that is the target of a switchover becomes
   /// the primary.
-  package mutating func hear(_ record: GlobalRecord, wallClock: UInt64) throws(VolumeError) {
+  package mutating func adopt(_ record: GlobalRecord, wallClock: UInt64) throws(VolumeError) {
     guard let known = state?.record else { return try save(RegionState(name: name, record: record)) }
     guard record.supersedes(known), !isPrimary || record.term != known.term else { return }
     if mirror != nil, record.term == known.term {
@@ -316,7 +316,7 @@ package struct RegionMachine<Volume: RegionVolume> {
     for _ in 0..<4 {
       try volume.commit(MirrorMark.clearing(pageSize: volume.pageSize), afterGap: volume.stride, isWhole: true)
     }
-    volume.leaveGapsAnew()
+    volume.resetGaps()
     new.record = record
     new.record.revision += 1
     new.position = GlobalPosition(record.term, lsn: volume.vdl, time: new.position?.time ?? 0)

@@ -14,20 +14,20 @@ package struct RegionMessage: Hashable, Sendable {
     /// The digests of the secondary's pages in a range that begins where the previous list ended.
     case digests(number: UInt32, DigestList)
     /// The numbers of batches that the secondary has received and of lists that it has sent, and its durable position.
-    case progress(parcels: UInt64, lists: UInt32, GlobalPosition?)
+    case progress(batches: UInt64, lists: UInt32, GlobalPosition?)
     /// A replication batch (`PageChanges`) from the primary.
     ///
     /// `compared` is the number of digest lists processed, or nil if the primary needs none. A duplicated `hello` can
     /// start two sequences of batches, so each sequence has a random `source` number that keeps the secondary from
     /// mixing them.
-    case parcel(source: UInt64, number: UInt64, compared: UInt32?, changes: [UInt8])
+    case batch(source: UInt64, number: UInt64, compared: UInt32?, changes: [UInt8])
     /// The primary does not know the session or cannot continue it; pages must be compared if its log is insufficient.
     case reset(needsComparison: Bool)
     /// The secondary asks the primary to skip LSNs.
     ///
     /// Nil requests an LSN gap for a secondary that mirrors the log. Any other secondary sends its own next LSN. The
     /// primary then skips well beyond that LSN, because mirroring can begin only above it.
-    case wish(above: LSN?)
+    case skipRequest(above: LSN?)
   }
   private static let version: UInt8 = 1
 
@@ -55,12 +55,12 @@ package struct RegionMessage: Hashable, Sendable {
         b.appendInteger(UInt32(span.digests.count))
         for digest in span.digests { b.appendInteger(digest) }
       }
-    case .progress(let parcels, let lists, let position):
+    case .progress(let batches, let lists, let position):
       b[1] = 3
-      b.appendInteger(parcels)
+      b.appendInteger(batches)
       b.appendInteger(lists)
       b.append(position)
-    case .parcel(let source, let number, let compared, let changes):
+    case .batch(let source, let number, let compared, let changes):
       b[1] = 4
       b.appendInteger(source)
       b.appendInteger(number)
@@ -69,7 +69,7 @@ package struct RegionMessage: Hashable, Sendable {
     case .reset(let needsComparison):
       b[1] = 5
       b.append(needsComparison ? 1 : 0)
-    case .wish(let lsn):
+    case .skipRequest(let lsn):
       b[1] = 6
       b.append(lsn ?? .zero)
     }
@@ -98,15 +98,15 @@ package struct RegionMessage: Hashable, Sendable {
         list.spans.append(span)
       }
       return .digests(number: number, list)
-    case 3: return .progress(parcels: try r.u64(), lists: try r.u32(), try r.position())
+    case 3: return .progress(batches: try r.u64(), lists: try r.u32(), try r.position())
     case 4:
       let (source, number, compared) = (try r.u64(), try r.u64(), try r.u32())
-      return .parcel(
+      return .batch(
         source: source, number: number, compared: compared == .max ? nil : compared, changes: try r.array(r.remaining))
     case 5: return .reset(needsComparison: try r.u8() != 0)
     case 6:
       let lsn = try r.lsn()
-      return lsn.value <= .max / 4 ? .wish(above: lsn == .zero ? nil : lsn) : nil
+      return lsn.value <= .max / 4 ? .skipRequest(above: lsn == .zero ? nil : lsn) : nil
     default: return nil
     }
   }

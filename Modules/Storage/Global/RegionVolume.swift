@@ -33,7 +33,7 @@ package protocol RegionVolume: AnyObject {
   ///   - isWhole: Whether the replicated pages are consistent afterward, so that a backup may restore this commit.
   func commit(_ transaction: borrowing MiniTransaction, afterGap gap: UInt64, isWhole: Bool) throws(VolumeError)
   /// Leaves an LSN gap before the next record of every extent, because a secondary may not have allocated it yet.
-  func leaveGapsAnew()
+  func resetGaps()
   /// Frees the extents that lie within these pages of an object, which then read as zeros.
   func release(_ object: ObjectID, within pages: Range<UInt64>) throws(VolumeError)
   /// Stops all reader instances and waits for them; they are restarted once the pages are consistent.
@@ -62,7 +62,7 @@ package protocol RegionVolume: AnyObject {
   var waitingWrite: PageWrite? { get }
   func noteWritten(_ write: PageWrite)
   /// Ends mirroring with a recovery that voids all LSNs that may be in flight, and that may find a higher VDL.
-  func openAnew() throws(VolumeError)
+  func reopenVolume() throws(VolumeError)
 }
 
 extension RegionVolume {
@@ -96,7 +96,7 @@ package protocol RegionLog: AnyObject {
 /// The sizes and timeouts of replication, which the simulator reduces.
 package struct ReplicationLimits: Sendable {
   /// The target size of a replication batch, and the limit on unacknowledged batches, in bytes.
-  package var (parcelBytes, windowBytes) = (256 << 10, 8 << 20)
+  package var (batchBytes, windowBytes) = (256 << 10, 8 << 20)
   /// The size of an LSN gap, and the maximum number of a secondary's own records that are in flight in it.
   ///
   /// Each restart of the secondary within a gap consumes `gapRecords` of its LSNs.
@@ -106,7 +106,7 @@ package struct ReplicationLimits: Sendable {
   /// The number of pages per digest list, and the maximum number of lists that await comparison.
   package var (listPages, lists) = (2048, UInt32(16))
   /// The heartbeat interval, and the time without a message after which a session ends, in nanoseconds.
-  package var (heartbeat, silence): (UInt64, UInt64) = (250_000_000, 5_000_000_000)
+  package var (heartbeat, sessionTimeout): (UInt64, UInt64) = (250_000_000, 5_000_000_000)
   package var plantedBug: GlobalBug?
 
   package init() {}

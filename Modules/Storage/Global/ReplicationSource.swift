@@ -55,7 +55,7 @@ struct ReplicationSource {
       (log, sent, consistentFrom) = (found, lsn, lsn)
       return
     }
-    volume.leaveGapsAnew()
+    volume.resetGaps()
     let start = volume.vdl
     guard let found = volume.log(after: start) else { return nil }
     (log, sent, consistentFrom, comparison) = (found, start, .max, Comparison())
@@ -86,12 +86,12 @@ struct ReplicationSource {
       guard number == received, received - (comparison?.done ?? 0) <= limits.lists else { return reset() }
       comparison?.lists.append(list)
       comparison?.received += 1
-    case .progress(let parcels, let lists, _):
+    case .progress(let batches, let lists, _):
       let taken = nextBatch - UInt64(inFlight.count)
-      guard parcels <= nextBatch, lists <= comparison?.received ?? 0 else { return reset() }
-      if parcels > taken { inFlight.removeFirst(Int(parcels - taken)) }
-    case .wish(let lsn): if lsn == nil { wantsGap = true } else { ownLSN = lsn }
-    case .hello, .parcel, .reset: break
+      guard batches <= nextBatch, lists <= comparison?.received ?? 0 else { return reset() }
+      if batches > taken { inFlight.removeFirst(Int(batches - taken)) }
+    case .skipRequest(let lsn): if lsn == nil { wantsGap = true } else { ownLSN = lsn }
+    case .hello, .batch, .reset: break
     }
   }
   private mutating func reset(needsComparison: Bool = false) {
@@ -100,9 +100,9 @@ struct ReplicationSource {
 
   /// Returns the next batch if there are changes or a heartbeat is due, and whether more work is waiting.
   mutating func step(_ volume: some RegionVolume, now: Instant) throws(VolumeError) -> (
-    parcel: RegionMessage?, isBusy: Bool
+    batch: RegionMessage?, isBusy: Bool
   ) {
-    if now.nanoseconds(since: lastReceivedAt) > 2 * limits.silence { reset() }
+    if now.nanoseconds(since: lastReceivedAt) > 2 * limits.sessionTimeout { reset() }
     if log.isLost { reset(needsComparison: true) }
     guard end == nil else { return (nil, false) }
     var (changes, isBusy) = ([UInt8](), false)
@@ -111,7 +111,7 @@ struct ReplicationSource {
       // The secondary can mirror the log from the first announced commit, so that is sent as early as possible.
       appendCommit(to: &changes)
       appendLog(to: &changes, volume)
-      isBusy = changes.count >= limits.parcelBytes
+      isBusy = changes.count >= limits.batchBytes
       // The log has priority, because the nodes retain only a limited amount of it.
       if !isBusy { isBusy = try appendDifferences(to: &changes, volume) }
       appendCommit(to: &changes)
@@ -123,7 +123,7 @@ struct ReplicationSource {
     bytesSent += UInt64(changes.count)
     return (
       RegionMessage(
-        session, .parcel(source: identity, number: nextBatch, compared: comparison?.done, changes: changes)), isBusy
+        session, .batch(source: identity, number: nextBatch, compared: comparison?.done, changes: changes)), isBusy
     )
   }
 
@@ -154,7 +154,7 @@ struct ReplicationSource {
       (sent, commitTime) = (record.lsn, record.isConsistencyPoint ? record.timestamp : nil)
       if record.isConsistencyPoint || !record.page.object.isShared { lastDiscard = nil }
       if record.isConsistencyPoint { appendCommit(to: &changes) }
-      return changes.count < limits.parcelBytes
+      return changes.count < limits.batchBytes
     }
   }
   private mutating func appendCommit(to changes: inout [UInt8]) {
@@ -182,7 +182,7 @@ struct ReplicationSource {
       return true
     }
     // The range ends at the next span boundary of either side.
-    let limit = PageID(object: first.object, index: first.index + UInt64(max(1, limits.parcelBytes / volume.pageSize)))
+    let limit = PageID(object: first.object, index: first.index + UInt64(max(1, limits.batchBytes / volume.pageSize)))
     let end = [own?.first, own?.end, theirs?.first, theirs?.end, list.end].compactMap(\.self).filter { $0 > first }
       .reduce(limit, min)
     let listed = theirs.flatMap { $0.first <= first ? $0 : nil }

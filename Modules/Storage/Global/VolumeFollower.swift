@@ -30,7 +30,7 @@ struct VolumeFollower {
   /// All later batches must have the same number, because a duplicated `hello` can start a second sender.
   private var source: UInt64?
   /// The numbers of batches that have been received and that have been acknowledged.
-  private var (parcels, ackedBatches): (UInt64, UInt64) = (0, 0)
+  private var (batches, ackedBatches): (UInt64, UInt64) = (0, 0)
   /// The numbers of digest lists sent and compared, and the first page of the next list; nil without a comparison.
   private var comparison: (sent: UInt32, done: UInt32, cursor: PageID)?
   /// The changes that have not been applied; `weight` estimates the bytes of log that they will produce.
@@ -60,11 +60,11 @@ struct VolumeFollower {
 
   mutating func receive(_ body: RegionMessage.Body, pageSize: Int, now: Instant) {
     if case .reset(let needsComparison) = body { if needsComparison { end = true } else { endSession() } }
-    guard end == nil, case .parcel(let source, let number, let compared, let changes) = body else { return }
+    guard end == nil, case .batch(let source, let number, let compared, let changes) = body else { return }
     guard source == self.source ?? source || limits.plantedBug == .mixSources else { return endSession() }
-    guard number >= parcels else { return }
-    guard number == parcels || limits.plantedBug == .skipLostParcel else { return endSession() }
-    (self.source, parcels, lastReceivedAt) = (source, number + 1, now)
+    guard number >= batches else { return }
+    guard number == batches || limits.plantedBug == .skipLostParcel else { return endSession() }
+    (self.source, batches, lastReceivedAt) = (source, number + 1, now)
     bytesReceived += UInt64(changes.count)
     if let compared { comparison = (comparison?.sent ?? 0, compared, comparison?.cursor ?? DigestList.firstPage) }
     let offset = pending.count
@@ -87,9 +87,9 @@ struct VolumeFollower {
     _ state: inout RegionState, _ mirror: inout LogMirror?, _ volume: some RegionVolume, now: Instant,
     into out: inout [RegionMessage]
   ) throws(VolumeError) -> Bool {
-    if now.nanoseconds(since: lastReceivedAt) > limits.silence { endSession() }
+    if now.nanoseconds(since: lastReceivedAt) > limits.sessionTimeout { endSession() }
     guard end == nil else { return false }
-    guard parcels > 0 else {
+    guard batches > 0 else {
       guard helloAt.map({ now.nanoseconds(since: $0) >= 2 * limits.heartbeat }) ?? true else { return false }
       helloAt = now
       out.append(RegionMessage(session, .hello(term, wantsComparison ? nil : state.position)))
@@ -107,15 +107,15 @@ struct VolumeFollower {
       gapRequestedAt.map({ now.nanoseconds(since: $0) >= limits.heartbeat }) ?? true
     {
       gapRequestedAt = now
-      out.append(RegionMessage(session, .wish(above: nil)))
+      out.append(RegionMessage(session, .skipRequest(above: nil)))
     }
     // This is sent before the digest lists, so that the primary skips beyond this volume's LSNs before it ends the
     // comparison. Mirroring can then begin at the first commit that it sends.
-    if !isMirroring, ackedBatches < parcels { out.append(RegionMessage(session, .wish(above: volume.nextLSN))) }
+    if !isMirroring, ackedBatches < batches { out.append(RegionMessage(session, .skipRequest(above: volume.nextLSN))) }
     let isBusy = try sendDigests(volume, into: &out)
-    if ackedBatches < parcels {
-      ackedBatches = parcels
-      out.append(RegionMessage(session, .progress(parcels: parcels, lists: comparison?.sent ?? 0, state.position)))
+    if ackedBatches < batches {
+      ackedBatches = batches
+      out.append(RegionMessage(session, .progress(batches: batches, lists: comparison?.sent ?? 0, state.position)))
     }
     return isBusy
   }

@@ -9,7 +9,7 @@ package protocol RemoteNodes: Sendable {
   /// The latest report of each node, covering all its segments, in the order of the topology.
   var reports: [NodeReport] { get }
   /// The total and free disk space for one copy of the volume, according to the nodes' last reports; never blocks.
-  var room: (total: ByteCount, free: ByteCount)? { get }
+  var diskSpace: (total: ByteCount, free: ByteCount)? { get }
   /// The alerts in the latest reports of the nodes' machines.
   var alerts: [StorageAlert] { get }
   /// Whether `close` has not been called yet.

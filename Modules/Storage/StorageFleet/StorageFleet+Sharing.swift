@@ -21,7 +21,7 @@ extension StorageFleet {
   }
 
   /// Retries opening a node, with growing delays, until it runs or is stopped.
-  package func keepTrying(_ node: NodeID) {
+  package func scheduleRestart(_ node: NodeID) {
     if let i = placements.firstIndex(where: { $0.node == node }) { diskHasFailed(i) }
   }
 
@@ -29,7 +29,7 @@ extension StorageFleet {
   ///
   /// From then on, the writer and the readers are told that they are fenced, as that host's nodes would tell them.
   /// Otherwise commits would wait forever for nodes that never restart.
-  package func giveWay() {
+  package func stopAfterTakeover() {
     let stubs = topology.map { SupersededNode(node: $0.node, transport: transport) }
     for stub in stubs {
       stop(stub.node)

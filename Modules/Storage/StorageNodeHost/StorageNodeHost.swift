@@ -325,7 +325,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   }
 
   private func runLog() {
-    WorkerThread.letOthersFinish()
+    WorkerThread.useBatchScheduling()
     while isRunning.load(ordering: .acquiring) {
       if queuesLogJobs {
         if performReturned() || performDeferred() { goOn() } else { logSignal.wait() }

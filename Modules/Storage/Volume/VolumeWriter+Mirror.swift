@@ -103,7 +103,7 @@ extension VolumeWriter {
   // MARK: The primary's side
 
   /// Makes an LSN gap precede the next write to each extent, in case a secondary Region has not mapped that extent.
-  package mutating func leaveGapsAnew() { catalog.forgetRecords() }
+  package mutating func resetGaps() { catalog.forgetRecords() }
   /// Returns the number of LSNs to skip before the mini-transaction that was last passed to `admit`.
   ///
   /// A secondary Region may need LSNs to map each extent that is written for the first time. It also needs one LSN per

@@ -31,7 +31,7 @@ package final class ReplicatedVolume: RegionVolume {
 
   package init(
     _ volume: Volume, stoppingReadersBy stop: @escaping (VolumeEpoch) -> Bool,
-    openingAnewBy open: @escaping () throws(VolumeError) -> Volume
+    reopeningBy open: @escaping () throws(VolumeError) -> Volume
   ) {
     (self.volume, onStopReaders, onReopen) = (volume, stop, open)
   }
@@ -39,7 +39,7 @@ package final class ReplicatedVolume: RegionVolume {
   package var pageSize: Int { volume.pageSize }
   package var vdl: LSN { volume.vdl }
   /// Whether the volume inherits pages from a backup, which are not in its log and must be copied before replication.
-  package var inherits: Bool { volume.heir != nil }
+  package var inherits: Bool { volume.inheritedReader != nil }
   package func extent(of page: PageID) -> Range<UInt64> { volume.driver.withWriter { $0.extent(of: page) } }
   package func holdLog(after lsns: [LSN]) { volume.driver.withWriter { $0.holdLogForRegions(after: lsns) } }
   package func stopReaders() { hasOtherReaders = onStopReaders(volume.epoch) }
@@ -49,7 +49,7 @@ package final class ReplicatedVolume: RegionVolume {
     // the log.
     if objects == nil || page <= PageID(object: ObjectID(1), index: 0) { objects = volume.objects.filter(\.isShared) }
     let all = objects ?? []
-    for object in all[firstPlace(all.count) { all[$0] >= page.object }...] {
+    for object in all[partitionPoint(all.count) { all[$0] >= page.object }...] {
       guard let range = volume.rawPagesInUse(of: object, from: object == page.object ? page.index : 0) else { continue }
       return PageSpan(first: PageID(object: object, index: range.lowerBound), count: min(256, range.count))
     }
@@ -86,7 +86,7 @@ package final class ReplicatedVolume: RegionVolume {
 
   package func commit(_ transaction: borrowing MiniTransaction, afterGap gap: UInt64, isWhole: Bool) throws(VolumeError)
   {
-    if hasOtherReaders { try openAnew() }
+    if hasOtherReaders { try reopenVolume() }
     volume.gate?.hidesCommits = !isWhole
     let lsn = try volume.driver.issue { [volume] writer, now, effects throws(VolumeError) in
       try writer.commit(
@@ -94,7 +94,7 @@ package final class ReplicatedVolume: RegionVolume {
     }
     try volume.waitUntilStored(lsn)
   }
-  package func leaveGapsAnew() { volume.driver.withWriter { $0.leaveGapsAnew() } }
+  package func resetGaps() { volume.driver.withWriter { $0.resetGaps() } }
   package func release(_ object: ObjectID, within pages: Range<UInt64>) throws(VolumeError) {
     _ = try volume.discardRaw(object, within: pages)
   }
@@ -125,7 +125,7 @@ package final class ReplicatedVolume: RegionVolume {
     }
     try volume.waitUntilStored(lsn)
   }
-  package func openAnew() throws(VolumeError) {
+  package func reopenVolume() throws(VolumeError) {
     volume.gate?.voidsAll = true
     (reader, logs) = (nil, [])
     volume = try onReopen()

@@ -10,7 +10,7 @@ import BorealisVolume
 // which the inheritance ends. All methods block.
 extension VolumeWriterHost {
   /// The reader of the inherited pages, or nil if the volume no longer depends on a backup.
-  package var heir: InheritedPageReader? { inheritedSlot.active() }
+  package var inheritedReader: InheritedPageReader? { inheritedSlot.active() }
   /// The random ID of the latest inheritance, even if that has ended since the volume was opened.
   package var inheritanceGeneration: UInt64? { inheritedSlot.any?.inheritance.generation }
   private func readHead(_ page: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
@@ -90,7 +90,7 @@ extension VolumeWriterHost {
   /// Durably records that the inherited pages are to be copied; a copy that is in progress keeps its position.
   package func beginCopy(as base: InheritedPageReader) throws(VolumeError) {
     let lsn = try commitLocked(of: base) { transaction throws(VolumeError) in
-      try base.inheritance.copy([], goingOnAt: base.inheritance.cursor(readHead), into: &transaction, readHead)
+      try base.inheritance.copy([], resumingAt: base.inheritance.cursor(readHead), into: &transaction, readHead)
     }
     try waitUntilStored(lsn)
   }
@@ -98,11 +98,11 @@ extension VolumeWriterHost {
   ///
   /// A page whose `bytes` is nil is absent from the backup. No ownership bit is set, so reads do not use the copies
   /// until `endInheriting`.
-  package func copy(_ pages: [(page: PageID, bytes: [UInt8]?)], goingOnAt next: PageID, as base: InheritedPageReader)
+  package func copy(_ pages: [(page: PageID, bytes: [UInt8]?)], resumingAt next: PageID, as base: InheritedPageReader)
     throws(VolumeError) -> LSN
   {
     try commitLocked(of: base) { transaction throws(VolumeError) in
-      try base.inheritance.copy(pages, goingOnAt: next, into: &transaction, readHead)
+      try base.inheritance.copy(pages, resumingAt: next, into: &transaction, readHead)
     }
   }
   /// Durably ends the inheritance, which requires that the storage nodes now hold the contents of every inherited page.

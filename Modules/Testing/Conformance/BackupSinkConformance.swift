@@ -132,7 +132,7 @@ struct SinkTrial: Sendable {
     }
     if let delay { try await Task.sleep(for: delay) }
     task.cancel()
-    let hasEnded = await withTimeLimit(milliseconds: UInt64(max(0, timeout / .milliseconds(1)))) {
+    let hasEnded = await withTimeout(milliseconds: UInt64(max(0, timeout / .milliseconds(1)))) {
       await task.value
       return true
     }

@@ -110,7 +110,7 @@ final class EngineTrial: Sendable {
   func failure(
     of what: String, _ body: @escaping @Sendable () async throws -> Void
   ) async throws -> (any Error)? {
-    let ended = await withTimeLimit(milliseconds: timeout) { () -> Result<Void, any Error> in
+    let ended = await withTimeout(milliseconds: timeout) { () -> Result<Void, any Error> in
       do { return .success(try await body()) } catch { return .failure(error) }
     }
     switch ended {

@@ -89,7 +89,7 @@ public enum ModelEndpointConformance {
     Check(name: "5 a cancelled call ends, and leaves the model usable") { endpoint, task in
       let call = Task { _ = try await ask(endpoint, task, [plain[0]]) }
       call.cancel()
-      try expect(await withTimeLimit(milliseconds: 60_000) { await call.result } != nil, "the call has not ended")
+      try expect(await withTimeout(milliseconds: 60_000) { await call.result } != nil, "the call has not ended")
       _ = try await ask(endpoint, task, [plain[0]])
     },
     Check(name: "6 another task is unsupported") { endpoint, task in

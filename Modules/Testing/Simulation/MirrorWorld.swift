@@ -33,7 +33,7 @@ final class MirrorWorld {
   init(seed: UInt64, bug: GlobalBug?) {
     chance = DeterministicGenerator(seed: seed)
     (limits.gap, limits.gapRecords, limits.transactionBytes, limits.plantedBug) = (96, 8, 64 << 10, bug)
-    (limits.parcelBytes, limits.heartbeat) = (8 << 10, 25_000_000)
+    (limits.batchBytes, limits.heartbeat) = (8 << 10, 25_000_000)
     source = SimulatedRegionVolume(pageSize: Self.pageSize, limits, transactionBytesMax: .max, seed: chance.next())
     volume = SteppedRegionVolume(pageSize: Self.pageSize, limits, seed: chance.next())
     volume.fleet.onViolation = { [unowned self] in fail($0) }
@@ -99,7 +99,7 @@ final class MirrorWorld {
         volume.waitingWrite = PageWrite(SimulatedRegionVolume.lineage, [UInt8(chance.below(256))])
       }
     }
-    if let record = primary?.state?.record { try secondary?.hear(record, wallClock: 0) }
+    if let record = primary?.state?.record { try secondary?.adopt(record, wallClock: 0) }
     var out: [RegionMachine<SteppedRegionVolume>.Outgoing] = []
     for message in messages { secondary?.receive(message, from: "a", now: volume.fleet.now, into: &out) }
     _ = try secondary?.step(now: volume.fleet.now, into: &out)

@@ -101,7 +101,7 @@ extension RegionWorld {
     } else if record.identity != identity || !record.members.contains(where: { $0.name == region.name }) {
       return
     }
-    try machine.hear(record, wallClock: now.nanoseconds)
+    try machine.adopt(record, wallClock: now.nanoseconds)
     // Production serializes changes of role, so a switchover never continues in a later term.
     if !machine.isPrimary { region.switchover = nil }
   }
@@ -137,7 +137,7 @@ extension RegionWorld {
         let (sender, packet) = region.inbox.removeFirst()
         switch packet {
         case .record(let record): try adopt(record, region, &machine)
-        case .reopened: if sender == machine.state?.record.primary { machine.beginSessionAnew() }
+        case .reopened: if sender == machine.state?.record.primary { machine.restartSession() }
         case .message(let identity, let bytes):
           guard let message = RegionMessage(bytes) else { return fail("error: a message of \(sender) cannot be read") }
           if identity == machine.state?.record.identity { machine.receive(message, from: sender, now: now, into: &out) }
@@ -151,7 +151,7 @@ extension RegionWorld {
       let bytes = message.encoded
       digest.event(now.nanoseconds, UInt64(bytes[1]), message.session, UInt64(bytes.count))
       count(message, to: to)
-      if breaksSessions, case .parcel(_, 0, _, _) = message.body, chance.chance(1, in: 2) {
+      if breaksSessions, case .batch(_, 0, _, _) = message.body, chance.chance(1, in: 2) {
         region.order = region.order ?? .reopen
       }
       story.detail(now, "\(region.name) to \(to): \(String("\(message.body)".prefix(200)))")
@@ -162,14 +162,14 @@ extension RegionWorld {
   }
   private func count(_ message: RegionMessage, to name: String) {
     switch message.body {
-    case .parcel(_, let number, let compared, let changes):
+    case .batch(_, let number, let compared, let changes):
       if number == 0 { if compared == nil { counts.resumptions += 1 } else { counts.comparisons += 1 } }
       guard compared != nil, !isLoaded, let region = regions.first(where: { $0.name == name }) else { return }
       _ = try? PageChanges.forEach(in: changes, pageSize: pageSize) { entry, _ in
         if case .change = entry { region.pagesSent += 1 }
       }
     case .reset(let needsComparison): if needsComparison { counts.logsLost += 1 }
-    case .hello, .digests, .progress, .wish: break
+    case .hello, .digests, .progress, .skipRequest: break
     }
   }
 

@@ -50,10 +50,10 @@ final class RegionWorld {
     self.hostBug = hostBug
     var chance = DeterministicGenerator(seed: seed)
     var limits = ReplicationLimits()
-    (limits.parcelBytes, limits.windowBytes) = (256 << chance.index(4), 4096 << chance.index(3))
+    (limits.batchBytes, limits.windowBytes) = (256 << chance.index(4), 4096 << chance.index(3))
     limits.transactionBytes = 2048 << chance.index(6)
     (limits.listPages, limits.lists) = (4 << chance.index(4), 1 + UInt32(chance.below(3)))
-    (limits.heartbeat, limits.silence, limits.plantedBug) = (25_000_000, 300_000_000, bug)
+    (limits.heartbeat, limits.sessionTimeout, limits.plantedBug) = (25_000_000, 300_000_000, bug)
     hasAmpleLimits = chance.chance(3, in: 4)
     (limits.gap, limits.gapRecords) = (hasAmpleLimits ? 96 : 24, 8)
     self.limits = limits
@@ -75,7 +75,7 @@ final class RegionWorld {
   }
   /// A one-line summary of the settings derived from the seed.
   var summary: String {
-    "Regions of \(regions.map(\.hosts.count)) hosts, pages of \(pageSize) bytes, replication batches of \(limits.parcelBytes), mini-transactions of"
+    "Regions of \(regions.map(\.hosts.count)) hosts, pages of \(pageSize) bytes, replication batches of \(limits.batchBytes), mini-transactions of"
       + " \(limits.transactionBytes), latency \(latency / 1_000_000) ms, recovery point "
       + (recoveryPoint.map { "\($0 / 1_000_000) ms" } ?? "none")
   }

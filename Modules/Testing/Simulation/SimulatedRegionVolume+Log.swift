@@ -65,7 +65,7 @@ extension SimulatedRegionVolume {
   /// It voids the next `count` LSNs, or LAL of them if `count` is nil.
   private func open(voiding count: UInt64?) {
     holdLog(after: [])
-    leaveGapsAnew()
+    resetGaps()
     (hasReaders, waitingWrite, isMirroring) = (false, nil, count != nil)
     (hasOtherReaders, needsOpening) = (false, false)
     for (point, issued) in leftovers {
@@ -145,7 +145,7 @@ extension SimulatedRegionVolume {
     if last >= first.advanced(by: UInt64(recordsMax)) { onViolation("too large: a mini-transaction in a gap") }
     try flush()
   }
-  func openAnew() throws(VolumeError) {
+  func reopenVolume() throws(VolumeError) {
     try countCall()
     open(voiding: limits.plantedBug == .promoteWithoutJump ? 0 : nil)
     isMirroring = false

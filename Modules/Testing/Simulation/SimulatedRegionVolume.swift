@@ -113,7 +113,7 @@ final class SimulatedRegionVolume: RegionVolume {
     let place = place(from: lsn)
     return place <= durablePlace && points[place].lsn == lsn ? points[place] : nil
   }
-  private func place(from lsn: LSN) -> Int { firstPlace(points.count) { points[$0].lsn >= lsn } }
+  private func place(from lsn: LSN) -> Int { partitionPoint(points.count) { points[$0].lsn >= lsn } }
   static func place(of page: PageID) -> Int? {
     objects.firstIndex(of: page.object).flatMap { page.index < objectPages ? $0 * objectPages + Int(page.index) : nil }
   }
@@ -122,7 +122,7 @@ final class SimulatedRegionVolume: RegionVolume {
   func durablePage(_ page: PageID) -> [UInt8] { durable.ownPages[page] ?? zeros }
   /// The durable records of shared pages above one LSN and up to another.
   func sharedRecords(after: LSN, through: LSN) -> [Record] {
-    let first = firstPlace(durable.records) { records[$0].lsn > after }
+    let first = partitionPoint(durable.records) { records[$0].lsn > after }
     return records[first..<durable.records].prefix { $0.lsn <= through }.filter(\.change.page.object.isShared)
   }
 
@@ -180,7 +180,7 @@ final class SimulatedRegionVolume: RegionVolume {
   func issueBacktrack() {
     var point = points[chance.index(points.count)]
     (point.ownPages, counts.breaks) = (head.ownPages, counts.breaks + 1)
-    leaveGapsAnew()
+    resetGaps()
     _ = append([Change(page: Inheritance.headerPage, kind: .image)], showing: point)
   }
   /// Makes some more mini-transactions durable, or none.
@@ -201,7 +201,7 @@ final class SimulatedRegionVolume: RegionVolume {
   }
   func span(from page: PageID) -> PageSpan? {
     let (isMapped, pages) = (head.isMapped, Self.sharedPages)
-    let from = firstPlace(pages.count) { pages[$0] >= page }
+    let from = partitionPoint(pages.count) { pages[$0] >= page }
     guard let first = (from..<pages.count).first(where: { isMapped[$0 / Self.extentPages] }) else { return nil }
     let run = (first..<pages.count).prefix {
       isMapped[$0 / Self.extentPages] && pages[$0].object == pages[first].object
@@ -221,15 +221,15 @@ final class SimulatedRegionVolume: RegionVolume {
   }
   func log(after lsn: LSN) -> (any RegionLog)? { point(at: lsn).map { Log(self, next: $0.records) } }
   func holdLog(after lsns: [LSN]) {
-    hold = lsns.map { lsn in firstPlace(records.count) { records[$0].lsn > lsn } }.filter { $0 >= floor }.min()
+    hold = lsns.map { lsn in partitionPoint(records.count) { records[$0].lsn > lsn } }.filter { $0 >= floor }.min()
   }
   func stopReaders() { (hasReaders, needsOpening) = (false, hasOtherReaders && !ignoresOtherReaders) }
 
-  func leaveGapsAnew() { hasRecords = hasRecords.map { _ in false } }
+  func resetGaps() { hasRecords = hasRecords.map { _ in false } }
 
   func commit(_ transaction: borrowing MiniTransaction, afterGap gap: UInt64, isWhole: Bool) throws(VolumeError) {
     if needsOpening {
-      try openAnew()
+      try reopenVolume()
       hasReopened = true
     }
     if isMirroring { onViolation("conflicting logs: the secondary commits locally outside a gap") }

@@ -175,7 +175,7 @@ extension Simulation {
       let start = wallClock - Self.window
       let machine = ArchiveCollection(
         of: sink.all, upTo: archiver.archived, keeping: .window(since: start, budget: .max),
-        runs: Array(1..<nextInstance), underWay: [], number: archiveChance.next(),
+        runs: Array(1..<nextInstance), inProgress: [], number: archiveChance.next(),
         unusable: sink.incompleteBases(in: sink.all))
       archiver.changesAtCollection = sink.changes
       return archiver.collection = (machine, start, sink.all)
@@ -209,7 +209,7 @@ extension Simulation {
         if archiver.changesAtCollection != sink.changes { sink.lostAt = now }
       case .delete(let name):
         story.detail(now, "the sink deletes \(name)")
-        if collection.doomed.contains(name) { archiver.verifier.willDelete(collection.doomed) }
+        if collection.obsolete.contains(name) { archiver.verifier.willDelete(collection.obsolete) }
         sink.delete(name)
         if archiveChance.chance(9, in: 10) { continue }
       }

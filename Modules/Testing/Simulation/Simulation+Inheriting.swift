@@ -148,7 +148,7 @@ extension Simulation {
       var pages: [(page: PageID, bytes: [UInt8]?)] = []
       for page in some { pages.append((page, try inheritedState.pages.page(page))) }
       try inheritedState.inheritance.copy(
-        pages, goingOnAt: rest.first ?? beyond, into: &transaction, rawRead(writer.view))
+        pages, resumingAt: rest.first ?? beyond, into: &transaction, rawRead(writer.view))
       return rest
     }
     guard let rest else { return }

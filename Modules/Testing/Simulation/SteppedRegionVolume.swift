@@ -87,9 +87,9 @@ final class SteppedRegionVolume: RegionVolume {
       if limits.plantedBug == .voidNothingInGap, voided != nil { voided = 0 }
       if let voided, voided <= count { return }
     }
-    try openAnew()
+    try reopenVolume()
   }
-  func openAnew() throws(VolumeError) {
+  func reopenVolume() throws(VolumeError) {
     try open(voiding: nil)
     if let ending = try MirrorMark.ending(at: vdl, pageSize: pageSize, page) {
       try commit(ending, afterGap: 0, isWhole: true)
@@ -171,7 +171,7 @@ final class SteppedRegionVolume: RegionVolume {
   var transactionBytesMax: Int { writer.machine.transactionBytesMax }
   func isMapped(_ page: PageID) -> Bool { writer.machine.isMapped(page) }
   func extent(of page: PageID) -> Range<UInt64> { writer.machine.extent(of: page) }
-  func leaveGapsAnew() { writer.machine.leaveGapsAnew() }
+  func resetGaps() { writer.machine.resetGaps() }
   func noteWritten(_ write: PageWrite) { if waitingWrite == write { waitingWrite = nil } }
   // This volume has neither readers nor secondaries of its own, so the next three methods do nothing.
   func stopReaders() {}

@@ -45,7 +45,7 @@ final class RegionPrefetcher: Sendable {
   private var isActive: Bool { !isStopped.load(ordering: .relaxed) && isWanted() }
 
   private func run() {
-    WorkerThread.letOthersFinish()
+    WorkerThread.useBatchScheduling()
     while let region = nextRegion() {
       if let path = names.path(of: region.inode), load(region) {
         let bytes = Array(mountPoint.utf8) + path.flatMap { [UInt8(ascii: "/")] + $0.bytes }

@@ -44,7 +44,7 @@
       routesChanged = changed
       // Subscribing before any client can connect ensures that no event is missed.
       let events = cluster.events
-      cluster.whenEndpointsNarrow { [weak table, weak kernel] in
+      cluster.whenTargetsAreRemoved { [weak table, weak kernel] in
         for relay in table?.relays ?? [] { relay.follow() }
         changed.yield()
         await table?.updateForwarding(in: kernel, onError)

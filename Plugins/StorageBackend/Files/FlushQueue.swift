@@ -77,7 +77,7 @@ final class FlushQueue: FlushLeadership {
   }
 
   private func run(_ ring: FlushRing) {
-    WorkerThread.letOthersFinish()
+    WorkerThread.useBatchScheduling()
     var taken: [QueuedLogWrite] = []
     while true {
       inbox.withLock { swap(&$0, &taken) }

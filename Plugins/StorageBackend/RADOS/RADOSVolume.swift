@@ -132,9 +132,9 @@
       fleet.setShared(readTimeout: Self.readTimeoutNanoseconds, atStop: atStop)
       // Retry the nodes whose pools did not respond, because their OSDs may return.
       for node in fleet.topology.map(\.node) where fleet.startFailure(of: node)?.code == .inputOutput {
-        fleet.keepTrying(node)
+        fleet.scheduleRestart(node)
       }
-      onTaken { [weak fleet] in fleet?.giveWay() }
+      onTaken { [weak fleet] in fleet?.stopAfterTakeover() }
       return fleet
     }
 
@@ -152,7 +152,7 @@
     }
 
     /// Returns a nonblocking function for the total and free space of the fullest pool, or nil if Ceph reports none.
-    package func watchRoom() -> (@Sendable () -> (total: ByteCount, free: ByteCount))? {
+    package func watchFreeSpace() -> (@Sendable () -> (total: ByteCount, free: ByteCount))? {
       space.refresh()
       let pools = pools(try? VolumeLayout.load(from: objects))
       let fullest: @Sendable () -> PoolSpace.Space? = { [space] in

@@ -121,7 +121,7 @@ extension DatabaseServerEngine {
   }
 
   /// Refuses a new database that would not fit, because its first flush would wait for space without a message.
-  package func checkRoom(of cluster: String, mebibytes needed: UInt64) throws(ServerError) {
+  package func checkFreeSpace(of cluster: String, mebibytes needed: UInt64) throws(ServerError) {
     guard let free = serverOptions.freeSpace.map({ $0().free.value >> 20 }), free < needed else { return }
     throw ServerError(
       .notStarted, "the database of \(cluster)",

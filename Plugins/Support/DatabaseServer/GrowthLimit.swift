@@ -27,11 +27,11 @@ package final class GrowthLimit: Sendable {
     var isShort = false
     var until = Instant.zero
     var marginEnd = Instant.zero
-    /// The value of `PromisedRoom.granted` at the last check.
+    /// The value of `PromisedSpace.granted` at the last check.
     var granted: UInt64 = 0
   }
   /// The space that was granted to the writer's files, or nil for a reader.
-  package let promised: PromisedRoom?
+  package let promised: PromisedSpace?
   private let freeSpace: @Sendable () -> MountCapacity
   private let reserve: ByteCount
   /// Receives the reason when growth stops, and nil when it resumes.
@@ -41,7 +41,7 @@ package final class GrowthLimit: Sendable {
 
   /// Fails if the free space is unknown.
   package init?(
-    _ options: any ServerOptions, promised: PromisedRoom? = nil,
+    _ options: any ServerOptions, promised: PromisedSpace? = nil,
     onChange: @escaping @Sendable (String?) -> Void = { _ in }
   ) {
     guard let freeSpace = options.freeSpace else { return nil }
@@ -86,5 +86,5 @@ package final class GrowthLimit: Sendable {
     }
   }
   /// Rechecks the free space after growth has stopped, so that `onChange` is called even if no file tries to grow.
-  package func lookAgain() { if lastCheck.withLock({ $0.isShort }) { _ = refusesGrowth } }
+  package func recheck() { if lastCheck.withLock({ $0.isShort }) { _ = refusesGrowth } }
 }

@@ -43,7 +43,7 @@ package final class ProcessorShare: Sendable {
     }
   }
   /// Resets the share for a while, because a server does not answer.
-  package func giveBack(now: Instant = SystemClock.now) {
+  package func reset(now: Instant = SystemClock.now) {
     state.withLock { state in
       guard let nice = state.nice, nice < 0 else { return }
       state.nice = 0

@@ -45,7 +45,7 @@ package struct ServerAccount: Sendable {
       obstacle = "the mounter cannot change the owner that it shows"
     } else if !isMapped(id) {
       obstacle = "this container does not have the user ID \(id)"
-    } else if let closed = SystemFiles.impassable(note, for: user) {
+    } else if let closed = SystemFiles.firstInaccessibleParent(note, for: user) {
       obstacle = "other users cannot enter \(closed) (run 'chmod o+x \(closed)' and restart the cluster)"
     } else {
       // Only operators read the file, so a full disk must not prevent the start.

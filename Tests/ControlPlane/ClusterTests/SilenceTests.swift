@@ -31,11 +31,11 @@ struct SilenceTests {
   }
 
   @Test("a machine is as crowded as many threads want each of its processors")
-  func crowding() {
-    #expect(SystemInfo.crowding("30.62 17.65 10.44 35/1021 18458\n", processors: 2) == 17.5)
-    #expect(SystemInfo.crowding("0.00 0.01 0.05 1/119 18458\n", processors: 8) == 1)
-    #expect(SystemInfo.crowding("", processors: 2) == 1)
-    #expect(SystemInfo.crowding() >= 1)
+  func runnableThreadsPerProcessor() {
+    #expect(SystemInfo.runnableThreadsPerProcessor("30.62 17.65 10.44 35/1021 18458\n", processors: 2) == 17.5)
+    #expect(SystemInfo.runnableThreadsPerProcessor("0.00 0.01 0.05 1/119 18458\n", processors: 8) == 1)
+    #expect(SystemInfo.runnableThreadsPerProcessor("", processors: 2) == 1)
+    #expect(SystemInfo.runnableThreadsPerProcessor() >= 1)
   }
 
   @Test("where nobody answers, the machine is given time: four times as many checks as where one of three is silent")

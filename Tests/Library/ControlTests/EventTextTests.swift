@@ -125,15 +125,17 @@ struct EventTextTests {
 
   @Test("a trouble is told once, and again after it was over for a minute")
   func once() {
-    let filter = NewsFilter()
-    func isNews(_ text: String, _ seconds: UInt64) -> Bool { filter.isNews(text, at: seconds * 1_000_000_000) }
-    #expect(isNews("full", 0))
+    let filter = RepeatFilter()
+    func shouldReport(_ text: String, _ seconds: UInt64) -> Bool {
+      filter.shouldReport(text, at: seconds * 1_000_000_000)
+    }
+    #expect(shouldReport("full", 0))
     // As long as it goes on, whatever that takes.
-    for second in stride(from: UInt64(1), to: 300, by: 30) { #expect(!isNews("full", second)) }
-    #expect(isNews("failed", 5))
-    #expect(isNews("full", 400))
+    for second in stride(from: UInt64(1), to: 300, by: 30) { #expect(!shouldReport("full", second)) }
+    #expect(shouldReport("failed", 5))
+    #expect(shouldReport("full", 400))
     // More sentences than are kept do not make old ones of those that go on.
-    for i in 0..<1000 { #expect(isNews("\(i)", 410)) }
-    #expect(!isNews("full", 411))
+    for i in 0..<1000 { #expect(shouldReport("\(i)", 410)) }
+    #expect(!shouldReport("full", 411))
   }
 }

@@ -145,7 +145,7 @@ extension PostgreSQLTests {
     }
 
     @Test func promisedRoomEndsWithFoldingAndWithTheFile() {
-      let (promised, file) = (PromisedRoom(pageSize: 8192), InodeNumber(7))
+      let (promised, file) = (PromisedSpace(pageSize: 8192), InodeNumber(7))
       func bytes(at seconds: UInt64) -> UInt64 {
         promised.bytes(now: Instant(nanoseconds: seconds * 1_000_000_000)).value
       }
@@ -190,7 +190,7 @@ extension PostgreSQLTests {
         told.withLock { $0.count == 1 && $0[0]?.hasPrefix("free space for table growth: 5 MiB") == true })
       room.withLock { $0.free = .gibibytes(9) }
       try await eventually("growth is allowed again") {
-        limit.lookAgain()
+        limit.recheck()
         return told.withLock { $0.count > 1 }
       }
       #expect(told.withLock { $0.count == 2 && $0[1] == nil })

@@ -22,7 +22,7 @@ struct OneProcessorTests {
     let thread = Self.thread
     let before = allowed(thread)
     func bind(_ owner: Int32) -> String {
-      let together = OneProcessor(for: [thread, .max], owner: owner)
+      let together = ProcessorPin(for: [thread, .max], owner: owner)
       let now = allowed(thread)
       _ = consume together
       return now
@@ -33,7 +33,7 @@ struct OneProcessorTests {
     // Where there is more than one, two owners that follow each other have two.
     #expect(Set(places).count == (before.contains("-") || before.contains(",") ? 2 : 1), "\(places) of \(before)")
     // A thread that is started meanwhile does not stay there.
-    let together = OneProcessor(for: [thread], owner: 7)
+    let together = ProcessorPin(for: [thread], owner: 7)
     let ofAnother = Mutex("")
     WorkerThread { ofAnother.withLock { $0 = allowed(Self.thread) } }.join()
     _ = consume together

@@ -13,11 +13,11 @@ import Testing
     let written = Written()
     let share = ProcessorShare { nice in written.values.withLock { $0.append(nice) } }
     func minute(_ minutes: UInt64) -> Instant { Instant.zero.advanced(byMilliseconds: minutes * 60_000) }
-    share.giveBack(now: minute(1))
+    share.reset(now: minute(1))
     share.set(-5, now: minute(1))
     share.set(-5, now: minute(2))
-    share.giveBack(now: minute(3))
-    share.giveBack(now: minute(4))
+    share.reset(now: minute(3))
+    share.reset(now: minute(4))
     share.set(-5, now: minute(12))
     #expect(written.values.withLock { $0 } == [-5, 0])
     share.set(-5, now: minute(13))

@@ -16,7 +16,7 @@ import Testing
   /// What a collection deletes that keeps everything from time 100 on.
   private func deleted(of names: [String], upTo head: ArchivePosition, held: ArchivePosition? = nil) -> Set<String> {
     var collection = ArchiveCollection(
-      of: map(names), upTo: head, keeping: .window(since: 100, budget: .max), runs: [1, 2], underWay: [], number: 1)
+      of: map(names), upTo: head, keeping: .window(since: 100, budget: .max), runs: [1, 2], inProgress: [], number: 1)
     var deleted: Set<String> = []
     while let step = collection.next() {
       if case .delete(let name) = step, names.contains(name) { deleted.insert(name) }

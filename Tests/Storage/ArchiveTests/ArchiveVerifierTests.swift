@@ -109,8 +109,8 @@ import Testing
       if isListRead { map.lists[new.name] = list }
       return ArchiveCollection(
         of: map, upTo: Self.at(40), keeping: .window(since: 39 * Self.second, budget: .max),
-        runs: others.isEmpty ? [1, 9] : [1], underWay: [], number: 1
-      ).doomed
+        runs: others.isEmpty ? [1, 9] : [1], inProgress: [], number: 1
+      ).obsolete
     }
     #expect(deleted([]) == [Self.log(0), Self.log(10)])
     #expect(deleted([Self.base(35).name, Self.base(35).partName(0)]).contains(old.partName(0)) == isListRead)
@@ -120,9 +120,9 @@ import Testing
     func deleted(since start: UInt64, damaged: ArchiveBase) -> Set<String> {
       var collection = ArchiveCollection(
         of: ArchiveMap(History().sizes), upTo: Self.at(40), keeping: .window(since: start * Self.second, budget: .max),
-        runs: [1], underWay: [], number: 1, unusable: [damaged.name])
+        runs: [1], inProgress: [], number: 1, unusable: [damaged.name])
       while let step = collection.next() { if case .readPins = step { collection.spare([], now: 0) } }
-      return collection.doomed
+      return collection.obsolete
     }
     #expect(deleted(since: 30, damaged: Self.base(25)).isEmpty)
     #expect(deleted(since: 20, damaged: Self.base(10)).isEmpty)

@@ -57,7 +57,7 @@ import Testing
     let layer = LogLayer(after: .init(LSN(1), run: 0), through: Self.point.position, firstTime: 1, lastTime: 1)
     try await history.write(layer.name, writer.finish(commits: [Self.point.commit]))
     try await history.write(ArchiveBase(begin: LSN(1), end: LSN(2), run: 1, time: 1).name, BaseList().encoded)
-    try await history.writeManifestIfAbsent(HistoryCard(cluster: "test", engine: "none", pageSize: 4096))
+    try await history.writeManifestIfAbsent(HistoryManifest(cluster: "test", engine: "none", pageSize: 4096))
     return history
   }
 
@@ -135,7 +135,7 @@ import Testing
     let encryption = HistoryEncryption(StubKeys("key"))
     _ = try await encryption.sink(of: "b", in: sink)
     try await sink.delete("histories/b")
-    try await sink.write("histories/b", HistoryCard(cluster: "test", engine: "none", pageSize: 4096).encoded)
+    try await sink.write("histories/b", HistoryManifest(cluster: "test", engine: "none", pageSize: 4096).encoded)
     let repaired = try await encryption.sink(of: "b", in: sink)
     #expect(repaired == nil)
   }

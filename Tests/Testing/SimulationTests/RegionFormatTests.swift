@@ -29,7 +29,7 @@ import Testing
     }
   }
   private func changes() throws -> [UInt8] {
-    guard case .parcel(55, 12, 6, let changes) = RegionMessage(try fixture("message-4-parcel"))?.body else { return [] }
+    guard case .batch(55, 12, 6, let changes) = RegionMessage(try fixture("message-4-parcel"))?.body else { return [] }
     return changes
   }
   /// The bytes with a few of them changed, and now and then cut short; or bytes that have nothing to do with them.
@@ -82,9 +82,9 @@ import Testing
     var list = DigestList(end: PageID(object: ObjectID(2), index: 8))
     list.spans = [DigestList.Span(first: PageID(object: ObjectID(1), index: 4), digests: [0, 99])]
     #expect(read[1].body == .digests(number: 6, list))
-    #expect(read[2].body == .progress(parcels: 12, lists: 7, Self.position))
+    #expect(read[2].body == .progress(batches: 12, lists: 7, Self.position))
     #expect(read[4].body == .reset(needsComparison: true))
-    #expect(read[5].body == .wish(above: LSN(9000)))
+    #expect(read[5].body == .skipRequest(above: LSN(9000)))
   }
   @Test func changesAreReadAndWrittenAsAtFirst() throws {
     let bytes = try fixture("changes-next") + changes()

@@ -22,7 +22,7 @@ final class OptimisticConnection: SQLBatchConnection {
 
   private let optimistic: OptimisticWriter
   private let state: Guarded<State>
-  private let turns = Turns()
+  private let turns = AsyncMutex()
 
   init(_ writer: any SQLConnection, _ optimistic: OptimisticWriter) {
     (self.optimistic, state) = (optimistic, Guarded(State(writer: writer)))

@@ -14,7 +14,7 @@ extension ClusterHost {
       (try? successor(nil)) != nil
     else { return }
     cluster.post("handoverBeforeStop", "host \(name) hands the writer over to another host before it stops")
-    let failure = await withTimeLimit(milliseconds: Self.stopTimeout) { [self] () -> String in
+    let failure = await withTimeout(milliseconds: Self.stopTimeout) { [self] () -> String in
       do { _ = try await handOver(to: nil, isStopping: true) } catch { return "\(error)" }
       return ""
     }
@@ -26,7 +26,7 @@ extension ClusterHost {
 
   /// Whether this host has the volume open: it runs the writer, or replicates into the volume of a secondary Region.
   private var holdsVolume: Bool {
-    get async { await cluster.standing.writer != nil || state.withLock { $0.report.state.duty == .writes } }
+    get async { await cluster.writerState.writer != nil || state.withLock { $0.report.state.duty == .writes } }
   }
 
   /// The text for the status and the event log while this host is cut off, which means that its `WriterLease` has
@@ -53,7 +53,7 @@ extension ClusterHost {
     }
     let askedAt = SystemClock.wallClock
     if isStopping {
-      _ = await withTimeLimit(milliseconds: Self.checkpointTimeout) { [cluster] in await cluster.prepareHandover() }
+      _ = await withTimeout(milliseconds: Self.checkpointTimeout) { [cluster] in await cluster.prepareHandover() }
     } else {
       await cluster.prepareHandover()
     }

@@ -21,7 +21,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
     access.freeBytes = { link.diskSpace?.free.value }
   }
 
-  var room: (total: ByteCount, free: ByteCount)? { link.diskSpace }
+  var diskSpace: (total: ByteCount, free: ByteCount)? { link.diskSpace }
   var alerts: [StorageAlert] { link.recentReports().values.flatMap { $0.state.alerts ?? [] } }
   var isOpen: Bool { !link.rpc.isClosed }
   func close() { link.rpc.close() }

@@ -26,7 +26,7 @@ extension RegionHost {
       await cluster.stopReaders()
     }
     let now = SystemClock.wallClock
-    try await replicator.perform { machine throws(VolumeError) in try machine.hear(record, wallClock: now) }
+    try await replicator.perform { machine throws(VolumeError) in try machine.adopt(record, wallClock: now) }
   }
 
   /// Saves the Region's data in a snapshot if possible, and tells the operator how to read it.

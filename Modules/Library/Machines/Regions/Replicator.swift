@@ -168,7 +168,7 @@ final class Replicator: Sendable {
       driver.wake()
       blocking { [cluster] in await cluster.stopReaders() }
       return shared.withLock { $0 } == epoch
-    } openingAnewBy: { [cluster, reopening] () throws(VolumeError) in
+    } reopeningBy: { [cluster, reopening] () throws(VolumeError) in
       reopening.withLock { $0 = true }
       defer { reopening.withLock { $0 = false } }
       // The state machine finishes its step on the reopened volume, and `run` then creates a new state machine.

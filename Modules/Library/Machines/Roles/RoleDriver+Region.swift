@@ -72,7 +72,7 @@ extension RoleDriver {
       // The primary has reopened its volume, which ends its replication sessions, so start a new one. The first epoch
       // that is seen is no such change, and a restart could interrupt the transfer of pages. The call fails only if
       // replication is not running, and then its next start begins a new session anyway.
-      if membership.primaryOpening != nil { Task { try? await region.replicator.perform { $0.beginSessionAnew() } } }
+      if membership.primaryOpening != nil { Task { try? await region.replicator.perform { $0.restartSession() } } }
       membership.primaryOpening = (term, report.epoch)
     }
     guard isCurrent, controller.state == .holding || controller.state == .writing, !membership.isChanging,

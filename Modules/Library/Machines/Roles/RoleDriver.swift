@@ -49,7 +49,7 @@ actor RoleDriver {
   }
 
   private func reconcile() async {
-    let standing = await cluster.standing
+    let writerState = await cluster.writerState
     let (now, hasOlderDuplicate) = (SystemClock.now, host?.hasOlderDuplicate == true)
     var inputs = RoleController.Inputs(region.map { WriterAssignment(term: 1, host: $0.name) })
     var isCutOff = false
@@ -68,7 +68,7 @@ actor RoleDriver {
       other.report.state.name == inputs.assignment?.host && now.nanoseconds(since: other.at) < FailureDetector.silence
         && host?.link.rpc.transport.isListening(other.peer) == true
     }
-    (inputs.hasWriter, inputs.hasFailed) = (standing.writer != nil, standing.hasFailed)
+    (inputs.hasWriter, inputs.hasFailed) = (writerState.writer != nil, writerState.hasFailed)
     inputs.hasWriterElsewhere = holder?.report.writer != nil
     var isFenced = false
     if let region {
@@ -86,7 +86,7 @@ actor RoleDriver {
     if controller.duty == .writes, !membership.isRetrying { note(failure: nil) }
     offer(others, isCutOff ? nil : inputs.assignment, isCutOff: isCutOff, now)
     await follow(holder, now)
-    report(standing.writer, tier: standing.tier)
+    report(writerState.writer, tier: writerState.tier)
   }
 
   // MARK: Actions
@@ -122,7 +122,7 @@ actor RoleDriver {
     if let region { await adopt(history: region.replicator.view.history) } else { try await findSecrets() }
     let (writer, fencedAt) = try await cluster.takeOver(assignment?.instance.map { InstanceIdentifier($0) })
     routing.lastWriter = nil
-    guard let last, let epoch = await cluster.standing.writer?.epoch else { return }
+    guard let last, let epoch = await cluster.writerState.writer?.epoch else { return }
     let cause: FailoverReport.Cause =
       assignment?.predecessor != nil ? .planned : hasEnded ? .writerEnded : .writerUnresponsive
     let now = SystemClock.wallClock

@@ -18,7 +18,7 @@ final class RemoteConnection: SQLBatchConnection {
   private let remote: RemoteInstance
   private let session: UInt64
   private let state = Guarded(State())
-  private let turns = Turns()
+  private let turns = AsyncMutex()
 
   init(to remote: RemoteInstance, session: UInt64) { (self.remote, self.session) = (remote, session) }
   deinit { close() }

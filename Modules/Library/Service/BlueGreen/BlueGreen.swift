@@ -60,7 +60,7 @@ package struct BlueGreen {
       if try production.server.isFollowed(by: standby.server, within: .seconds(10)) {
         lag = .now - begin
         obstacles = try BlueGreenComparison(production.server, standby.server)
-          .differencesInRows(patience: .seconds(60), onProgress: onProgress)
+          .differencesInRows(timeout: .seconds(60), onProgress: onProgress)
       } else {
         obstacles = [try lagMessage(production, standby)]
       }
@@ -140,7 +140,7 @@ package struct BlueGreen {
     try catchUp()
     let comparison = try BlueGreenComparison(production.server, standby.server)
     try comparison.startWatching()
-    try refuse(comparison.differencesInRows(patience: timeout, onProgress: onProgress))
+    try refuse(comparison.differencesInRows(timeout: timeout, onProgress: onProgress))
     // `breaches` scans the WAL since its previous call for changes that invalidate the comparison. Calling it twice now
     // leaves little to scan during the switch, while clients wait.
     try refuse(comparison.breaches() + obstacles(record, production, standby))

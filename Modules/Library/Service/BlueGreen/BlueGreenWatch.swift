@@ -79,7 +79,7 @@ final class BlueGreenWatch: Sendable {
     guard let record = await onThread({ [directory] in try? BlueGreen.Record.load(from: directory) }), record.isReady
     else { return state.withLock { $0 = State() } }
     // A paused cluster has no address, and is not resumed.
-    let address = await cluster.standing.writer?.address
+    let address = await cluster.writerState.writer?.address
     if record.unfinished == nil {
       guard let address else { return state.withLock { $0.confirmedAt = .now } }
       if await onThread({ [self] in (try? hasProgressed(record, at: address)) == true }) {

@@ -47,7 +47,7 @@ extension Deployment {
   /// `patience` is the time for which the writer's restart waits for long transactions.
   @discardableResult
   public func patch(isForced: Bool = false, patience: Duration = .seconds(60)) async throws -> [String] {
-    let operation = EngineOperation.patch(isForced: isForced, patienceSeconds: Int(patience.components.seconds))
+    let operation = EngineOperation.patch(isForced: isForced, transactionWaitSeconds: Int(patience.components.seconds))
     return try await perform(operation, needing: .patches)["done"]?.split(separator: "\n").map(String.init) ?? []
   }
   /// Upgrades PostgreSQL in place after a rehearsal on a clone, and returns the snapshot of the former version.

@@ -123,7 +123,7 @@ public struct Directory: DeploymentStarter {
       file.setKey(keyring.keyName, reading: keyring.keyNames)
     }
     let isHere =
-      storage.place.isPassing
+      storage.place.isEphemeral
       || URL(fileURLWithPath: storage.place.name).standardizedFileURL.path == path
         && storage.place.isInFiles
     let hasAddress = file.backupTo.map { $0 == ClusterFile.noBackup || $0.hasPrefix("/") || $0.contains("://") } ?? true

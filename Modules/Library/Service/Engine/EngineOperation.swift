@@ -9,8 +9,8 @@ package enum EngineOperation {
   /// Restarts the instances that have an older version or pending parameters, or all of them if `isForced`.
   ///
   /// The result `done` has one line for each step, and is empty if nothing had to be done.
-  package static func patch(isForced: Bool = false, patienceSeconds: Int = 60) -> ManagementOperation {
-    ManagementOperation(patchName, arguments: ["force": "\(isForced)", "patience": "\(patienceSeconds)"])
+  package static func patch(isForced: Bool = false, transactionWaitSeconds: Int = 60) -> ManagementOperation {
+    ManagementOperation(patchName, arguments: ["force": "\(isForced)", "patience": "\(transactionWaitSeconds)"])
   }
   /// Checks that a major upgrade is possible; the result `from` is the current major version.
   static func checkUpgrade(to version: Int) -> ManagementOperation {

@@ -87,7 +87,7 @@ extension EngineService {
     async throws -> T
   {
     guard await localInstances().contains(where: { $0.role == "writer" }),
-      let address = await cluster.standing.writer?.address
+      let address = await cluster.writerState.writer?.address
     else { throw ManagementError(.refused, "this cluster has no writer; in a global database, use the primary Region") }
     return try await onThread(throwing: { [name = engine.cluster] in
       try body(AdminClient(postgreSQL, cluster: name, at: address))

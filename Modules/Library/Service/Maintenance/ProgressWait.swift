@@ -19,7 +19,7 @@ package struct ProgressWait {
       // An obstacle in which only the numbers change is repeated every ten seconds.
       let kinds = found.map { $0.filter { !$0.isNumber } }
       if kinds != shown || .now >= shownAt + .seconds(10) {
-        for obstacle in found { tell("waiting: \(printable(obstacle))") }
+        for obstacle in found { printToStderr("waiting: \(printable(obstacle))") }
         shown = kinds
         shownAt = .now
       }

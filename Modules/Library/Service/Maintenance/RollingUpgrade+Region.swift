@@ -51,7 +51,7 @@ extension RollingUpgrade {
     do { try Files.write("\(global.generation + 1)\n", to: switchbackPath, mode: 0o644) } catch {
       throw ControlError("\(error)")
     }
-    tell("switching over to another Region for the restart")
+    printToStderr("switching over to another Region for the restart")
     try request(.global(.switchover(to: nil)))
     return ["the new primary Region is being checked"]
   }
@@ -66,7 +66,7 @@ extension RollingUpgrade {
       return check.startingInstances
     }
     guard check.startingInstances.isEmpty else { return check.startingInstances }
-    tell("switching back to Region \(name)")
+    printToStderr("switching back to Region \(name)")
     try request(.global(.switchover(to: name)))
     return ["the new primary Region is being checked"]
   }

@@ -74,7 +74,7 @@ package struct RollingUpgrade {
   func restart() throws(ControlError) {
     let units = try services.outdated()
     guard !units.isEmpty else { return }
-    tell("restarting \(units.joined(separator: ", ")) with release \(target)")
+    printToStderr("restarting \(units.joined(separator: ", ")) with release \(target)")
     try services.restart(units)
     let remaining = try waiting.until { () throws(ControlError) in
       var pending = try services.outdated().map { "\($0) is stopping" }
@@ -85,7 +85,7 @@ package struct RollingUpgrade {
   }
   func request(_ request: ManagementRequest) throws(ControlError) {
     try ControlClient(directory: directory).ask(ControlRequest(request), within: 600) { reply in
-      if case .event(_, _, let text) = reply { tell("waiting: \(printable(text))") }
+      if case .event(_, _, let text) = reply { printToStderr("waiting: \(printable(text))") }
     }
   }
 
@@ -140,7 +140,7 @@ package struct RollingUpgrade {
       // Another machine may have been restarted between the observation and the lock.
       var current = try MaintenanceCheck(observing: directory)
       if try obstacles(current).isEmpty, current.runsWriter(try current.machine(nil)) {
-        tell("moving the writer to another machine")
+        printToStderr("moving the writer to another machine")
         try request(.failover(to: nil))
         // Giving up the lock while the failover settles would let the next machine move the writer back.
         for _ in 0..<10 {

@@ -28,7 +28,7 @@ struct BacktrackPasswordGuard: Sendable {
     let stored = await onThread { try? engine.password() }
     // If the hashes cannot be read, the next writer sets the stored password instead. That failure must not prevent the
     // backtrack, which may be the remedy for an unusable database.
-    let statements = await withTimeLimit(milliseconds: 20_000) { () -> String? in
+    let statements = await withTimeout(milliseconds: 20_000) { () -> String? in
       try? await engine.adapter.loginStatements(engine, in: definition.cluster)
     }
     return { () async throws(ClusterError) in

@@ -97,7 +97,7 @@ actor PasswordService {
         break
       } catch { if error.code != .connectionLost || attemptsLeft == 0 { throw error } }
     }
-    guard await cluster.standing.writer?.address != nil else {
+    guard await cluster.writerState.writer?.address != nil else {
       throw ManagementError(
         .refused,
         "this directory does not run the writer; run the command again, in the primary Region if there are several")

@@ -53,7 +53,7 @@ final class SecurityService: Sendable {
       BacktrackPasswordGuard(definition: definition, engine: engine).start(with: &hooks)
     }
     await onThread { [self] in _ = updateAccess() }
-    _ = await withTimeLimit(milliseconds: 10_000) { [self] in await reviewWriter() }
+    _ = await withTimeout(milliseconds: 10_000) { [self] in await reviewWriter() }
     var tasks = [Task { [audit] in await audit.keepShipping() }]
     if access != nil {
       tasks.append(definition.repeating { [self] in await onThread { [self] in _ = updateAccess() } })
@@ -74,7 +74,7 @@ final class SecurityService: Sendable {
     keys?.watch.stop()
     cluster.backtrackPreparation.current = nil
     // Records that cannot be stored now stay on the local disk until the next start.
-    _ = await withTimeLimit(milliseconds: 3000) { [audit] in try? await audit.ship() }
+    _ = await withTimeout(milliseconds: 3000) { [audit] in try? await audit.ship() }
   }
   /// Throws if the cluster has stopped because its key was revoked.
   func checkIsNotRevoked() throws(ControlError) {
@@ -163,7 +163,7 @@ final class SecurityService: Sendable {
   /// It is called every second, so a step that fails is retried.
   func reviewWriter() async {
     guard let access, let passwords else { return }
-    let address = await cluster.standing.writer?.address
+    let address = await cluster.writerState.writer?.address
     let server = access.engine.engine.parameters.servers.first { $0.address == address && $0.isRunning }
     let writer = server.map { "\($0.pid) \(cluster.openedVolume?.epoch.value ?? 0)" }
     if writer != nil, state.withLock({ $0.applied?.iamCredentials != nil && $0.preparedWriter != writer }),

@@ -132,7 +132,7 @@ extension PostgreSQLAdapter {
         return
       }
       guard flavor == .mariadb else {
-        guard let address = await cluster.standing.writer?.address,
+        guard let address = await cluster.writerState.writer?.address,
           let isSet = await onThread({ server.engine.accepts(password: password, at: address, of: server.cluster) })
         else { throw ManagementError(.failed, "the writer does not accept connections") }
         if !isSet { try await connection.run(change + " RETAIN CURRENT PASSWORD") }

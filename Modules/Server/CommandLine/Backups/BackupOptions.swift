@@ -82,7 +82,7 @@ struct SourceOptions: ParsableArguments {
   /// Opens the backup, after a running cluster has archived what `point` needs.
   func open(for point: PointInTime? = nil) throws -> BackupSource {
     try BackupSource(source, named: backup, for: point, sources: try moved.destinations(), keys: try keys.names()) {
-      tell($0)
+      printToStderr($0)
     }
   }
 }
@@ -91,7 +91,7 @@ extension PointInTime {
   /// Parses a point in time, and prints how a date or a relative time was interpreted.
   static func echoing(_ written: String) throws -> PointInTime {
     let point = try PointInTimeParser.point(written).absolute
-    if let text = PointInTimeParser.describe(point) { tell("'\(printable(written))' means \(text)") }
+    if let text = PointInTimeParser.describe(point) { printToStderr("'\(printable(written))' means \(text)") }
     return point
   }
 }

@@ -29,7 +29,8 @@ struct BackupsCommand: ParsableCommand {
     func run() throws {
       let moved = try source.moved.destinations()
       for opened in try BackupSource.all(
-        source.source, named: source.backup, sources: moved, keys: try source.keys.names(), onNote: { tell($0) })
+        source.source, named: source.backup, sources: moved, keys: try source.keys.names(),
+        onNote: { printToStderr($0) })
       {
         let summary = try opened.summary()
         if json { print(try jsonLine(summary)) } else { show(summary, in: opened.history.place.address) }
@@ -128,7 +129,7 @@ struct BackupsCommand: ParsableCommand {
       progress.end()
       if rehearse, problems.isEmpty {
         let point = try opened.lastArchivedCommit()
-        tell("starting a temporary cluster from \(point.described)")
+        printToStderr("starting a temporary cluster from \(point.described)")
         problems += try TemporaryClone.with(opened, at: point, readers: 0, adjusting: parameters.applyToCopy) {
           try $0.check()
         }
@@ -189,7 +190,7 @@ struct SnapshotCommand: ParsableCommand {
       try wait { try await opened.history.makeSnapshot(name, at: point, opened.places) }
       print("snapshot \(name.lowercased()): \(point.described)")
       if let file = opened.file, file.backupTo == nil {
-        tell(
+        printToStderr(
           """
           note: the snapshot is stored in the cluster directory and would be lost with it; use `borealis snapshot \
           copy` to store a copy elsewhere
@@ -254,7 +255,8 @@ struct ByteProgress {
   init(_ verb: String) { self.verb = verb }
   func show(_ bytes: UInt64, of total: UInt64? = nil) {
     guard isatty(STDERR_FILENO) == 1 else { return }
-    tell("\r\u{1B}[K\(verb) \(ByteCount(bytes))" + (total.map { " of \(ByteCount($0))" } ?? ""), terminator: "")
+    printToStderr(
+      "\r\u{1B}[K\(verb) \(ByteCount(bytes))" + (total.map { " of \(ByteCount($0))" } ?? ""), terminator: "")
   }
-  func end() { if isatty(STDERR_FILENO) == 1 { tell("\r\u{1B}[K", terminator: "") } }
+  func end() { if isatty(STDERR_FILENO) == 1 { printToStderr("\r\u{1B}[K", terminator: "") } }
 }

@@ -78,7 +78,8 @@ struct RestoreCommand: ParsableCommand {
     }
     if target.replace { new.definition?.enforcePassword() }
     let file =
-      try target.replace ? replacement(new.definition) : new.definition?.copy(named: options.name ?? new.card.cluster)
+      try target.replace
+      ? replacement(new.definition) : new.definition?.copy(named: options.name ?? new.manifest.cluster)
     try new.create(file, options, backup, isCopied: true, isReplacement: target.replace)
   }
 
@@ -156,7 +157,7 @@ private struct NewCluster {
   let directory: String
   let moment: PointInTime
   let source: BackupSource
-  let card: HistoryCard
+  let manifest: HistoryManifest
   var definition: BackupDefinition?
   var lost: LostCommitFiles?
 
@@ -164,7 +165,7 @@ private struct NewCluster {
     (directory, moment) = (RestoreTarget.resolved(given), try PointInTime.echoing(written))
     try RestoreTarget.checkIsEmpty(directory)
     source = try options.open(for: moment)
-    (card, definition) = (try source.card(), try source.definition())
+    (manifest, definition) = (try source.manifest(), try source.definition())
   }
 
   /// Creates the cluster directory, and prints how to continue.
@@ -175,10 +176,10 @@ private struct NewCluster {
     _ derived: ClusterFile?, _ options: NewClusterOptions, _ backup: BackupOptions, isCopied: Bool,
     isReplacement: Bool = false
   ) throws {
-    let name = options.name ?? card.cluster
+    let name = options.name ?? manifest.cluster
     var file = derived ?? ClusterFile(identifier: name, readers: 1, size: InstanceClass.localSmall.name)
     if derived == nil, let definition { file.adoptServerSettings(of: definition) }
-    (file.engine, file.key) = (card.engine, try KeyName.ofCopy(options.key, of: source))
+    (file.engine, file.key) = (manifest.engine, try KeyName.ofCopy(options.key, of: source))
     try options.apply(to: &file, in: directory, isReplacement: isReplacement)
     try file.apply(backup.assignments + options.others.set, in: directory)
     if isReplacement { try source.checkOriginalIsStopped(before: file) }
@@ -230,13 +231,13 @@ private struct NewCluster {
     if isReplacement { print("Do not start the original again: both clusters would act as '\(file.identifier)'.") }
     guard let rejection else { return }
     fflush(nil)
-    tell(
+    printToStderr(
       """
       warning: no hold could be stored in the source backup (\(rejection)). If the original is running, it may delete \
       objects that leave its retention period before they are copied, so start the new cluster soon
       """)
     guard backup.isOn, place.location == source.history.place.location else { return }
-    tell(
+    printToStderr(
       """
       warning: the new cluster is backed up to \(place.address), which has just rejected a write. Start it with \
       credentials that can write there, or with another --backup-to; until then it runs without a backup

@@ -26,7 +26,7 @@ struct BacktrackCommand: ParsableCommand {
     let (moment, client) = (try PointInTime.echoing(to), try ControlClient(directory: directory))
     let (source, last): (BackupSource, RestorePoint)
     do {
-      source = try BackupSource(directory, named: nil, for: .latest) { tell($0) }
+      source = try BackupSource(directory, named: nil, for: .latest) { printToStderr($0) }
       last = try source.resolve(.latest).described
     } catch {
       throw ControlError(
@@ -51,7 +51,7 @@ struct BacktrackCommand: ParsableCommand {
       guard isatty(STDIN_FILENO) == 1 else {
         throw ControlError("backtrack requires confirmation, so nothing was changed; add --yes to proceed")
       }
-      tell("Continue? [y/N] ", terminator: "")
+      printToStderr("Continue? [y/N] ", terminator: "")
       guard ["y", "yes"].contains(readLine()?.lowercased()) else {
         throw ControlError("backtrack was canceled; nothing was changed")
       }
@@ -59,7 +59,7 @@ struct BacktrackCommand: ParsableCommand {
     // A snapshot is passed by name, because its LSN would be refused if it is older than the retention period.
     let target: PointInTime = if case .snapshot = moment { moment } else { .lsn(point.lsn) }
     try client.ask(ControlRequest(.backtrack(to: target))) { reply in
-      if case .event(_, _, let text) = reply { tell("waiting: \(printable(text))") }
+      if case .event(_, _, let text) = reply { printToStderr("waiting: \(printable(text))") }
       guard case .reply(.backtrack(let report)) = reply else { return }
       print(
         "Backtrack complete. To undo it: borealis backtrack \(ShellWord.quoted(directory)) --to lsn:\(report.from.lsn)")
@@ -93,11 +93,11 @@ struct AtCommand: ParsableCommand {
     let moment = try PointInTime.echoing(when)
     let opened = try source.open(for: moment)
     let point = try opened.resolve(moment)
-    if database != nil, try !EngineKind.named(opened.card().engine).isServer {
+    if database != nil, try !EngineKind.named(opened.manifest().engine).isServer {
       throw ControlError(
         "--database applies only to \(EngineKind.serverTitles), and this backup belongs to a SQLite cluster; omit it")
     }
-    tell("at \(point.described)")
+    printToStderr("at \(point.described)")
     try TemporaryClone.with(opened, at: point, readers: 1, adjusting: parameters.applyToCopy) { past in
       let options = ["--cluster", past.directory, "--endpoint", "past-2", "--mode", mode.rawValue]
       try SQLCommand.parse(options + (database.map { ["--database=\($0)"] } ?? []) + ["--"] + sql).run()
@@ -135,7 +135,7 @@ struct DetachCommand: ParsableCommand {
       Thread.sleep(forTimeInterval: 0.2)
       try client.ask(ControlRequest(.status)) { if case .status(let status) = $0 { backup = status.backup } }
       if let copied = backup?.copiedBytes { progress.show(copied, of: backup?.bytesToCopy) }
-      if let text = backup?.trouble, text != problem { tell("waiting: \(printable(text))") }
+      if let text = backup?.trouble, text != problem { printToStderr("waiting: \(printable(text))") }
       problem = backup?.trouble
     } while try backup?.origin != nil || inherits()
     progress.end()

@@ -20,7 +20,7 @@ struct BlueGreenCommand: ParsableCommand {
         borealis blue-green finish /srv/shop
       """,
     subcommands: [Status.self, Create.self, Switch.self, Finish.self], defaultSubcommand: Status.self)
-  private static var deployment: BlueGreen { BlueGreen { tell(printable($0)) } }
+  private static var deployment: BlueGreen { BlueGreen { printToStderr(printable($0)) } }
   private static var directoryHelp: ArgumentHelp { "The directory of either cluster." }
 
   struct Create: ParsableCommand {

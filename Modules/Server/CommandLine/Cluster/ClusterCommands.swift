@@ -128,7 +128,9 @@ struct RebootCommand: ParsableCommand {
   @Argument(help: "The name of the instance.") var instance: String
 
   func run() throws {
-    _ = try ControlClient(directory: directory).perform(.reboot(instance)) { tell("waiting: \(printable($0))") }
+    _ = try ControlClient(directory: directory).perform(.reboot(instance)) {
+      printToStderr("waiting: \(printable($0))")
+    }
     print("\(printable(instance)) was rebooted")
   }
 }
@@ -172,7 +174,7 @@ extension ControlClient {
     _ request: ManagementRequest, _ body: (ControlReply) -> Void = { _ in }
   ) throws(ControlError) -> String {
     try ask(ControlRequest(request)) { reply in
-      if case .event(_, _, let text) = reply { tell("waiting: \(printable(text))") } else { body(reply) }
+      if case .event(_, _, let text) = reply { printToStderr("waiting: \(printable(text))") } else { body(reply) }
     }
   }
 }
@@ -240,7 +242,7 @@ struct DownCommand: ParsableCommand {
       let observer = try? ControlClient(directory: directory, duringStart: true)
       let progress = try? observer?.ask(ControlRequest("stop-progress"), within: ControlClient.patience)
       if let progress, !progress.isEmpty {
-        tell("stopping: \(printable(progress))")
+        printToStderr("stopping: \(printable(progress))")
         if progress.contains("to shut down") { busyAt = .now }
       }
       guard ContinuousClock.now - busyAt >= .seconds(60) else { continue }
@@ -261,7 +263,7 @@ struct DownCommand: ParsableCommand {
         """)
     }
     let mounts = FUSEMounter.removeDeadMounts(below: directory)
-    for error in mounts.failures { tell("warning: \(error)") }
+    for error in mounts.failures { printToStderr("warning: \(error)") }
     lease.clear()
     let count = mounts.removed.count
     print(

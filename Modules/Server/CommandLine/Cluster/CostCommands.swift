@@ -35,7 +35,7 @@ struct CostCommand: ParsableCommand {
     if ControlClient.isRunning(directory) {
       do throws(ControlError) {
         try ControlClient(directory: directory).ask(ControlRequest(.saveUsage), within: ControlClient.patience)
-      } catch { tell("warning: the usage of the last minute may be missing: \(error)") }
+      } catch { printToStderr("warning: the usage of the last minute may be missing: \(error)") }
     }
     let period = period ?? String(utc(SystemClock.wallClock).prefix(7))
     let usage = try UsageFile.load(from: directory).usage(in: period)
@@ -146,12 +146,12 @@ struct CapacityCommand: ParsableCommand {
     }
     let size = (try? FileManager.default.attributesOfItem(atPath: trace))?[.size] as? Int ?? 0
     guard size <= Self.bytesMax else { throw ControlError("\(trace) is larger than 1 GiB; use a shorter trace") }
-    if size > 32 << 20 { tell("reading a load trace of \(ByteCount(UInt64(size)))") }
+    if size > 32 << 20 { printToStderr("reading a load trace of \(ByteCount(UInt64(size)))") }
     guard let text = ScriptText.decode((try? file.read(upToCount: Self.bytesMax)) ?? Data()) else {
       throw ControlError("\(trace) is not UTF-8 or UTF-16 text; save it as CSV")
     }
     var notes: [String] = []
-    defer { for note in notes { tell(printable("note: \(trace): \(note)")) } }
+    defer { for note in notes { printToStderr(printable("note: \(trace): \(note)")) } }
     do { return try LoadTrace(text: text, notes: &notes) } catch {
       throw ControlError(printable("\(trace), \(error)"))
     }
@@ -167,7 +167,7 @@ struct BillingOptions: ParsableArguments {
   func book() throws(ControlError) -> PriceBook {
     let book = try prices.map(PriceBook.load) ?? .auroraUSEast1
     if let days = book.ageInDays, days > 180 {
-      tell("warning: the prices are \(days) days old; use --prices to supply current ones")
+      printToStderr("warning: the prices are \(days) days old; use --prices to supply current ones")
     }
     return book
   }

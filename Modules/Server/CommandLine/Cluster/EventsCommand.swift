@@ -38,7 +38,8 @@ struct EventsCommand: ParsableCommand {
         guard error.code == .refused else { throw ControlError(error.description) }
         // A refusal after earlier replies means that the host is stopping, which ends `--follow` without an error.
         if last != nil { return true }
-        tell("warning: only the events of this host are shown, because it is starting or runs an earlier release")
+        printToStderr(
+          "warning: only the events of this host are shown, because it is starting or runs an earlier release")
         return false
       }
       guard let events = MergedEvents(results) else {
@@ -48,7 +49,9 @@ struct EventsCommand: ParsableCommand {
         print(line(time: entry.time, level: entry.level, text: entry.text, host: entry.host))
       }
       fflush(nil)
-      for omission in events.omissions where last?.omissions.contains(omission) != true { tell("warning: \(omission)") }
+      for omission in events.omissions where last?.omissions.contains(omission) != true {
+        printToStderr("warning: \(omission)")
+      }
       last = events
       if follow { Thread.sleep(forTimeInterval: 0.5) }
     } while follow

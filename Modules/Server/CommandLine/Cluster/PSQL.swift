@@ -99,7 +99,7 @@ struct PSQL: DatabaseClient {
     }
     let own = try ownTarget()
     let file = engine.engine.passwordFile(of: engine.cluster)
-    tell(
+    printToStderr(
       """
       note: this session is tied to one instance; to follow failovers, put the current password in PGPASSWORD or \
       in \(file)

@@ -84,7 +84,7 @@ struct ParametersCommand: ParsableCommand {
   /// Prints a note for each parameter that is reset but was not set, because its name may be misspelled.
   private func noteUnset(_ changes: [String: String?], _ report: ParameterReport) {
     for name in changes.keys.sorted() where report.parameters[name] == nil {
-      tell("note: the parameter '\(printable(name))' was not set")
+      printToStderr("note: the parameter '\(printable(name))' was not set")
     }
   }
   /// Applies the changes to the file of a cluster that is not running.
@@ -131,6 +131,8 @@ struct ParametersCommand: ParsableCommand {
       let word = ShellWord.quoted(directory)
       print("To restart the instances, run `borealis patch \(word)`.")
     }
-    for problem in problems + (action == .list ? [] : status?.hostTroubles ?? []) { tell("warning: \(problem)") }
+    for problem in problems + (action == .list ? [] : status?.hostTroubles ?? []) {
+      printToStderr("warning: \(problem)")
+    }
   }
 }

@@ -29,9 +29,10 @@ struct PatchCommand: ParsableCommand {
       throw ValidationError(
         "invalid value '\(patience)' for --patience: specify a duration of up to a day, such as 5min")
     }
-    let operation = EngineOperation.patch(isForced: force, patienceSeconds: Int((duration / .seconds(1)).rounded(.up)))
+    let operation = EngineOperation.patch(
+      isForced: force, transactionWaitSeconds: Int((duration / .seconds(1)).rounded(.up)))
     try ClusterFile.existing(in: directory).require(.patches)
-    let done = try ControlClient(directory: directory).perform(operation) { tell(printable($0)) }["done"] ?? ""
+    let done = try ControlClient(directory: directory).perform(operation) { printToStderr(printable($0)) }["done"] ?? ""
     guard !done.isEmpty else { return print("No running server has an older version or a pending change.") }
     for line in done.split(separator: "\n") { print(printable(String(line))) }
   }

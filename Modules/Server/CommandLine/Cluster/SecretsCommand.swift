@@ -159,7 +159,8 @@ struct SecretsCommand: ParsableCommand {
   private static func perform(_ operation: ManagementOperation, in directory: String) throws -> [String: String] {
     let results = try ControlClient(directory: directory).perform(operation)
     if let behind = results["behind"], !behind.isEmpty {
-      tell("warning: these hosts have not received the change yet, and get it when they reach the writer: \(behind)")
+      printToStderr(
+        "warning: these hosts have not received the change yet, and get it when they reach the writer: \(behind)")
     }
     return results
   }

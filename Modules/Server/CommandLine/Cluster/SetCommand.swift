@@ -39,7 +39,7 @@ extension ClusterFile {
     let old = self
     for case let change? in assignments { try assign(change.name, change.text, option: change.option) }
     try checkChange(from: old, in: directory)
-    if let note = noteOnBackupEndpoint { tell(note) }
+    if let note = noteOnBackupEndpoint { printToStderr(note) }
   }
 }
 
@@ -82,7 +82,7 @@ struct SetCommand: ParsableCommand {
     guard isRunning else { return }
     try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in
       guard case .status(let status) = reply else { return }
-      for problem in status.hostTroubles ?? [] { tell("warning: \(printable(problem))") }
+      for problem in status.hostTroubles ?? [] { printToStderr("warning: \(printable(problem))") }
     }
   }
 }

@@ -138,7 +138,7 @@ struct ServiceOptions: ParsableArguments {
       }
       try await deployment?.waitUntilStopped()
     } catch let error as ControlError where error.reason == .taken {
-      tell("Error: \(error)")
+      printToStderr("Error: \(error)")
       throw ExitCode(64)
     }
   }

@@ -211,10 +211,11 @@ struct MachineCommand: ParsableCommand {
           text = "waiting: \(error.detail)"
         }
         if text != shown.text {
-          tell(text)
+          printToStderr(text)
           shown = (text, .now)
         } else if .now > shown.at + .seconds(60) {
-          tell("\(text); segments move only while the cluster has a writer, and `borealis status` shows their progress")
+          printToStderr(
+            "\(text); segments move only while the cluster has a writer, and `borealis status` shows their progress")
           shown.at = .now
         }
         ThreadSignal().wait(milliseconds: 1000)

@@ -80,7 +80,7 @@ struct MachineSetup {
       try checkPeers(of: invitation, accept: trial, from: path)
     }
     if let warning = certificates.map(\.expiry).min().flatMap(Certificate.warning) {
-      tell("warning: a certificate in \(path) \(warning); see `borealis certs --help`")
+      printToStderr("warning: a certificate in \(path) \(warning); see `borealis certs --help`")
     }
 
     // The need to restart etcd is recorded in a file, so that the next run still does it if this one is interrupted.

@@ -62,7 +62,7 @@ struct MaintenanceCommand: ParsableCommand {
         }
       }
     } catch {
-      tell("Error: \(printable(error.description))")
+      printToStderr("Error: \(printable(error.description))")
       throw ExitCode(2)
     }
     guard !obstacles.isEmpty else { return print(printable(verdict)) }
@@ -169,7 +169,7 @@ struct UpgradeCommand: ParsableCommand {
     }
     private func upgradeEngine(to version: Int) throws {
       let file = try clusterFile(in: directory)
-      let upgrade = EngineUpgrade(directory, to: version) { tell(printable($0)) }
+      let upgrade = EngineUpgrade(directory, to: version) { printToStderr(printable($0)) }
       guard !rehearse else {
         return print(
           "The rehearsal has succeeded. The clone was unavailable for \(try upgrade.rehearse().milliseconds) ms.")
@@ -182,7 +182,7 @@ struct UpgradeCommand: ParsableCommand {
         file.region == nil
           ? "  borealis backtrack \(word) --to snapshot:\(report.snapshot)"
           : "  borealis restore \(word) NEW_DIRECTORY --to snapshot:\(report.snapshot)")
-      if let warning = report.warning { tell("warning: \(printable(warning))") }
+      if let warning = report.warning { printToStderr("warning: \(printable(warning))") }
     }
   }
   struct Finish: ParsableCommand {

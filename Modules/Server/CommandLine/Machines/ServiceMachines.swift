@@ -67,7 +67,7 @@ extension LeaderClient {
         text =
           "instances on \(name): \(machine.instances)" + (state == .removing ? "; volumes: \(machine.volumes)" : "")
       } catch { text = "waiting: \(error)" }
-      if exchange(&shown, with: text) != text { tell(text) }
+      if exchange(&shown, with: text) != text { printToStderr(text) }
       ThreadSignal().wait(milliseconds: 500)
     }
     guard state == .active else { throw ControlError("another command has changed the state of machine \(name)") }

@@ -34,7 +34,9 @@ struct LogsCommand: ParsableCommand {
       }
     }
     let shown = earlier.filter(isSelected)
-    if shown.isEmpty, !follow { tell(slow ? "No slow statement has been logged." : "Nothing has been logged.") }
+    if shown.isEmpty, !follow {
+      printToStderr(slow ? "No slow statement has been logged." : "Nothing has been logged.")
+    }
     show(shown.suffix(Int(count)))
     while follow {
       Thread.sleep(forTimeInterval: 0.25)

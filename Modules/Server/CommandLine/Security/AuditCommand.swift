@@ -31,7 +31,7 @@ struct AuditCommand: AsyncParsableCommand {
     let trail = try await open()
     do { try await trail.ship() } catch {
       guard !verify else { throw ControlError("the latest records are not in the destination: \(error)") }
-      tell("warning: the latest records are not in the destination, and are not shown: \(error)")
+      printToStderr("warning: the latest records are not in the destination, and are not shown: \(error)")
     }
     if verify { return try await check(trail) }
     guard case .time(let time) = try PointInTimeParser.point(since).absolute else {
@@ -39,10 +39,10 @@ struct AuditCommand: AsyncParsableCommand {
     }
     var isComplete = true
     let records = try await trail.records(since: time) { problem in
-      tell("warning: \(printable(problem))")
+      printToStderr("warning: \(printable(problem))")
       isComplete = false
     }
-    if records.isEmpty { tell("There are no records since \(utc(time)).") }
+    if records.isEmpty { printToStderr("There are no records since \(utc(time)).") }
     for record in records {
       let fields = [utc(record.time), record.kind, record.caller, record.text] + [record.error].compactMap(\.self)
       print(json ? StoredJSON.encode(record) : printable(fields.joined(separator: " | ").replacing("\n", with: " ")))

@@ -41,7 +41,7 @@ extension AuditedCommand {
       throw error
     }
     if audit?.add("succeeded", text) == false || !isRecorded {
-      tell("warning: this command could not be recorded in the audit trail of \(source.source)")
+      printToStderr("warning: this command could not be recorded in the audit trail of \(source.source)")
     }
   }
 }

@@ -78,10 +78,11 @@ struct KeyCommand: ParsableCommand {
         A clone or a restored cluster also needs it until `borealis status` no longer names its source's backup.
         """)
       if let behind = results["behind"], !behind.isEmpty {
-        tell("warning: these still need the former key at their next start, and change to the new one then: \(behind)")
+        printToStderr(
+          "warning: these still need the former key at their next start, and change to the new one then: \(behind)")
       }
       if let holds = results["holds"], !holds.isEmpty, key != results["previous"] {
-        tell(
+        printToStderr(
           "warning: these clusters read the backup, so start them with --other-key \(key) from now on: \(printable(holds))"
         )
       }

@@ -49,7 +49,7 @@
         running = task
         return task
       }
-      guard let page = await withTimeLimit(milliseconds: Self.timeoutMilliseconds, { await task.value }) else {
+      guard let page = await withTimeout(milliseconds: Self.timeoutMilliseconds, { await task.value }) else {
         return .text(503, "The metrics could not be collected in time; check the disks of this machine.")
       }
       return HTTPResponse(200, type: "text/plain; version=0.0.4; charset=utf-8", body: Array(page.text.utf8))

@@ -55,7 +55,7 @@ struct CatalogArchive: Sendable {
         return .failure(ControlError("cannot access \(place.address): \(error)"))
       }
     }
-    guard let result = blocking(on: { await withTimeLimit(milliseconds: 20_000, attempt) }) else {
+    guard let result = blocking(on: { await withTimeout(milliseconds: 20_000, attempt) }) else {
       throw ControlError("\(place.address) has not answered within 20 s; check the backup destination")
     }
     return try result.get()

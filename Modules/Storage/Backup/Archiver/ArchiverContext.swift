@@ -30,13 +30,15 @@ struct ArchiverContext: Sendable {
     return now - min(now, settings.window.nanoseconds)
   }
   /// The manifest of this volume's history.
-  var card: HistoryCard { HistoryCard(cluster: settings.cluster, engine: settings.engine, pageSize: volume.pageSize) }
+  var manifest: HistoryManifest {
+    HistoryManifest(cluster: settings.cluster, engine: settings.engine, pageSize: volume.pageSize)
+  }
   /// The origin and the pages that the volume inherits now, or nil if all pages are its own.
   ///
   /// Decoding the origin cannot fail, because the same bytes were decoded to open the inherited pages.
   var inherited: (origin: VolumeOrigin, source: PastVolume)? {
-    guard let heir = volume.heir, let source = heir.pages as? PastVolume,
-      let origin = try? VolumeOrigin(decoding: heir.inheritance.origin)
+    guard let inheritedReader = volume.inheritedReader, let source = inheritedReader.pages as? PastVolume,
+      let origin = try? VolumeOrigin(decoding: inheritedReader.inheritance.origin)
     else { return nil }
     return (origin, source)
   }

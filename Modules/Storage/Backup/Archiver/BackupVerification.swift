@@ -142,7 +142,7 @@ final class BackupVerification {
     }
     let pins = isPeriodic ? try await history.readPins(in: objects) : nil
     if isPeriodic { await verifySource() }
-    let wasManifestLost = try await history.repair(context.card)
+    let wasManifestLost = try await history.repair(context.manifest)
     await space.refreshFreeBytes()
     guard progress.run?.number == current.number else { return false }
 
@@ -178,8 +178,8 @@ final class BackupVerification {
 
   /// Checks the backups from which a clone or an unfinished restore inherits pages, which a restore of it needs too.
   private func verifySource() async {
-    guard let source = context.volume.heir?.pages as? PastVolume else { return sourceProblem = nil }
-    let cause = await withTimeLimit(milliseconds: 20_000) { await source.findProblem() ?? "" }
+    guard let source = context.volume.inheritedReader?.pages as? PastVolume else { return sourceProblem = nil }
+    let cause = await withTimeout(milliseconds: 20_000) { await source.findProblem() ?? "" }
     let problem = cause == "" ? nil : "the volume depends on pages in \(cause ?? "a backup that does not answer")"
     if let problem, sourceProblem == nil { context.notify(.damaged(problem)) }
     sourceProblem = problem

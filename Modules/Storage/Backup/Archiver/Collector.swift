@@ -41,12 +41,12 @@ struct Collector {
         // The announcement bypasses the spool, because other processes must see it.
         try await BackupHistory(history.number, in: history.place.unspooled).write(name, list.encoded)
       case .delete(let name):
-        if !isDeleting, collection.doomed.contains(name) {
+        if !isDeleting, collection.obsolete.contains(name) {
           isDeleting = true
-          willDelete(collection.doomed)
+          willDelete(collection.obsolete)
         }
         do throws(BackupError) { try await history.delete(name) } catch {
-          if collection.doomed.contains(name) { didFailToDelete(name) }
+          if collection.obsolete.contains(name) { didFailToDelete(name) }
           throw error
         }
       }
@@ -68,7 +68,7 @@ struct Collector {
     let number = UInt64.random(in: 0...UInt64.max)
     if let recentListing {
       return ArchiveCollection(
-        of: recentListing.objects, upTo: head, keeping: kept, runs: runs, underWay: recentListing.basesInProgress,
+        of: recentListing.objects, upTo: head, keeping: kept, runs: runs, inProgress: recentListing.basesInProgress,
         number: number,
         unusable: recentListing.unusable)
     }
@@ -80,7 +80,7 @@ struct Collector {
     }
     let unusable = Set(all.allBases.map(\.name)).subtracting(try await history.wholeMap().names)
     return ArchiveCollection(
-      of: all, upTo: head, keeping: kept, runs: runs, underWay: bases, number: number, unusable: unusable)
+      of: all, upTo: head, keeping: kept, runs: runs, inProgress: bases, number: number, unusable: unusable)
   }
   private func pins() async throws(BackupError) -> [(name: String, pin: ArchivePin)] {
     var found: [(name: String, pin: ArchivePin)] = []

@@ -29,9 +29,9 @@ final class InheritedPageCopier {
   /// The request is recorded by storing the copy's cursor. It cannot be stored in the page that records the origin
   /// (`Inheritance.headerPage`), because readers interpret any change of that page as the end of the inheritance.
   func detach() async throws(BackupError) -> Bool {
-    guard let reader = volume.heir else { return false }
+    guard let reader = volume.inheritedReader else { return false }
     try await onVolume { [volume] () throws(VolumeError) in try volume.beginCopy(as: reader) }
-    if volume.heir != nil { context.status.withLock { $0.copiedBytes = $0.copiedBytes ?? 0 } }
+    if volume.inheritedReader != nil { context.status.withLock { $0.copiedBytes = $0.copiedBytes ?? 0 } }
     jobs.wake(.copy)
     return true
   }
@@ -48,7 +48,7 @@ final class InheritedPageCopier {
   }
   /// Copies the inherited pages, resuming where an earlier writer stopped, and ends the inheritance.
   private func copyPages() async throws(BackupError) {
-    guard let reader = volume.heir, let (origin, source) = context.inherited else { return }
+    guard let reader = volume.inheritedReader, let (origin, source) = context.inherited else { return }
     let (history, point) = (source.history, ArchivedPoint(commit: origin.commit, run: origin.run))
     context.status.withLock { $0.origin = "\(history.place.address), \(point.described)" }
     if !origin.isCopied, try await !onVolume({ [volume] () throws(VolumeError) in try volume.hasBegunCopy(as: reader) })
@@ -80,7 +80,7 @@ final class InheritedPageCopier {
       reading = portion.next.map { Self.read(from: $0, spans, source) }
       committed = try await onVolume { [committed] () throws(VolumeError) in
         let next = portion.next ?? PageID(object: Inheritance.firstReserved, index: 0)
-        let lsn = try volume.copy(portion.pages, goingOnAt: next, as: reader)
+        let lsn = try volume.copy(portion.pages, resumingAt: next, as: reader)
         // Waiting for the previous portion ensures that commits of clients never queue behind more than two portions.
         if let committed { try volume.waitUntilStored(committed) }
         return lsn

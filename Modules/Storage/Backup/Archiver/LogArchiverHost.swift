@@ -96,7 +96,7 @@ package actor LogArchiverHost {
   private func handOver() async {
     isHandingOver = true
     jobs.wake(.log)
-    if let log = tasks.first { _ = await withTimeLimit(milliseconds: 2000) { await log.value } }
+    if let log = tasks.first { _ = await withTimeout(milliseconds: 2000) { await log.value } }
     await stop(isOrderly: false)
   }
   /// Starts the jobs that copy inherited pages to the volume and to its backup, if either needs them.
@@ -124,17 +124,17 @@ package actor LogArchiverHost {
     if isOrderly, settings.isOn {
       let end = volume.vdl
       // `warnIfIncomplete` reports a failure to archive the log or to forward the spool.
-      _ = await withTimeLimit(milliseconds: 30_000) { try? await self.waitForLastLog(upTo: end) }
+      _ = await withTimeout(milliseconds: 30_000) { try? await self.waitForLastLog(upTo: end) }
       // The first base backup of a small volume takes only milliseconds, so it is worth a short wait.
       for _ in 0..<100 where !verification.isRestorable && progress.baseInProgress != nil {
         try? await Task.sleep(for: .milliseconds(5))
       }
       if jobs.problem(of: .log) == nil {
         // Without this checkpoint, every commit is still restorable, but later times may be refused as targets.
-        _ = await withTimeLimit(milliseconds: 5000) { try? await self.writeLastCheckpoint() }
+        _ = await withTimeout(milliseconds: 5000) { try? await self.writeLastCheckpoint() }
       }
       // Objects that remain in the spool are forwarded after the next start.
-      let isForwarded = await withTimeLimit(milliseconds: 30_000) { [place = settings.place] in
+      let isForwarded = await withTimeout(milliseconds: 30_000) { [place = settings.place] in
         (try? await place.forward()) != nil
       }
       warnIfIncomplete(upTo: end, isForwarded: isForwarded == true)
@@ -146,7 +146,7 @@ package actor LogArchiverHost {
     let ending = tasks
     tasks = []
     // The jobs must have ended on return, because the caller may remove the cluster directory next.
-    if isOrderly { _ = await withTimeLimit(milliseconds: 5000) { for task in ending { await task.value } } }
+    if isOrderly { _ = await withTimeout(milliseconds: 5000) { for task in ending { await task.value } } }
   }
   private func waitForLastLog(upTo end: LSN) async throws(BackupError) {
     try await progress.waitForLog(upTo: end, returnsOnProblem: true)
@@ -232,7 +232,7 @@ package actor LogArchiverHost {
     let map = try await jobs.retrying(.log, isWatched: true) { () async throws(BackupError) in
       // A missing manifest is rewritten first. If the destination only looks empty because it is unavailable, that
       // write fails and is retried, so the archiver does not conclude that the earlier log is gone.
-      if !lineage.runs.isEmpty, try await history.repair(context.card) { wasManifestLost = true }
+      if !lineage.runs.isEmpty, try await history.repair(context.manifest) { wasManifestLost = true }
       return try await history.map()
     }
     var former = map.head
@@ -258,7 +258,7 @@ package actor LogArchiverHost {
     // A secondary Region may have to catch up before it can write. The nodes retain the log in the meantime.
     try await jobs.retrying(.log) { () async throws(BackupError) in try await context.write(lineage) }
     try await jobs.retrying(.log, isWatched: true) { () async throws(BackupError) in
-      try await history.writeManifestIfAbsent(context.card)
+      try await history.writeManifestIfAbsent(context.manifest)
     }
     progress.beginRun(
       ArchiverRun(

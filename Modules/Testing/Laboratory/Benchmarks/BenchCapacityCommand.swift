@@ -24,7 +24,7 @@ struct BenchCapacityCommand: ParsableCommand {
       },
       Benchmark(names: ["pg-scale-up", "pg-measuring", "pg-wake"]) { directory, _ in
         guard isAsked || (try? PostgreSQLInstallation.find()) != nil else {
-          tell("note: skipping the PostgreSQL benchmarks because PostgreSQL is not installed")
+          printToStderr("note: skipping the PostgreSQL benchmarks because PostgreSQL is not installed")
           return []
         }
         return try wait { try await CapacityBenchmarks.postgreSQL(runs: runs, in: directory + "/postgresql") }

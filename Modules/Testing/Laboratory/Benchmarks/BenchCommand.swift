@@ -105,9 +105,11 @@ struct BenchOptions: ParsableArguments, Sendable {
 
   /// Runs the requested benchmarks, or all but the slow ones, and prints their results.
   func run(_ benchmarks: [Benchmark], leavingOut slow: [String] = []) throws {
-    if effort.isTrial { tell("note: a trial only checks that the benchmarks run; its results are not meaningful") }
+    if effort.isTrial {
+      printToStderr("note: a trial only checks that the benchmarks run; its results are not meaningful")
+    }
     #if DEBUG
-      tell("note: this is a debug build; its results are not meaningful")
+      printToStderr("note: this is a debug build; its results are not meaningful")
     #endif
     let work = try makeWorkDirectory(in: URL(fileURLWithPath: directory).standardizedFileURL.path, "borealis-bench")
     defer {
@@ -117,7 +119,7 @@ struct BenchOptions: ParsableArguments, Sendable {
     }
     for benchmark in benchmarks
     where benchmark.names.contains(where: { only == nil ? !slow.contains($0) : isWanted($0) }) {
-      tell("... \(benchmark.names.joined(separator: ", "))")
+      printToStderr("... \(benchmark.names.joined(separator: ", "))")
       for measurement in try benchmark.run(work, effort) {
         print(json ? Measurement.json(measurement) : measurement.row)
       }

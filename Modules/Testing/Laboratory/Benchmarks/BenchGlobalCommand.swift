@@ -160,7 +160,7 @@ private enum GlobalBenchmarks {
     let rows = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10000)"
     for done in stride(from: 0, to: megabytes, by: 10) {
       try await writer.execute("\(rows) INSERT INTO t (v) SELECT randomblob(990) FROM n")
-      if done % 200 == 190 { tell("\(done + 10) of \(megabytes) MB") }
+      if done % 200 == 190 { printToStderr("\(done + 10) of \(megabytes) MB") }
     }
   }
   /// Waits until a Region follows the primary, and its reader answers.

@@ -38,7 +38,7 @@ struct BenchTimeCommand: ParsableCommand {
       },
       Benchmark(names: PostgreSQLTimeBenchmarks.names) { directory, effort in
         guard common.only != nil || (try? PostgreSQLInstallation.find()) != nil else {
-          tell("note: skipping the PostgreSQL benchmarks because PostgreSQL is not installed")
+          printToStderr("note: skipping the PostgreSQL benchmarks because PostgreSQL is not installed")
           return []
         }
         let options = PGBenchOptions(
@@ -110,7 +110,7 @@ private enum TimeBenchmarks {
       try await cluster.writer.execute(
         "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 10000) INSERT INTO t (v) SELECT randomblob(990) FROM n"
       )
-      if done % 200 == 190 { tell("\(done + 10) of \(megabytes) MB") }
+      if done % 200 == 190 { printToStderr("\(done + 10) of \(megabytes) MB") }
     }
     let history = try await cluster.backups()
     if megabytes >= 100 { await onThread { Settling.wait() } }

@@ -72,7 +72,7 @@ enum CapacityBenchmarks {
       load.cancel()
       await load.value
       if (try? await open.execute("COMMIT")) == nil { lost += 1 }
-      if run % 10 == 9 { tell("\(run + 1) of \(runs) steps") }
+      if run % 10 == 9 { printToStderr("\(run + 1) of \(runs) steps") }
     }
     let kept = try await cluster.writer.rows("SELECT count(*) FROM steps")[0].get(0, as: Int.self)
     guard lost == 0, kept == runs else { throw BenchError("scaling lost \(lost) connections and \(runs - kept) rows") }
@@ -114,7 +114,7 @@ enum CapacityBenchmarks {
           }
           try await Task.sleep(for: .milliseconds(500))
           took += try await firstAnswers(of: 20, target)
-          if run % 10 == 9 { tell("\(run + 1) of \(runs) resumes") }
+          if run % 10 == 9 { printToStderr("\(run + 1) of \(runs) resumes") }
         }
         return Latencies(took)
       }.result
@@ -126,7 +126,7 @@ enum CapacityBenchmarks {
           note: note("p50 %.2f s; none of %d clients refused, 20 at a time", times.microseconds(0.5) / 1e6, 20 * runs))
       ]
     #else
-      tell("note: skipping pg-wake, which requires an endpoint address; build with `--traits Router`")
+      printToStderr("note: skipping pg-wake, which requires an endpoint address; build with `--traits Router`")
       return []
     #endif
   }

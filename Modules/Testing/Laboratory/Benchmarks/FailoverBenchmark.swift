@@ -43,7 +43,7 @@ extension SQLiteBenchmarks {
       // The latency of a commit includes its retries, so the slowest commit spans the outage.
       let slowest = load.now.writes[before.writes.count...].map(\.took).max() ?? 0
       outages.append(Double(slowest) / 1e6)
-      tell("failover \(outages.count) of \(runs): \(Int(outages[outages.count - 1])) ms")
+      printToStderr("failover \(outages.count) of \(runs): \(Int(outages[outages.count - 1])) ms")
     }
     load.stop()
     await running.value

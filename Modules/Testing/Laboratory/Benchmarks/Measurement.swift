@@ -64,7 +64,7 @@ enum Settling {
       if now - before < 0.1 { return }
       before = now
     }
-    if goesOn() { tell("note: the storage nodes are still processing the loaded data") }
+    if goesOn() { printToStderr("note: the storage nodes are still processing the loaded data") }
   }
   /// The CPU time of this process; POSIX fixes `CLOCKS_PER_SEC` at one million.
   private static var processorSeconds: Double { Double(clock()) / 1_000_000 }

@@ -71,7 +71,7 @@ enum NodeSizeBenchmark {
           transaction.write(page(number), at: 0, image)
         }
       }
-      if first > 0, first % (1 << 21) == 0 { tell("    \(first >> 17) GiB are written") }
+      if first > 0, first % (1 << 21) == 0 { printToStderr("    \(first >> 17) GiB are written") }
     }
     try volume.waitUntilDurable(last)
   }
@@ -96,7 +96,7 @@ enum NodeSizeBenchmark {
     for (number, group) in groups.enumerated() where group.index(of: old.node) != nil {
       try volume.change(group.group, to: .replace(old.node, with: SegmentMember(node: new.node, zone: new.zone)))
       try commit { volume.configurations[number].index(of: old.node) == nil }
-      tell("    \(number + 1) of \(groups.count) groups are copied")
+      printToStderr("    \(number + 1) of \(groups.count) groups are copied")
     }
     try commit { fleet.host(old.node)?.statistics.pageBytes == 0 }
   }

@@ -62,5 +62,5 @@ final class CampaignProgress: Sendable {
     if state.hasLine { write("\r\u{1B}[K") }
     state.hasLine = false
   }
-  private func write(_ text: String) { tell(text, terminator: "") }
+  private func write(_ text: String) { printToStderr(text, terminator: "") }
 }

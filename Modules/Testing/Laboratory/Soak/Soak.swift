@@ -63,7 +63,7 @@ struct Soak: Sendable {
       guard let address = cluster.writer.target()?.address else {
         throw BenchError("the cluster has no writer at the end of the run")
       }
-      tell("pg_amcheck")
+      printToStderr("pg_amcheck")
       problems += try await bench.clients.on(address).amcheck().map { "pg_amcheck: \($0)" }
     } catch { problems.append("\(error)") }
     result.totals = load.totals
@@ -92,7 +92,7 @@ struct Soak: Sendable {
       let pause = load.longestPause
       faults.append(SoakResult.Fault(at: at, kind: fault, pause: pause))
       let problems = load.totals.problems
-      tell(
+      printToStderr(
         note(
           "%5.0f s  %7d transfers, %d problems  %@: %.0f ms", at, load.totals.acknowledged, problems.count,
           fault.rawValue, pause))

@@ -32,7 +32,7 @@
           onLine: { line in lines.withLock { if $0.count < 1000 { $0.append(line) } } })
       } catch { throw .credentials("could not run \(origin): \(error)") }
       guard let ending = child.waitForEnd(milliseconds: Self.processSeconds * 1000) else {
-        _ = child.whileThere { ProcessTree.kill($0) }
+        _ = child.whileRunning { ProcessTree.kill($0) }
         throw BackupSinkError(.unavailable, "", "\(origin) timed out after \(Self.processSeconds) s and was killed")
       }
       let output = lines.withLock { $0 }

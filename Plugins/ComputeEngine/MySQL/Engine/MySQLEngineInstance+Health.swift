@@ -42,7 +42,7 @@
           isExpired ? "the reader's read point has expired" : "the server has exited\(database.server.logExcerpt)"
         throw EngineError(.terminated, name, reason)
       }
-      let isAnswered = await withTimeLimit(milliseconds: timeoutMilliseconds) { [self] in
+      let isAnswered = await withTimeout(milliseconds: timeoutMilliseconds) { [self] in
         guard isIsolated else { return await runHealthQuery(attachment) }
         try? await Task.sleep(for: .milliseconds(timeoutMilliseconds))
         return false
@@ -52,7 +52,7 @@
       guard isAnswered == true else {
         throw EngineError(.unresponsive, name, "the server did not respond within \(timeoutMilliseconds) ms")
       }
-      database.limit?.lookAgain()
+      database.limit?.recheck()
       if let verdict = database.replica?.condition.verdict { beginReplacement(of: attachment, verdict) }
     }
     /// Runs the health query, records its results, and returns whether the server responded.
@@ -113,7 +113,7 @@
     func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool {
       guard let attachment = state.attachment else { return false }
       guard let replica = attachment.database.replica else { return true }
-      let isVisible = await withTimeLimit(milliseconds: timeoutMilliseconds) {
+      let isVisible = await withTimeout(milliseconds: timeoutMilliseconds) {
         await onThread {
           (try? replica.writerPosition()).map { replica.wait(for: $0, milliseconds: timeoutMilliseconds) } ?? false
         }

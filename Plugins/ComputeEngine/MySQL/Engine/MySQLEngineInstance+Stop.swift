@@ -34,7 +34,7 @@
       let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
       let isIdle = await state.drain(until: deadline)
       guard let database else { return isIdle }
-      let isDrained = await withTimeLimit(milliseconds: timeoutMilliseconds + 1000) { [context] in
+      let isDrained = await withTimeout(milliseconds: timeoutMilliseconds + 1000) { [context] in
         await onThread { [server = database.server, context] in
           let query = """
             SELECT CONCAT(id, ' ', trx_started, ' ', IF(trx_rows_modified > 0, trx_id, '')) \

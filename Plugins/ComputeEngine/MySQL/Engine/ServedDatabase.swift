@@ -56,7 +56,7 @@
         }
         let data = DataDirectory(files: files, flavor: engine.options.flavor)
         let record = try starter.prepare(data, in: path, account)
-        let promised = PromisedRoom(pageSize: files.pageSize, reserved: files.reservedBytes)
+        let promised = PromisedSpace(pageSize: files.pageSize, reserved: files.reservedBytes)
         limit = view == nil ? GrowthLimit(engine.options, promised: promised) { start.onWait($0 ?? "") } : nil
         let scratch = try starter.temporaryFiles(in: files, on: path, account)
         let mount = try engine.mount(files, of: start.cluster, in: path, account.map { $0.mapping(to: $0.user) }, limit)
@@ -173,7 +173,7 @@
     }
     private func create(_ data: DataDirectory, in path: String, _ account: ServerAccount?) throws -> DatabaseRecord {
       let installation = try MySQLInstallation.find(data.flavor, in: engine.options.places)
-      try engine.checkRoom(of: start.cluster, mebibytes: Self.newDatabaseMebibytes)
+      try engine.checkFreeSpace(of: start.cluster, mebibytes: Self.newDatabaseMebibytes)
       start.onWait("\(data.flavor.title) to create the database")
       defer { SystemFiles.removeAll(path) }
       try installation.initialize(in: path, owner: account?.user)

@@ -106,7 +106,7 @@
       } onEnd: { [onExit] _, _ in
         onExit.current?()
       }
-      _ = process.whileThere(MemoryScore.expose)
+      _ = process.whileRunning(MemoryScore.expose)
       try waitForConnections(timeoutMilliseconds, onDelay, isWanted)
       do throws(ServerError) { try checkLibrary(for: configuration.access) } catch {
         terminate()

@@ -14,7 +14,7 @@
     func writeFiles() throws(ServerError) -> [String] {
       let (file, owner) = (directory + "/server/my.cnf", account?.user)
       try SystemFiles.makeOwnDirectory(directory + "/server")
-      try SystemFiles.checkWay(to: file, for: owner)
+      try SystemFiles.checkTraversal(to: file, for: owner)
       SystemFiles.removeAll(local)
       try SystemFiles.makeDirectory(local, mode: 0o700, owner: owner)
       if let slowLogDirectory {
@@ -78,8 +78,8 @@
     func initialize(in directory: String, owner: ServiceUser?) throws(ServerError) {
       SystemFiles.removeAll(directory)
       try SystemFiles.makeDirectory(directory, mode: 0o700, owner: owner)
-      try SystemFiles.checkWay(to: directory, for: owner)
-      try SystemFiles.checkWay(to: program, for: owner)
+      try SystemFiles.checkTraversal(to: directory, for: owner)
+      try SystemFiles.checkTraversal(to: program, for: owner)
       // The paths are relative, because MariaDB's script splits its arguments at spaces.
       var arguments = [
         "--no-defaults", "--datadir=./\(flavor.name)", "--tmpdir=.", "--innodb-doublewrite=OFF",

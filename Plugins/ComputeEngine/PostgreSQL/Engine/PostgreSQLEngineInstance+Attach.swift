@@ -53,7 +53,7 @@ extension PostgreSQLEngineInstance {
     // This warms the cache. The first health query reads pages from storage, which can take longer than the timeout of
     // a health check on a busy machine.
     if let probe {
-      _ = await withTimeLimit(milliseconds: Self.firstAnswerMilliseconds) {
+      _ = await withTimeout(milliseconds: Self.firstAnswerMilliseconds) {
         try? await probe.perform { try $0.query(Self.healthQuery, parameters: []) }
       }
     }

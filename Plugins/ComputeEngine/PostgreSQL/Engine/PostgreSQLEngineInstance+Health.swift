@@ -27,7 +27,7 @@ extension PostgreSQLEngineInstance {
     let isReader = attachment.database.storage.role == .reader
     // The postmaster is probed in parallel, because existing connections keep working when it hangs.
     async let closed = attachment.database.acceptProbe.acceptProblem(within: timeoutMilliseconds)
-    let answered = await withTimeLimit(milliseconds: timeoutMilliseconds) { [self] in
+    let answered = await withTimeout(milliseconds: timeoutMilliseconds) { [self] in
       await runHealthQuery(attachment, timeoutMilliseconds, isIsolated: isIsolated, wasStale: staleness != nil)
     }
     let acceptProblem = await closed
@@ -36,7 +36,7 @@ extension PostgreSQLEngineInstance {
     guard answered == true, acceptProblem == nil else {
       // This process raises its CPU priority above that of the servers (`ProcessorShare`). That may have caused the
       // timeout, so the priority is lowered again.
-      if answered == nil, !isIsolated { ProcessorShare.own.giveBack() }
+      if answered == nil, !isIsolated { ProcessorShare.own.reset() }
       let problem = answered == true ? acceptProblem : nil
       throw EngineError(
         .unresponsive, identifier, problem ?? "the server did not respond within \(timeoutMilliseconds) ms")
@@ -47,10 +47,10 @@ extension PostgreSQLEngineInstance {
       if let staleness, state.withLock({ $0.own.staleness != nil }) { throw end(attachment, staleness) }
       return
     }
-    attachment.database.limit?.lookAgain()
+    attachment.database.limit?.recheck()
     // The server has responded, so the outcome of the role check does not affect the health check.
     let rest = timeoutMilliseconds - min(timeoutMilliseconds, SystemClock.now.nanoseconds(since: begin) / 1_000_000)
-    _ = await withTimeLimit(milliseconds: rest) { [self] in await checkRole(attachment.database.server, rest) }
+    _ = await withTimeout(milliseconds: rest) { [self] in await checkRole(attachment.database.server, rest) }
   }
   /// Runs the health query, records its results, and returns whether the server responds in the expected role.
   private func runHealthQuery(

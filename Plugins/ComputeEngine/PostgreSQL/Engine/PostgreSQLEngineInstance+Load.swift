@@ -22,7 +22,7 @@ extension PostgreSQLEngineInstance {
   /// and running background jobs always count. Autovacuum counts for at most one hour.
   public func hasOtherClients() async -> Bool {
     guard let database = attachment()?.database else { return false }
-    let answer = await withTimeLimit(milliseconds: 5000) { [self] in
+    let answer = await withTimeout(milliseconds: 5000) { [self] in
       // The listen queue, the logins and the active sessions are checked in the order in which a client passes through
       // them, so that no client is missed.
       guard await onThread({ database.acceptProbe.isQueueServed() && !Self.hasPendingLogins(database.server) }) else {

@@ -87,7 +87,7 @@ extension PostgreSQLEngineInstance {
       state.own.attempt = ProbeAttempt(server: server, result: result)
       return result
     }
-    switch await withTimeLimit(milliseconds: timeoutMilliseconds, { await attempt.value }) {
+    switch await withTimeout(milliseconds: timeoutMilliseconds, { await attempt.value }) {
     case .success(let probe)?: return probe
     case .failure(let error)? where error.code == .tooManyConnections || error.state == SQLState.cannotConnectNow:
       throw error
@@ -121,7 +121,7 @@ extension PostgreSQLEngineInstance {
     _ server: PostgreSQLServer, _ sql: String, _ timeoutMilliseconds: UInt64
   ) async throws(SQLError) -> [SQLRow] {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
-    let answered = await withTimeLimit(milliseconds: timeoutMilliseconds) { () -> Result<[SQLRow], SQLError>? in
+    let answered = await withTimeout(milliseconds: timeoutMilliseconds) { () -> Result<[SQLRow], SQLError>? in
       repeat {
         let oneShotQuery = self.pendingQuery(server, orStarting: sql)
         let answer = await oneShotQuery.answer.value

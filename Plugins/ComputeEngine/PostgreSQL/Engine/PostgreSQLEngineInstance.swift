@@ -157,7 +157,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
         await reserveSession(server, anywhere: true)
       }
       guard let session = state.withLock({ $0.own.reserve }) else { return false }
-      let isWritten = await withTimeLimit(milliseconds: 10_000) {
+      let isWritten = await withTimeout(milliseconds: 10_000) {
         (try? await session.perform { try $0.execute("CHECKPOINT", parameters: []) }) != nil
       }
       if isWritten == true { return true }
@@ -173,7 +173,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     guard await state.drain(until: deadline) else { return false }
     while !isTerminated {
       // A timeout ends the drain, because a hung server would only delay the failover further.
-      let isBusy = await withTimeLimit(milliseconds: timeoutMilliseconds + 1000) { await self.othersAreBusy() }
+      let isBusy = await withTimeout(milliseconds: timeoutMilliseconds + 1000) { await self.othersAreBusy() }
       if isBusy == false { return true }
       if isBusy == nil { dropProbe() }
       if isBusy == nil || SystemClock.now >= deadline { return false }

@@ -62,7 +62,7 @@ final class ServedDatabase: Sendable {
       if isNew { try starter.engine.checkParametersOfNewDatabase() }
       // A reader needs no growth limit, because it writes to its overlay, which has its own limit.
       let onWait = starter.onWait
-      let promised = PromisedRoom(pageSize: view.files.pageSize, reserved: view.files.reservedBytes)
+      let promised = PromisedSpace(pageSize: view.files.pageSize, reserved: view.files.reservedBytes)
       let limit =
         view.overlay == nil ? GrowthLimit(starter.engine.options, promised: promised) { onWait($0 ?? "") } : nil
       if isNew { try starter.initialize(view.files, in: path, account, limit) }
@@ -158,7 +158,7 @@ private struct View {
       let usual = options.overlayLimit.value
       // Without a spill file, the overlay is limited to memory, and the reader restarts sooner when it falls behind.
       let spill = try? SpillFile(in: Files.parent(of: folder), pageSize: reader.pageSize, grantedBytes: usual)
-      let overflow = spill.map { min(options.temporaryLimit?.value ?? .max, $0.room.bytes / 2) } ?? 0
+      let overflow = spill.map { min(options.temporaryLimit?.value ?? .max, $0.availableSpace.bytes / 2) } ?? 0
       reader.trackChanges()
       // On a machine with little memory, more of the overlay goes to the spill file, whose cache the kernel can
       // reclaim.

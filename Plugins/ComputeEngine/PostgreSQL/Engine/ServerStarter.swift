@@ -89,7 +89,7 @@ struct ServerStarter: Sendable {
     _ files: VolumeFileSystem, in directory: String, _ account: ServerAccount?, _ limit: GrowthLimit?,
     _ body: (String) throws -> Void
   ) throws {
-    try engine.checkRoom(of: cluster, mebibytes: Self.newDatabaseMebibytes)
+    try engine.checkFreeSpace(of: cluster, mebibytes: Self.newDatabaseMebibytes)
     // Other servers on this machine may run under that account, so the directory is closed to them meanwhile.
     try account?.restrict(directory)
     defer { chmod(directory, 0o711) }

@@ -117,7 +117,9 @@ final class ViewMaintenance: Sendable {
     }
     guard bytes > usual else { return nil }
     let isShort = bytes > usual + (overlay.limit.value - usual) / 3 * 2
-    guard isShort || overlay.spill.map({ $0.room.bytes < $0.room.reserve / 4 }) == true else { return nil }
+    guard isShort || overlay.spill.map({ $0.availableSpace.bytes < $0.availableSpace.reserve / 4 }) == true else {
+      return nil
+    }
     return "the local disk is running out of space for the \(ByteCount(bytes)) by which the reader is behind"
   }
   /// The bytes of log records after which the view moves as soon as replay allows.

@@ -40,7 +40,7 @@ extension PostgreSQLServer {
       """, new, path, user)
     try SystemFiles.makeDirectory(workDirectory, mode: 0o711)
     let secret = workDirectory + "/initial-password"
-    try SystemFiles.checkWay(to: secret, for: owner)
+    try SystemFiles.checkTraversal(to: secret, for: owner)
     try SystemFiles.write(password + "\n", to: secret, mode: 0o600, owner: owner)
     defer { SystemFiles.removeAll(secret) }
     var arguments = [

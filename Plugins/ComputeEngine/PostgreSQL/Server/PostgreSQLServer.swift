@@ -169,14 +169,14 @@ package final class PostgreSQLServer: Sendable {
     let begin = SystemClock.now
     // During the end-of-recovery checkpoint, the checkpointer and the mount's threads are bound to one CPU. They take
     // turns for each page, so this saves wake-ups across CPUs, and no client can run queries yet.
-    var cpuAffinity: OneProcessor?
+    var cpuAffinity: ProcessorPin?
     var written = (bytes: UInt64(0), at: begin)
     var (hasReportedDelay, nextCheck) = (false, begin)
     var progress = StartProgress(of: pid, named: configuration.instance.name, begin)
     let standbyEnd = begin.advanced(byMilliseconds: (Self.standbyTimeoutFactor - 1) * milliseconds)
     while true {
       if let writer = log.endOfRecovery(below: pid) {
-        if cpuAffinity == nil { cpuAffinity = OneProcessor(for: configuration.mountThreads() + [writer], owner: pid) }
+        if cpuAffinity == nil { cpuAffinity = ProcessorPin(for: configuration.mountThreads() + [writer], owner: pid) }
         // The checkpoint logs nothing until it completes, so its writes count as progress.
         let bytes = ProcessTree.bytesWritten(by: writer) ?? 0
         if bytes != written.bytes { written = (bytes, SystemClock.now) }
@@ -254,7 +254,7 @@ package final class PostgreSQLServer: Sendable {
   }
   /// Kills the postmaster and all its processes, without waiting for them to exit.
   package func terminate() {
-    _ = process.whileThere { pid in
+    _ = process.whileRunning { pid in
       leftovers.setUnlessKnown(SharedLeftovers(of: pid, segment: nil))
       ProcessTree.kill(pid)
     }

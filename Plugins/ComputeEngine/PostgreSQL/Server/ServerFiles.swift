@@ -40,7 +40,7 @@ struct ServerFiles: Sendable {
     let socket = "\(own)/.s.PGSQL.\(configuration.address.port).lock"
     hasTemporarySocket = socket.utf8.count > Self.socketPathMax
     socketDirectory = hasTemporarySocket ? Self.temporaryPath() : own
-    try SystemFiles.checkWay(to: settings, for: owner)
+    try SystemFiles.checkTraversal(to: settings, for: owner)
   }
 
   /// Removes the temporary socket directory, if there is one, after the server has exited.

@@ -83,7 +83,7 @@ package final class BlueGreenComparison {
   // MARK: Rows
 
   /// Describes the tables whose rows differ, or whose comparison exceeds the timeout for one table.
-  package func differencesInRows(patience: Duration, onProgress: (String) -> Void) throws(SQLError) -> [String] {
+  package func differencesInRows(timeout: Duration, onProgress: (String) -> Void) throws(SQLError) -> [String] {
     var found: [String] = []
     for database in production.databases {
       onProgress("comparing the rows of database \(database)")
@@ -92,9 +92,9 @@ package final class BlueGreenComparison {
       for start in stride(from: 0, to: tables.count, by: Self.batchSize) where found.count < 20 {
         let batch = Array(tables[start...].prefix(Self.batchSize))
         // Most tables are not being written, and match without any lock.
-        let suspects = try takeSnapshots(in: database, within: patience) ? unequal(batch, in: database) : batch
+        let suspects = try takeSnapshots(in: database, within: timeout) ? unequal(batch, in: database) : batch
         for table in suspects where found.count < 20 {
-          guard let problem = try problem(with: table, in: database, patience: patience) else { continue }
+          guard let problem = try problem(with: table, in: database, timeout: timeout) else { continue }
           found.append("in database \(database), \(problem)")
         }
       }
@@ -136,13 +136,13 @@ package final class BlueGreenComparison {
   }
 
   /// Compares one table in snapshots between which it has not changed.
-  private func problem(with table: Table, in database: String, patience: Duration) throws(SQLError) -> String? {
+  private func problem(with table: Table, in database: String, timeout: Duration) throws(SQLError) -> String? {
     let difference =
       "the standby has other rows in \(table.name) than production; make them equal, or run `borealis blue-green "
       + "finish` and create a new deployment"
     // A materialized view cannot be locked, and cannot have changed, because a deployment refuses `REFRESH`.
     guard !table.isMaterializedView else { return difference }
-    let deadline = ContinuousClock.now + patience
+    let deadline = ContinuousClock.now + timeout
     repeat {
       guard try production.isFollowed(by: standby, in: database, within: .seconds(1)),
         let open = try takeSnapshotsHoldingWriters(of: table, in: database)

@@ -133,7 +133,7 @@ struct MajorUpgrade {
         $0 + UInt64($1) + ProcessTree.processorTicks(of: $1)
       }
       (idleRounds, ticks) = (now == ticks ? idleRounds + 1 : 0, now)
-      if idleRounds >= 60 { _ = child.whileThere(ProcessTree.kill) }
+      if idleRounds >= 60 { _ = child.whileRunning(ProcessTree.kill) }
       ending = child.waitForEnd(milliseconds: 10_000)
     }
     guard let ending, ending != .exited(0) else { return }

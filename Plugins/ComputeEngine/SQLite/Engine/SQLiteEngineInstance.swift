@@ -82,7 +82,7 @@ public final class SQLiteEngineInstance: EngineInstance {
     guard let attachment, !isTerminated else { throw state.ended }
     try state.checkNotFenced(attachment.storage)
     let probe = attachment.probe
-    let answered = await withTimeLimit(milliseconds: timeoutMilliseconds) {
+    let answered = await withTimeout(milliseconds: timeoutMilliseconds) {
       if isIsolated {
         try? await Task.sleep(for: .milliseconds(timeoutMilliseconds))
         return false

@@ -135,7 +135,7 @@
       }
       guard isChanged else { return }
       // After a failure, the next review sends the limits again.
-      _ = await withTimeLimit(milliseconds: 1000) { [self] in try? await sendLimits() }
+      _ = await withTimeout(milliseconds: 1000) { [self] in try? await sendLimits() }
     }
     /// Sends the limits to the pooler, and repeats that if they change meanwhile, so that it ends up with the newest.
     private func sendLimits() async throws(ProxyError) {

@@ -81,7 +81,7 @@
     ///
     /// A pooler that has exited admits no client, and is restarted with the current ones.
     package func reload() async throws(ProxyError) {
-      let outcome = await withTimeLimit(milliseconds: 10_000) { [self] in
+      let outcome = await withTimeout(milliseconds: 10_000) { [self] in
         await serialized { [self] in await configure() }
       }
       guard let failure = outcome else { throw ProxyError(.failed, "the pooler has not responded for 10 s") }
@@ -90,7 +90,7 @@
     private func configure() async -> ProxyError? {
       guard let settings = state.withLock({ $0.settings }) else { return nil }
       for pool in state.withLock({ $0.endpoints.map(\.pool) }) {
-        let outcome = await withTimeLimit(milliseconds: 8000) { () -> Result<Void, ProxyError> in
+        let outcome = await withTimeout(milliseconds: 8000) { () -> Result<Void, ProxyError> in
           do throws(ProxyError) { return .success(try await pool.configure(settings)) } catch { return .failure(error) }
         }
         guard let outcome else { return ProxyError(.failed, "\(pool.name) has not responded for 8 s") }
@@ -165,7 +165,7 @@
       // Without a reader, both pools connect to the writer.
       let isShared = settings.readerPort != nil && cluster.reader.targets.contains { $0.role == .writer }
       let share = Double(settings.maxConnectionsPercent) / 100 / Double(max(1, peers.count())) / (isShared ? 2 : 1)
-      let outcome = await withTimeLimit(milliseconds: 3000) { () -> Result<Void, ProxyError> in
+      let outcome = await withTimeout(milliseconds: 3000) { () -> Result<Void, ProxyError> in
         do throws(ProxyError) {
           try await pooled.review(share: share)
           return .success(try await pooled.pool.configure(settings))

@@ -41,7 +41,7 @@ struct DeployedCluster: Sendable {
     do {
       var clusters: [Storage: DeployedCluster] = [:]
       for storage in storages {
-        tell("borealis up, with storage in \(storage == .nodes ? "three node processes" : "its own process")")
+        printToStderr("borealis up, with storage in \(storage == .nodes ? "three node processes" : "its own process")")
         clusters[storage] = try await start(storage, engine, size, in: directory, processes, interruption)
       }
       result = .success(try await body(clusters))

@@ -39,7 +39,8 @@ struct DeployedComparison: Sendable {
         try await sides[i].finish()
         try await waitUntilIdle()
         let usage = MachineUsage.current(in: directory).since(before, per: count)
-        tell("  \(name), \(sides[i].name), round \(round + 1) of \(rounds): \(Int(rate)) \(unit); \(usage.summary)")
+        printToStderr(
+          "  \(name), \(sides[i].name), round \(round + 1) of \(rounds): \(Int(rate)) \(unit); \(usage.summary)")
         turns[i].append(Turn(rate: rate, usage: usage))
       }
     }
@@ -87,6 +88,6 @@ struct DeployedComparison: Sendable {
       try await Task.sleep(for: .milliseconds(500))
       if MachineUsage.current(in: directory).since(before).cpuMicroseconds < 125_000 { return }
     }
-    tell("note: the machine is still busy, which distorts the results; stop all other work")
+    printToStderr("note: the machine is still busy, which distorts the results; stop all other work")
   }
 }

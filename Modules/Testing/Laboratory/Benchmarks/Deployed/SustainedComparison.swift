@@ -55,11 +55,11 @@ struct SustainedComparison: Sendable {
   func compare(cluster: () async throws -> [Figure], peer: () async throws -> [Figure]) async throws -> [Measurement] {
     var (ours, theirs): ([[Figure]], [[Figure]]) = ([], [])
     for round in 1...rounds {
-      tell("round \(round) of \(rounds)")
+      printToStderr("round \(round) of \(rounds)")
       ours.append(try await cluster())
       theirs.append(try await peer())
       for (a, b) in zip(ours[round - 1], theirs[round - 1]) {
-        tell("  \(a.name): " + note("%.3g, peer %.3g ", a.value, b.value) + a.unit)
+        printToStderr("  \(a.name): " + note("%.3g, peer %.3g ", a.value, b.value) + a.unit)
       }
     }
     return Self.measurements(ours, peer: theirs)
@@ -80,9 +80,9 @@ struct SustainedComparison: Sendable {
     try await deployment.fill()
     try await settle(deployment)
     let before = MachineUsage.current(in: deployment.directory)
-    tell("  \(seconds) seconds of transactions")
+    printToStderr("  \(seconds) seconds of transactions")
     let run = try await deployment.write(seconds: seconds, interval: min(10, seconds))
-    tell("  transactions per second: " + run.rates.map { "\(Int($0))" }.joined(separator: " "))
+    printToStderr("  transactions per second: " + run.rates.map { "\(Int($0))" }.joined(separator: " "))
     try await settle(deployment)
     let usage = MachineUsage.current(in: deployment.directory).since(before, per: run.count)
     let (lastQuarter, reading) = (run.rates[(run.rates.count * 3 / 4)...], max(1, min(30, seconds / 4)))
@@ -113,7 +113,7 @@ struct SustainedComparison: Sendable {
       calm = used.cpuMicroseconds < 300_000 && used.diskBytes ?? 0 < 2e6 ? calm + 1 : 0
       if calm == 8 { return await onThread { sync() } }
     }
-    tell("note: the machine is still busy, which distorts the results; stop all other work")
+    printToStderr("note: the machine is still busy, which distorts the results; stop all other work")
   }
   /// The disk space of all copies, with their logs and without a backup, for each byte of the database.
   func spacePerByte(of deployment: some Deployment) async throws -> Double {

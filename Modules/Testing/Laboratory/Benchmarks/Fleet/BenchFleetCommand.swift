@@ -44,7 +44,7 @@ struct BenchFleetCommand: ParsableCommand {
       Benchmark(names: ["host-lost-" + engine]) { directory, effort in
         if let missingTool = Self.missingTool(for: engine) {
           if isAsked { throw BenchError("host-lost-\(engine) cannot run: \(missingTool)") }
-          tell("note: skipping host-lost-\(engine) because \(missingTool)")
+          printToStderr("note: skipping host-lost-\(engine) because \(missingTool)")
           return []
         }
         let benchmark = HostLossBenchmark(

@@ -53,14 +53,14 @@ final class FleetProcess: Sendable {
   ///
   /// Call `freeze` first, so that the process cannot reap a descendant and free its process ID for reuse.
   func freezeDescendants() {
-    _ = child.whileThere { for pid in ProcessTree.descendants(of: $0) { _ = ProcessTree.signal(pid, SIGSTOP) } }
+    _ = child.whileRunning { for pid in ProcessTree.descendants(of: $0) { _ = ProcessTree.signal(pid, SIGSTOP) } }
   }
   /// Requests a graceful shutdown.
   func terminate() { child.signal(SIGTERM) }
   /// Sends SIGKILL to the process and its descendants, unless it exits within `milliseconds`.
   func kill(after milliseconds: UInt64 = 0) {
     guard child.waitForEnd(milliseconds: milliseconds) == nil else { return }
-    _ = child.whileThere(ProcessTree.kill)
+    _ = child.whileRunning(ProcessTree.kill)
     _ = child.waitForEnd(milliseconds: 60_000)
   }
 }

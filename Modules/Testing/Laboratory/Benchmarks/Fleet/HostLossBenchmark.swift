@@ -39,7 +39,7 @@ struct HostLossBenchmark {
         ledger.recovery(since: now, without: writer)
       }
       outages.append(recovery.nanoseconds(since: lostAt))
-      tell("failure \(run + 1) of \(runs), machine \(writer + 1): \(outages[run] / 1_000_000) ms")
+      printToStderr("failure \(run + 1) of \(runs), machine \(writer + 1): \(outages[run] / 1_000_000) ms")
       machines.kill(writer)
     }
     ledger.stop()

@@ -53,7 +53,7 @@
           pauses.append(zip(ends, [begin] + ends).map { $0.nanoseconds(since: $1) }.max() ?? 0)
           return true
         }
-        tell("failover \(run) of \(runs): \(outages[run - 1] / 1_000_000) ms")
+        printToStderr("failover \(run) of \(runs): \(outages[run - 1] / 1_000_000) ms")
       }
       let acknowledged = commits.withLock { $0.map(\.number) }
       let stored = try await cluster.writer.rows("SELECT number FROM ledger").map { try $0.get(0, as: Int.self) }

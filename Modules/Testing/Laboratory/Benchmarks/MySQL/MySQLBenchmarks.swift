@@ -68,7 +68,7 @@
       in directory: String, readers: Int, _ body: @Sendable (Cluster, Sysbench, String) async throws -> [Measurement]
     ) async throws -> [Measurement] {
       try interruption.check()
-      tell("cluster, \(installation), in \(directory)")
+      printToStderr("cluster, \(installation), in \(directory)")
       let options = MySQLOptions(flavor: installation.flavor)
       let engine = try MySQLEngine(at: directory + "/servers", mounter: FUSEMounter(), options: options)
       let configuration = ClusterConfiguration(BenchCluster.name) {
@@ -170,7 +170,7 @@
           try await settle(cluster)
           let client = group.map { Sysbench(benchmarks: self, address: $0.source) } ?? sysbench
           let tps = try await client.run(workload.script, seconds: seconds)
-          tell("  \(workload.script), \(side?.rawValue ?? "cluster"): \(Int(tps)) tps")
+          printToStderr("  \(workload.script), \(side?.rawValue ?? "cluster"): \(Int(tps)) tps")
           rates[side, default: 0] += tps / 2
           if let group { try await peers.catchUp(group) }
         }

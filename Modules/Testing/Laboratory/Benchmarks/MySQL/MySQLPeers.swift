@@ -101,7 +101,7 @@
     }
     private func start(_ name: String, _ own: [String]) async throws -> EngineAddress {
       let (home, installation) = (directory + "/" + name, benchmarks.installation)
-      tell("local \(installation.flavor.title) in \(home)")
+      printToStderr("local \(installation.flavor.title) in \(home)")
       var arguments = try await initialize(home)
       guard let port = ListeningAddress.freePort(on: "127.0.0.1") else { throw BenchError("no free port is available") }
       arguments += [

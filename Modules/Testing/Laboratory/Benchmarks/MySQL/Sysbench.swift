@@ -17,7 +17,7 @@
 
     /// Creates and fills the tables.
     func prepare() async throws {
-      tell("sysbench prepare on \(address)")
+      printToStderr("sysbench prepare on \(address)")
       _ = try await output(["--threads=\(Self.tables)", "oltp_write_only", "prepare"], seconds: 86_400)
     }
     /// Runs a workload and returns its transactions per second; a `rate` of 0 means no limit.

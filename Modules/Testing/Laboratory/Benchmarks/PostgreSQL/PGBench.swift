@@ -94,7 +94,7 @@ struct PGBench: Sendable {
   }
   /// Fills the tables.
   func fill(scale: Int) async throws {
-    tell("pgbench -i -s \(scale) on \(address)")
+    printToStderr("pgbench -i -s \(scale) on \(address)")
     _ = try await run("pgbench", ["-i", "-s", "\(scale)", "-q", target], 60 * Self.minutes)
   }
   /// Fills the tables, and waits for the resulting background work.
@@ -132,7 +132,7 @@ struct PGBench: Sendable {
       if now == before { return }
       before = now
     }
-    tell("note: the storage nodes are still processing the written data")
+    printToStderr("note: the storage nodes are still processing the written data")
   }
   /// Returns the number of coalesced pages plus retired log chunks, as an indicator of progress.
   private static func coalescedCount(by nodes: StorageFleet) -> UInt64 {
@@ -153,7 +153,7 @@ struct PGBench: Sendable {
     }
     let lines = try await run("pgbench", arguments + [target], limit)
     let result = try Self.parse(lines)
-    tell("  \(workload.rawValue), \(clients) clients: \(Int(result.tps)) tps")
+    printToStderr("  \(workload.rawValue), \(clients) clients: \(Int(result.tps)) tps")
     return result
   }
   static func parse(_ lines: [String]) throws -> Result {

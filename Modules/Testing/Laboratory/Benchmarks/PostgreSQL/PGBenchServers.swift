@@ -13,7 +13,7 @@ private let size = InstanceClass.localMedium
 private func removeFiles(_ directory: String) async {
   await onThread {
     guard FileManager.default.fileExists(atPath: directory) else { return }
-    do { try FileManager.default.removeItem(atPath: directory) } catch { tell("note: \(error)") }
+    do { try FileManager.default.removeItem(atPath: directory) } catch { printToStderr("note: \(error)") }
   }
 }
 
@@ -31,7 +31,7 @@ struct BenchCluster: Sendable {
     _ body: (BenchCluster) async throws -> T
   ) async throws -> T {
     try interruption.check()
-    tell("cluster, \(replication.name), in \(directory)")
+    printToStderr("cluster, \(replication.name), in \(directory)")
     var settings = PostgreSQLOptions()
     // Connections are unencrypted, like those of the baselines, because the benchmarks compare storage.
     settings.encryption = .none
@@ -112,7 +112,7 @@ final class LocalServers: Sendable {
 
   /// Creates a database with PostgreSQL's default settings, and starts its server.
   func startPrimary() async throws -> PGBench {
-    tell("local PostgreSQL in \(directory)")
+    printToStderr("local PostgreSQL in \(directory)")
     let directory = directory
     try await blocking {
       try FileManager.default.createDirectory(
@@ -131,7 +131,7 @@ final class LocalServers: Sendable {
     _ = try await start("primary", data: "data", parameters: keep)
     for name in names {
       try options.interruption.check()
-      tell("standby \(name)")
+      printToStderr("standby \(name)")
       guard let primary = running.withLock({ $0.first }) else { throw BenchError("there is no primary") }
       let path = directory + "/" + name
       try await blocking { try primary.copy(to: path) }

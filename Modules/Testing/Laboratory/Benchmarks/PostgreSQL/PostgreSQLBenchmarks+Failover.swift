@@ -136,7 +136,7 @@ extension PostgreSQLBenchmarks {
         // The outage ends only when every client has committed again.
         try await moreTransfers(load, options)
         outages.append(load.longestPause)
-        tell("failover \(run + 1) of \(options.runs), \(what): \(Int(load.longestPause)) ms")
+        printToStderr("failover \(run + 1) of \(options.runs), \(what): \(Int(load.longestPause)) ms")
         try await options.interruption.until("all instances are available") {
           await cluster.status().instances.allSatisfy { $0.state == "available" } && !cluster.writer.members.isEmpty
         }
@@ -150,7 +150,7 @@ extension PostgreSQLBenchmarks {
     guard let address = cluster.writer.target()?.address else {
       throw BenchError("the cluster has no writer at the end of the run")
     }
-    tell("pg_amcheck")
+    printToStderr("pg_amcheck")
     let problems = load.totals.problems + (try await bench.clients.on(address).amcheck())
     guard problems.isEmpty else { throw BenchError(problems.joined(separator: "; ")) }
     return (outages.sorted(), load.totals.audited)

@@ -47,7 +47,7 @@ extension PostgreSQLBenchmarks {
           return (own + more).map { line in
             var line = line
             (line.name, line.scale) = (line.name + "-\(policy.copies)", scale)
-            tell(line.row)
+            printToStderr(line.row)
             return line
           }
         }

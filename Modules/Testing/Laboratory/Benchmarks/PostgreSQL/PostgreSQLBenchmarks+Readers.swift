@@ -23,7 +23,7 @@ extension PostgreSQLBenchmarks {
         if options.wants(readerNames[0]) {
           let line = try await add(options, bench, size)
           // Results are printed only at the end, so this one would be lost if the next benchmark failed.
-          tell(line.row)
+          printToStderr(line.row)
           lines.append(line)
         }
         if options.wants(readerNames[1]) { lines.append(try await lag(options, bench, size)) }

@@ -37,7 +37,7 @@ import Foundation
     ) async throws -> HAProxy? {
       guard options.wants(routerNames[2]) else { return nil }
       guard let program = HAProxy.find() else {
-        tell("note: HAProxy is not installed; install it with `\(HAProxy.installLine)`")
+        printToStderr("note: HAProxy is not installed; install it with `\(HAProxy.installLine)`")
         return nil
       }
       return try await HAProxy(program, to: direct.address, in: directory + "/haproxy")
@@ -81,7 +81,7 @@ import Foundation
           name: name, value: value, unit: "tps", peer: direct, ratio: value / direct, target: target,
           note: "peer: a direct connection to the writer; \(note)")
       }
-      if let refusal { tell("note: \(refusal)") }
+      if let refusal { printToStderr("note: \(refusal)") }
       return [
         sums[.kernel] == nil
           ? line(routerNames[0], .relay, "ratio > 0.95", "through the relay, because kernel forwarding is unavailable")

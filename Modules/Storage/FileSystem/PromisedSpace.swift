@@ -8,7 +8,7 @@ import Synchronization
 /// after coalescing. In both cases the disk space is consumed after the file has grown, when it is too late to report a
 /// full disk. So the decision whether files may grow must account for both. The mount reports every write and every
 /// change of a file's size to this object.
-package final class PromisedRoom: Sendable {
+package final class PromisedSpace: Sendable {
   /// The length of a period in seconds; the zeros of a new page are counted for one to two periods.
   ///
   /// After that, the page is assumed to be coalesced and included in the measured disk usage. The nodes do not report

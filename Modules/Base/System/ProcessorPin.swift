@@ -4,7 +4,7 @@ import CBorealisSystem
 ///
 /// This helps threads that wait for each other at every step, because waking an idle processor takes longer than the
 /// step. Pinning reduces an end-of-recovery checkpoint of 20,000 pages through a mount from 2.2 s to 1.1 s.
-package struct OneProcessor: ~Copyable {
+package struct ProcessorPin: ~Copyable {
   private let threads: [Int32]
 
   /// Pins the threads with the given IDs, except those that have exited or belong to another user.

@@ -1,5 +1,5 @@
 /// An asynchronous mutex that tasks acquire in FIFO order.
-package final class Turns: Sendable {
+package final class AsyncMutex: Sendable {
   private let state = Guarded((isBusy: false, queue: [CheckedContinuation<Void, Never>]()))
 
   package init() {}
