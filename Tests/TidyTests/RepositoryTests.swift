@@ -54,6 +54,9 @@ import Testing
   @Test func commentsUseStandardTerms() {
     expectNone(Self.files.filter { !$0.path.hasPrefix("Tests/") }.flatMap(Terminology.violations(inCommentsOf:)))
   }
+  @Test func namesUseStandardTerms() {
+    expectNone(Self.files.filter { !$0.path.hasPrefix("Tests/") }.flatMap(Terminology.violations(inNamesOf:)))
+  }
   @Test func importsFollowTheArrows() {
     expectNone(Self.files.flatMap { TidyRules.layering($0, Self.manifest) })
     expectNone(TidyRules.arrows(Self.manifest))

@@ -1,4 +1,4 @@
-/// The rule that the manual, the program's messages and the comments use the terms of the field.
+/// The rule that the manual, the program's messages, the comments and the names use the terms of the field.
 enum Terminology {
   /// Words that a user would not search for, each with the term to use instead.
   static let replacements: [(avoid: String, use: String)] = [
@@ -10,7 +10,7 @@ enum Terminology {
     ("time limit", "timeout"), ("time limits", "timeouts"), ("sign of life", "heartbeat"), ("is heard", "is reachable"),
     ("no room", "no free space"), ("make room", "free some space"), ("trouble", "problem"), ("troubles", "problems"),
   ]
-  private static let firstWords = Set(replacements.map { $0.avoid.prefix { $0 != " " } })
+  private static let firstWords = Set(nameReplacements.map { $0.avoid.prefix { $0 != " " } })
   /// Texts that cannot change, because released scripts match them or they are the raw value of a released enum.
   static let released = ["last sign of life", "nobody hears the writer's host"]
 
@@ -39,6 +39,39 @@ enum Terminology {
 
   static func violations(inCommentsOf file: SourceText) -> [Violation] {
     file.comments.flatMap { violations(in: $0.text, path: file.path, number: $0.line) }
+  }
+
+  /// Further words to avoid in names, although prose can use them in their ordinary sense.
+  private static let nameReplacements =
+    replacements + [
+      ("appointment", "assignment"), ("patience", "timeout"), ("room", "space"), ("tell", "report or notify"),
+      ("heard", "received"),
+    ]
+  /// Names that cannot change, because they are JSON keys, options or requirements of a public protocol.
+  private static let releasedNames: [(file: String, name: Substring)] = [
+    ("/HostReport.swift", "appointment"), ("/MachineState.swift", "trouble"), ("/RegionReport.swift", "trouble"),
+    ("/PatchCommand.swift", "patience"), ("/PageSpace.swift", "waitForRoom"),
+  ]
+  private static let declarationKeywords: Set<Substring> = [
+    "func", "var", "let", "struct", "class", "enum", "actor", "protocol", "typealias",
+  ]
+
+  /// Checks the names of the types, functions and variables that are not public.
+  static func violations(inNamesOf file: SourceText) -> [Violation] {
+    file.code.enumerated().flatMap { index, line -> [Violation] in
+      let words = SourceText.words(line[...])
+      // `if let` and `guard let` can repeat the name of a public property.
+      guard let keyword = words.dropLast().firstIndex(where: declarationKeywords.contains),
+        !words[..<keyword].contains(where: ["public", "if", "guard"].contains)
+      else { return [] }
+      let name = words[keyword + 1]
+      guard !releasedNames.contains(where: { $0.name == name && file.path.hasSuffix($0.file) }) else { return [] }
+      let text = name.reduce(into: " ") { $0 += $1.isUppercase ? " \($1.lowercased())" : String($1) } + " "
+      guard SourceText.words(text[...]).contains(where: firstWords.contains) else { return [] }
+      return nameReplacements.filter { text.contains(" \($0.avoid) ") }.map {
+        Violation(path: file.path, line: index + 1, message: "`\(name)` contains '\($0.avoid)'; use: \($0.use)")
+      }
+    }
   }
 
   /// Checks the string literals of a source file that contain a space, and so are neither keys nor names.

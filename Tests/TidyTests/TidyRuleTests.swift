@@ -181,6 +181,18 @@ import Testing
     #expect(Terminology.violations(inPage: "The key `trouble`.\nIt is under way.", path: "X.md").map(\.line) == [2])
   }
 
+  @Test func namesAreCheckedWordByWord() {
+    let source = """
+      private func openAnew() {}
+      public var trouble: String?
+      if let trouble {}
+      let headroom = 1
+      var isUnderWay = false
+      struct DeskReply {}
+      """
+    #expect(Terminology.violations(inNamesOf: SourceText(path: "X.swift", text: source)).map(\.line) == [1, 5, 6])
+  }
+
   @Test func manifestsAreRead() {
     #expect(
       manifest.targets.map(\.name).sorted() == ["Borealis", "BorealisCore", "BorealisWire", "CoreTests", "FilePlugin"])
