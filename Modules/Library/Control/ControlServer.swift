@@ -63,11 +63,18 @@ public final class ControlServer: Sendable {
   /// Returns a socket at `path` to which only the same user can connect, and the system's error if it cannot listen.
   static func makeListener(at path: String) -> (listener: Int32, failure: Int32?) {
     let listener = LineSocket.make()
-    let mask = umask(0o177)
-    let bound = LineSocket.withAddress(path) { bind(listener, $0, $1) }
-    let failure = errno
-    umask(mask)
-    return (listener, listener >= 0 && bound == 0 && listen(listener, 64) == 0 ? nil : failure)
+    guard listener >= 0 else { return (listener, errno) }
+    // The umask is left alone, because it also applies to the files that other threads are creating.
+    #if os(Linux)
+      // `bind` gives the file the mode of the socket.
+      guard fchmod(listener, 0o600) == 0 else { return (listener, errno) }
+    #endif
+    guard LineSocket.withAddress(path, { bind(listener, $0, $1) }) == 0 else { return (listener, errno) }
+    #if !os(Linux)
+      // No client can connect before `listen`.
+      guard chmod(path, 0o600) == 0 else { return (listener, errno) }
+    #endif
+    return (listener, listen(listener, 64) == 0 ? nil : errno)
   }
   /// Recreates the socket if it is deleted, because no client could reach the cluster otherwise.
   private func keepSocket(for cluster: Cluster) {
