@@ -35,7 +35,6 @@ extension StorageFleet {
       guard disks.withLock({ $0[i].isWanted }) else { return }
       let outcome = stateAfterLoss(of: i)
       let before = disks.withLock { disks in disks[i].loss.exchange(with: outcome) }
-      // This is repeated on every report, because a node that is blocked on its disk misses the call.
       if outcome == .servesReads { host(placements[i].node)?.refuseRecords(true) }
       guard before != outcome else { return }
       setFailure(error, of: i)

@@ -68,6 +68,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     var isLogDue = false
   }
   private let deferred = Guarded(DeferredWork())
+  /// The last argument of `refuseRecords`, until it has been applied to the node.
+  private let pendingRefusal: Guarded<Bool?> = Guarded(nil)
   private let lastStatistics = Guarded(StorageNodeStatistics())
   private let reader: DiskReader
   private let readThreads = ReadThreads()
@@ -269,8 +271,14 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   package var promisedEpoch: VolumeEpoch? { withNode { $0.volumeEpoch } }
   /// Sets whether the node rejects new records; it still serves reads and its peers.
   ///
-  /// The call has no effect if the node's lock cannot be acquired within the timeout.
-  package func refuseRecords(_ refuses: Bool) { _ = withNode { $0.refuseRecords(refuses) } }
+  /// If the node's lock cannot be acquired within the timeout, the change takes effect at the node's next tick.
+  package func refuseRecords(_ refuses: Bool) {
+    pendingRefusal.withLock { $0 = refuses }
+    _ = withNode { applyPendingRefusal(to: &$0) }
+  }
+  private func applyPendingRefusal(to node: inout StorageNode) {
+    if let refuses = pendingRefusal.withLock({ $0.take() }) { node.refuseRecords(refuses) }
+  }
 
   /// Sets a handler that saves acknowledged commits that a recovery has voided, which are otherwise discarded.
   ///
@@ -399,6 +407,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
         var out: [Outgoing] = []
         let hasLogWork = node.withLock { node in
           node.wallClockSeconds = Self.wallClockSeconds
+          applyPendingRefusal(to: &node)
           node.tick(now: now, into: &out)
           reserved.store(node.reservedBytes, ordering: .relaxed)
           takeReads(from: &node, into: &reads)
