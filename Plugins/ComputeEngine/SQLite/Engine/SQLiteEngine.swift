@@ -57,12 +57,7 @@ extension SQLiteEngine {
         let files =
           try VolumeFileSystem.exists(on: volume)
           ? try VolumeFileSystem.mount(volume) : try VolumeFileSystem.format(on: volume)
-        // If the cluster's engine setting was changed, do not create an empty database beside the existing data.
-        if (try? files.attributes(at: path)) == nil, (try? files.attributes(at: "/pgdata"))?.type == .directory {
-          throw EngineError(
-            .unusableStorage, instance,
-            "the volume contains a PostgreSQL database; start this cluster with the postgresql engine")
-        }
+        try checkForOtherEngines(files, for: instance)
         let vfs = try SQLiteVFS(writer: files)
         // Create the file, which readers cannot do, and verify that it is a database.
         let session = try SQLiteSession(vfs, path)
@@ -81,6 +76,22 @@ extension SQLiteEngine {
     } catch let error as EngineError { throw error } catch {
       let isVolume = (error as? FileSystemError)?.volumeError != nil || (error as? SQLiteError)?.volumeError != nil
       throw EngineError(isVolume ? .volume : .unusableStorage, instance, "could not open \(path): \(error)")
+    }
+  }
+  /// Refuses to create an empty database beside the data of another engine, as after a change of the engine setting.
+  private func checkForOtherEngines(_ files: VolumeFileSystem, for instance: InstanceIdentifier) throws {
+    func attributes(at path: String) throws -> FileAttributes? {
+      do throws(FileSystemError) { return try files.attributes(at: path) } catch {
+        if error.code == .notFound { return nil }
+        throw error
+      }
+    }
+    guard try attributes(at: path) == nil else { return }
+    for (folder, title) in [("/pgdata", "PostgreSQL"), ("/mysql", "MySQL"), ("/mariadb", "MariaDB")] {
+      guard try attributes(at: folder)?.type == .directory else { continue }
+      throw EngineError(
+        .unusableStorage, instance,
+        "the volume contains a \(title) database; start this cluster with the \(title.lowercased()) engine")
     }
   }
 }
