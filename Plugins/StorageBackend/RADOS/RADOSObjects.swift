@@ -46,6 +46,13 @@
       rados_set_pool_full_try(made)
       (context, self.connection, self.pool) = (made, connection, pool)
     }
+    /// Returns whether Ceph reports that the pool does not exist; any other failure yields false.
+    static func isMissing(pool: String, _ connection: RADOSConnection) -> Bool {
+      var made: rados_ioctx_t?
+      let result = rados_ioctx_create(connection.cluster, pool, &made)
+      if result == 0, let made { rados_ioctx_destroy(made) }
+      return result == -ENOENT
+    }
 
     deinit { rados_ioctx_destroy(context) }
 

@@ -199,7 +199,8 @@
       var places = [objects]
       for pool in try VolumeLayout.load(from: objects)?.zonePools ?? [] {
         // A pool that is gone has nothing to remove.
-        if let place = try? RADOSObjects(objects.connection, pool: pool) { places.append(place) }
+        if RADOSObjects.isMissing(pool: pool, objects.connection) { continue }
+        places.append(try RADOSObjects(objects.connection, pool: pool))
       }
       do throws(RADOSFailure) {
         // Remove the metadata first, so that a partial volume cannot be opened. The layout locates the nodes, so it is
