@@ -95,7 +95,7 @@ extension DatabaseServerEngine {
   /// Stores a password that the database has accepted for the superuser; durable on return.
   package func store(password: String, of cluster: String) throws(SystemError) {
     try secrets(of: cluster).write(password: password)
-    directories.passwordIsSet(of: cluster)
+    try directories.passwordIsSet(of: cluster)
     Files.removeAll(directories.secrets(of: cluster) + "/" + ServerSecrets.unknownMark)
   }
   /// Returns the files of the newest certificate among a cluster's servers on this machine, if there is one; blocks.

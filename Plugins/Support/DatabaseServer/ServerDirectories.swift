@@ -170,8 +170,10 @@ package final class ServerDirectories: Sendable {
   }
   /// The number of times that `clusterPassword` has generated a password.
   package var clusterPasswordCount: Int { madePasswords.load(ordering: .relaxed) }
-  /// Records that the superuser's password has been set in the database.
-  package func passwordIsSet(of cluster: String) { SystemFiles.removeAll(unset(cluster)) }
+  /// Records that the superuser's password has been set in the database; durable on return.
+  package func passwordIsSet(of cluster: String) throws(SystemError) {
+    try ServerSecrets(in: "\(root)/\(cluster)").write(nil, as: ServerSecrets.unsetMark)
+  }
   /// The marker that exists while the database may have another password than the file.
   private func unset(_ cluster: String) -> String { secrets(of: cluster) + "/superuser-password-unset" }
   /// Returns a server's certificates, signed by the cluster's authority, which is created if necessary.

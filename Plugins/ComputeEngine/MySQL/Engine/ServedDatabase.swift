@@ -240,7 +240,7 @@
       var new = record
       new.setup = max(record.setup, version)
       if new == record { try data.files.syncAll() } else { try data.write(new) }
-      if password.isNew { engine.directories.passwordIsSet(of: start.cluster) }
+      if password.isNew { try engine.directories.passwordIsSet(of: start.cluster) }
     }
   }
 

@@ -142,7 +142,7 @@ struct ServerStarter: Sendable {
       engine.hints.note(version: server.installation.version, of: cluster)
       if isNew || password.isNew, case .writer = storage {
         try setPasswords(server, superuser: isNew || password.text.isEmpty ? nil : password.text)
-        engine.directories.passwordIsSet(of: cluster)
+        do throws(SystemError) { try engine.directories.passwordIsSet(of: cluster) } catch { throw ServerError(error) }
         try server.apply(engine.access.current)
       }
       engine.parameters.add(server)
