@@ -103,7 +103,15 @@ package struct ServerSecrets: Sendable {
     guard found != secrets else { return }
     if found["ca.crt"] != secrets["ca.crt"] {
       // The instances' certificates were signed by the previous authority, which clients do not trust.
-      for instance in Files.names(in: servers) { Files.removeAll("\(servers)/\(instance)/certificates") }
+      for instance in Files.names(in: servers) {
+        let certificates = "\(servers)/\(instance)/certificates"
+        guard Files.exists(certificates) else { continue }
+        Files.removeAll(certificates)
+        guard !Files.exists(certificates) else {
+          throw SystemError(.file, certificates, "could not remove the directory; check its permissions and the disk")
+        }
+        try Files.syncDirectory(of: certificates)
+      }
     }
     try Files.makeDirectory(servers + "/secrets", mode: 0o711)
     for name in (asStored ? [SecretFolder.keyName] : []) + Self.names.reversed() where found[name] != secrets[name] {
