@@ -41,27 +41,28 @@ final class SecretReplica: Sendable {
   ///   - theirs: The secrets of the other host or Region.
   ///   - writer: The address of the writer's server, if there is one.
   ///   - offer: Sends the local password there; it is called if the database accepts only that one.
+  /// - Returns: Whether the secrets were saved.
   func adopt(_ theirs: [String: String], writer: EngineAddress?, offer: @escaping @Sendable (String) async -> Void)
-    async
+    async -> Bool
   {
-    let own = await onThread { [self] () -> String? in
+    let (own, isSaved) = await onThread { [self] () -> (String?, Bool) in
       let found = files.read()
       let own = found[ServerSecrets.unsetMark] == nil ? ServerSecrets.password(in: found) : nil
-      saving { try files.write(theirs, keepingPassword: own != nil) }
-      return own
+      return (own, saving { try files.write(theirs, keepingPassword: own != nil) })
     }
     let other = ServerSecrets.password(in: theirs)
-    guard let own, own != other, let writer else { return }
+    guard let own, own != other, let writer else { return isSaved }
     let begins = comparison.withLock { state in
       guard !state.isRunning, state.rejected != [own, other] || SystemClock.now >= state.until else { return false }
       state.isRunning = true
       return true
     }
-    guard begins else { return }
+    guard begins else { return isSaved }
     Task {
       if await onThread({ [self] in prefers(own, to: other, at: writer) }) { await offer(own) }
       comparison.withLock { $0.isRunning = false }
     }
+    return isSaved
   }
   /// Stores a password that another host or Region has sent, if the writer in this process accepts it.
   func consider(offered password: String) async {
@@ -102,7 +103,12 @@ final class SecretReplica: Sendable {
         "passwordFileUpdated", "the superuser's password file now has the password that the database accepts")
     }
   }
-  private func saving(_ body: () throws -> Void) {
-    do { try body() } catch { cluster.logEvent("the database credentials cannot be saved here: \(error)", .error) }
+  @discardableResult
+  private func saving(_ body: () throws -> Void) -> Bool {
+    do { try body() } catch {
+      cluster.logEvent("the database credentials cannot be saved here: \(error)", .error)
+      return false
+    }
+    return true
   }
 }

@@ -165,6 +165,8 @@ extension RoleDriver {
     case unavailable
     /// The peer has secrets, but cannot read all of them.
     case unreadable(ManagementError)
+    /// The secrets have arrived, but could not be saved here.
+    case unsaved
   }
   /// Copies the passwords and the certificate authority of a writer regularly; returns whether this process has them.
   private func copySecrets(
@@ -175,7 +177,10 @@ extension RoleDriver {
       routing.isCopying = true
       Task {
         defer { routing.isCopying = false }
-        guard case .copied = await fetchSecrets(from: peer, rpc, topic, writer: writer) else { return }
+        let outcome = await fetchSecrets(from: peer, rpc, topic, writer: writer)
+        // Every failed save is logged, so the next attempt is delayed.
+        if case .unsaved = outcome { try? await Task.sleep(for: .milliseconds(Self.secretsInterval)) }
+        guard case .copied = outcome else { return }
         routing.copied = (source, SystemClock.now.advanced(byMilliseconds: Self.secretsInterval))
         wake()
       }
@@ -195,7 +200,7 @@ extension RoleDriver {
       peer, topic, HostRequest.secrets, timeoutMilliseconds: topic == .host ? 1000 : 5000)
     if case .failed(let error)? = reply { return .unreadable(error) }
     guard case .secrets(let texts)? = reply, !texts.isEmpty else { return .unavailable }
-    await (host?.secrets ?? region?.secrets)?.adopt(texts, writer: writer) { [region] password in
+    let isSaved = await (host?.secrets ?? region?.secrets)?.adopt(texts, writer: writer) { [region] password in
       // The receiver checks the password against its own writer, so a secondary Region sends it to the primary. If the
       // call fails, the next periodic copy finds the same difference and repeats it.
       if let region, let primary = region.primary {
@@ -204,13 +209,14 @@ extension RoleDriver {
         _ = await rpc.call(peer, topic, HostRequest.password(password)) as HostReply?
       }
     }
-    return .copied
+    return isSaved == false ? .unsaved : .copied
   }
   /// Waits for another host's secrets, because a host that has lost its directory would generate a new password.
   ///
   /// If no reachable host has secrets, the call returns after a warning, so that the cluster can start without them.
   ///
   /// - Throws: `.refused` if no host supplies secrets and one cannot read its own, which new ones would overwrite.
+  ///   It is also thrown if the secrets cannot be saved here.
   func findSecrets() async throws(ClusterError) {
     guard let host, let secrets = host.secrets, host.link.roster?.metadata != nil, !routing.hasSoughtSecrets,
       await onThread({ secrets.read().isEmpty })
@@ -223,6 +229,7 @@ extension RoleDriver {
         switch await fetchSecrets(from: other.peer, host.link.rpc, .host, writer: writer) {
         case .copied: return
         case .unavailable: break
+        case .unsaved: refusal = "this host cannot save the database credentials; check its disk and its log"
         case .unreadable(let error):
           refusal = "this host needs the database credentials of host \(other.report.state.name), where \(error)"
         }
