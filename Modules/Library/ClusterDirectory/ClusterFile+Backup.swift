@@ -96,9 +96,12 @@ extension ClusterFile {
   }
   /// Returns whether the spool has objects that the destination lacks; blocks.
   ///
-  /// Names that begin with `zz.` are the spool's own markers and keys.
+  /// Names that begin with `zz.` are the spool's own markers and keys. A spool that cannot be read may have
+  /// such objects, so the result is true for it.
   public static func hasSpooled(in directory: String) -> Bool {
-    Files.names(in: directory + "/spool").contains { !$0.hasPrefix(".") && !$0.hasPrefix("zz.") }
+    guard let spool = opendir(directory + "/spool") else { return errno != ENOENT && errno != ENOTDIR }
+    closedir(spool)
+    return Files.names(in: directory + "/spool").contains { !$0.hasPrefix(".") && !$0.hasPrefix("zz.") }
   }
   private static func spool(in directory: String) -> any BackupSink {
     let tenth = DirectoryBackupSink.bytesOfDisk(at: directory).map { ByteCount($0 / 10) }

@@ -20,6 +20,17 @@ struct DirectoryTests {
     } catch { return error.description }
   }
 
+  @Test("a spool that cannot be read does not count as empty")
+  func unreadableSpool() async throws {
+    try await withDirectory { directory in
+      try ClusterDirectory.prepare(directory)
+      #expect(!ClusterFile.hasSpooled(in: directory))
+      // Not even root can open a link to itself.
+      try FileManager.default.createSymbolicLink(atPath: directory + "/spool", withDestinationPath: "spool")
+      #expect(ClusterFile.hasSpooled(in: directory))
+    }
+  }
+
   @Test("a directory into which others may have put something is refused, with what to do; a new one is made")
   func owners() async throws {
     try await withDirectory { directory in
