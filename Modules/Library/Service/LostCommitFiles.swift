@@ -137,15 +137,21 @@ extension BackupSource {
   /// earlier one. The result is nil if this history contains the commit, or if none does.
   package func earlierBackup(for lost: LostCommitFiles) throws -> String? {
     let (cluster, after, place) = (try manifest().cluster, lost.after, history.place)
-    let found = try blocking { () async throws(BackupError) -> [String] in
+    let (found, failure) = try blocking { () async throws(BackupError) -> ([String], String?) in
       var found: [String] = []
+      var failure: String?
       for (other, name) in try await BackupHistory.all(in: place) where name == cluster {
-        let point = try? await other.resolve(.lsn(after.value))
-        if point?.commit.lsn == after { found.append(other.identifier) }
+        do throws(BackupError) {
+          if try await other.resolve(.lsn(after.value)).commit.lsn == after { found.append(other.identifier) }
+        } catch {
+          if error.code == .notRestorable || error.code == .notFound { continue }
+          failure = "the backup \(other.identifier) may contain LSN \(after), but cannot be read: \(error)"
+        }
       }
-      return found
+      return (found, failure)
     }
     guard !found.contains(history.identifier) else { return nil }
+    if let failure { throw ControlError("\(failure); try again, or choose a backup with --backup") }
     guard found.count <= 1 else {
       throw ControlError(
         "the backups \(found.joined(separator: " and ")) contain LSN \(after); choose one with --backup")
