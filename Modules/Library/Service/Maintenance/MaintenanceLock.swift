@@ -53,11 +53,16 @@ package struct MaintenanceLock {
   ///
   /// It succeeds without a write if the value is already as wanted, as after a swap whose response was lost.
   private func update(_ change: (Holder?) -> Holder?) throws(ControlError) -> Holder? {
+    var problem = "other machines keep changing it"
     do throws(MetadataStoreError) {
       for _ in 0..<20 {
         let text = try store.value(of: key)
         // The value of a free lock, `{}`, does not decode, and so yields nil.
         var holder = text.flatMap { try? JSONDecoder().decode(Holder.self, from: Data($0.utf8)) }
+        guard holder != nil || text == nil || text == "{}" else {
+          problem = "its value is damaged; if no machine is in maintenance, delete the key \(key) in etcd"
+          break
+        }
         if let until = holder?.until, until < SystemClock.wallClock { holder = nil }
         let new = change(holder)
         if new == holder { return holder }
@@ -65,6 +70,6 @@ package struct MaintenanceLock {
         if try store.replace(key, expecting: text, with: encoded ?? "{}") { return new }
       }
     } catch { throw ControlError("the maintenance lock is unavailable: \(error.detail)") }
-    throw ControlError("the maintenance lock is unavailable, because other machines keep changing it")
+    throw ControlError("the maintenance lock is unavailable, because \(problem)")
   }
 }
