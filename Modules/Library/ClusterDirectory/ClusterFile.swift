@@ -223,10 +223,13 @@ public struct ClusterFile: Sendable, Hashable {
   }
 
   /// Makes the file private if an earlier release or an editor left it readable, because it may hold credentials.
-  package static func restrictAccess(in directory: String) {
+  package static func restrictAccess(in directory: String, warn: (String) -> Void) {
     for path in [path(in: directory), path(in: directory) + ".edited"] {
       var status = stat()
-      if stat(path, &status) == 0, status.st_mode & 0o077 != 0 { chmod(path, status.st_mode & 0o700) }
+      guard stat(path, &status) == 0, status.st_mode & 0o077 != 0 else { continue }
+      if chmod(path, status.st_mode & 0o700) == 0 { continue }
+      let reason = Files.reason(errno)
+      warn("warning: cannot make \(path) private, although it may hold credentials: \(reason)")
     }
   }
 

@@ -57,7 +57,7 @@ final class DefinitionStore: Sendable {
       followed = await RegionHost.definition(of: described.identifier, followedBy: options)
     }
     return try await onThread(throwing: { [followed] in
-      ClusterFile.restrictAccess(in: directory)
+      ClusterFile.restrictAccess(in: directory) { LineWriter.errors.add($0) }
       // Every local user can write to an etcd without TLS, so it is trusted only with `--insecure`. A forged definition
       // could redirect the backup, or run programs through parameters such as `archive_command`.
       let isStoreTrusted = described.bundle != nil || described.insecure == true
