@@ -108,7 +108,12 @@ struct ServerFiles: Sendable {
     guard symlink(topology, link) == 0 else {
       throw PostgreSQLError(.file, link, "could not create the symbolic link: \(SystemFiles.reason())")
     }
-    guard let library = AccessLibrary.path else { return [] }
+    guard let library = AccessLibrary.path else {
+      configuration.onLog(
+        "[\(getpid())] borealis WARNING:  \(AccessLibrary.name) is not installed, so the server runs without its access "
+          + "checks; build it with `make tool`, and keep it beside the program")
+      return []
+    }
     // The dynamic linker would ignore an empty library, and the server would run without its access checks.
     let contents = Files.bytes(of: library)
     guard !contents.isEmpty else { throw PostgreSQLError(.file, library, "the file is empty or cannot be read") }
