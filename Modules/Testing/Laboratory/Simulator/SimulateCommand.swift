@@ -154,6 +154,7 @@ struct SimulateCommand: ParsableCommand {
     } else {
       print(text)
     }
+    if found < PlantedBug.allCases.count { throw ExitCode.failure }
   }
 
   private func line(_ report: SimulationReport) -> String {
