@@ -177,10 +177,12 @@ extension RoleDriver {
       routing.isCopying = true
       Task {
         defer { routing.isCopying = false }
-        let outcome = await fetchSecrets(from: peer, rpc, topic, writer: writer)
-        // Every failed save is logged, so the next attempt is delayed.
-        if case .unsaved = outcome { try? await Task.sleep(for: .milliseconds(Self.secretsInterval)) }
-        guard case .copied = outcome else { return }
+        switch await fetchSecrets(from: peer, rpc, topic, writer: writer) {
+        case .unavailable, .unreadable: return
+        // A full disk must not keep this process from following the writer. The failed save has been logged, and the
+        // next periodic copy repeats it.
+        case .copied, .unsaved: break
+        }
         routing.copied = (source, SystemClock.now.advanced(byMilliseconds: Self.secretsInterval))
         wake()
       }
