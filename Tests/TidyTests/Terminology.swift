@@ -62,7 +62,7 @@ enum Terminology {
       let words = SourceText.words(line[...])
       // `if let` and `guard let` can repeat the name of a public property.
       guard let keyword = words.dropLast().firstIndex(where: declarationKeywords.contains),
-        !words[..<keyword].contains(where: ["public", "if", "guard"].contains)
+        !words[..<keyword].contains(where: { $0 == "public" || $0 == "if" || $0 == "guard" })
       else { return [] }
       let name = words[keyword + 1]
       guard !releasedNames.contains(where: { $0.name == name && file.path.hasSuffix($0.file) }) else { return [] }
