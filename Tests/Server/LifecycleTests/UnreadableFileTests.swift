@@ -37,5 +37,7 @@ final class UnreadableFileTests {
     #expect(try ServiceIdentity.load(from: directory) == nil)
     try makeUnreadable("service.json")
     #expect(throws: ControlError.self) { try ServiceIdentity.load(from: self.directory) }
+    try makeUnreadable("disk.json")
+    #expect(throws: ControlError.self) { try MachineDisk.load(from: self.directory) }
   }
 }

@@ -63,7 +63,7 @@ package struct MachineDisk: Codable, Sendable {
 
   /// Reads the file, or returns nil if the directory is not that of a machine; blocks.
   package static func load(from directory: String) throws(ControlError) -> MachineDisk? {
-    guard let text = Files.text(of: path(in: directory)) else { return nil }
+    guard let text = try StoredJSON.text(at: path(in: directory)) else { return nil }
     return try StoredJSON.decode(text, at: path(in: directory), advice: "empty the directory") as MachineDisk
   }
   /// Returns the `id` of a machine's directory, and creates `disk.json` at the first use; blocks.
