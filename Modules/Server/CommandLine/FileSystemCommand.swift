@@ -3,6 +3,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisControl
 import BorealisEncryption
+import BorealisService
 import BorealisSystem
 import Foundation
 
@@ -80,8 +81,11 @@ struct MountedDirectory {
     storage?.replication = options.policy
     fleet = try storage?.open() ?? StorageFleet.files(at: directory, policy: options.policy, spares: spares)
     let command = CommandLine.arguments.dropFirst()
-    CommandAudit(in: directory)?.add(
+    let isRecorded = CommandAudit(in: directory)?.add(
       "request", "borealis " + command.prefix(command.first == "fs" ? 2 : 1).joined(separator: " "))
+    if file != nil, isRecorded != true {
+      printToStderr("warning: this command could not be recorded in the audit trail of \(directory)")
+    }
     do {
       volume =
         try Volume.isMissing(on: fleet.access)
