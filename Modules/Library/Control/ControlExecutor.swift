@@ -64,17 +64,17 @@ public final class ControlExecutor: SQLExecutor {
     isInterrupted = false
   }
   /// Returns the error for statements that got no reply.
-  private func unanswered(_ error: ControlError, _ sql: String) -> SQLiteError {
+  private func unanswered(_ error: ControlError, _ statements: [String]) -> SQLiteError {
+    let sql = statements.last ?? ""
     isBroken = true
     guard isInterrupted else {
       return SQLiteError(code: 9, message: error.description, sql: sql, isOutcomeUnknown: true)
     }
-    // The outcome is known if the statement cannot have committed anything. That holds inside a transaction, and for a
-    // SELECT on SQLite. On a server engine, a SELECT can call a function that writes.
-    let isQuery =
-      sql.drop { $0.isWhitespace }.prefix(6).lowercased() == "select"
-      && (try? ClusterFile.load(from: directory))?.engineKind.isServer != true
-    let isHarmless = isInTransaction && TransactionBoundary(sql) == nil || isQuery
+    // A SELECT on SQLite commits nothing. On a server engine, it can call a function that writes.
+    let isServer = (try? ClusterFile.load(from: directory))?.engineKind.isServer == true
+    let isQuery = !isServer && statements.count == 1 && StatementKind.firstWord(of: sql) == "select"
+    let isHarmless =
+      isQuery || !StatementKind.mayCommit(statements, isInTransaction: isInTransaction, isServer: isServer)
     return SQLiteError(code: 9, message: "interrupted", sql: sql, isOutcomeUnknown: !isHarmless)
   }
   /// Runs one statement.
@@ -102,7 +102,7 @@ public final class ControlExecutor: SQLExecutor {
       }
     } catch {
       // The process has exited, or Ctrl-C has closed the connection.
-      failure = failure ?? unanswered(error, sql)
+      failure = failure ?? unanswered(error, [sql])
     }
     if let failure { throw failure }
     summary.elapsed = ContinuousClock.now - start
@@ -130,7 +130,7 @@ public final class ControlExecutor: SQLExecutor {
         }
       }
     } catch {
-      failure = failure ?? unanswered(error, batch.last ?? "")
+      failure = failure ?? unanswered(error, batch)
     }
     return (done, failure)
   }

@@ -12,7 +12,7 @@ package enum StatementKind: Hashable {
 
   package init(_ sql: String) {
     // A semicolon inside a string literal also counts, which errs on the safe side.
-    guard !sql.trimmed.dropLast().contains(";") else {
+    guard !sql.trimmed.dropLast().contains(";"), !sql.beginsWithNestedComment else {
       self = .several
       return
     }
@@ -41,7 +41,7 @@ package enum StatementKind: Hashable {
     case .single, .procedure: !isInTransaction
     }
   }
-  /// Returns whether a text may commit in any engine, including with SQLite's `RELEASE`.
+  /// Returns whether a text may commit in PostgreSQL or SQLite, including with SQLite's `RELEASE`.
   ///
   /// Inside a transaction, several statements count only if they contain a keyword that could end it.
   package static func mayCommit(_ sql: String, isInTransaction: Bool) -> Bool {
@@ -51,6 +51,20 @@ package enum StatementKind: Hashable {
     let ends = kind == .several ? ["commit", "end", "release", "rollback", "abort"] : ["release"]
     return sql.utf8.lazy.split { !(97...122).contains($0 | 32) }.contains { word in
       ends.contains { word.elementsEqual($0.utf8) { $0 | 32 == $1 } }
+    }
+  }
+  /// Returns whether statements that run one after the other may commit.
+  ///
+  /// On a server engine, only queries and changes of rows are known not to, because MySQL commits before DDL.
+  package static func mayCommit(_ statements: [String], isInTransaction: Bool, isServer: Bool) -> Bool {
+    statements.contains { sql in
+      guard isInTransaction else { return mayCommit(sql, isInTransaction: false) }
+      let word = firstWord(of: sql)
+      // After a rollback, the later statements commit by themselves.
+      if statements.count > 1, word == "rollback" || word == "abort" { return true }
+      let safe = ["select", "insert", "update", "delete", "replace", "with", "show", "savepoint", "rollback"]
+      if isServer, StatementKind(sql) == .several || !safe.contains(word) { return true }
+      return mayCommit(sql, isInTransaction: true)
     }
   }
 }
@@ -90,6 +104,11 @@ extension String {
         return rest
       }
     }
+  }
+  /// Whether a leading comment contains `/*`, so that the first keyword depends on whether the engine nests comments.
+  fileprivate var beginsWithNestedComment: Bool {
+    let comments = self[..<withoutLeadingComments.startIndex]
+    return !comments.isEmpty && comments.ranges(of: "/*").count > comments.ranges(of: "*/").count
   }
   /// The text without trailing white space.
   fileprivate var trimmed: Substring {

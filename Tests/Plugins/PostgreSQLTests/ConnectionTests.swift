@@ -254,9 +254,18 @@ extension PostgreSQLTests {
       ("insert into t values (1)", true, false), ("select 1; commit", true, true), ("begin", false, false),
       ("rollback;\n", true, false), ("select ';'", true, true), ("CALL p()", false, true), ("call p()", true, false),
       ("/* a; */ -- b\n COMMIT", true, true), ("-- begin\nrollback", false, false),
+      ("/* a /* b */ c */ COMMIT", true, true),
     ])
     func whatMayCommitIsKnown(sql: String, isIn: Bool, may: Bool) {
       #expect(StatementKind(sql).mayCommit(isInTransaction: isIn) == may)
+    }
+    @Test(arguments: [
+      (["COMMIT AND CHAIN"], false, true), (["UPDATE t SET a = 1; COMMIT"], false, true),
+      (["COMMIT", "DELETE FROM t"], false, true), (["ROLLBACK", "DELETE FROM t"], false, true),
+      (["DROP TABLE t"], true, true), (["DROP TABLE t"], false, false), (["SELECT 1", "DELETE FROM t"], true, false),
+    ])
+    func whatMayCommitAnOpenTransactionIsKnown(statements: [String], isServer: Bool, may: Bool) {
+      #expect(StatementKind.mayCommit(statements, isInTransaction: true, isServer: isServer) == may)
     }
     @Test(arguments: [
       ("COMMIT", true), ("insert into t values (1)", true), ("/* x */ CALL p()", false), ("do $$ begin end $$", false),

@@ -145,13 +145,8 @@ final class RemoteConnection: SQLBatchConnection {
   // MARK: Calls
 
   private func mayCommit(_ statements: [String]) -> Bool {
-    let isIn = isInTransaction
-    return remote.role == .writer
-      && statements.contains {
-        // A ROLLBACK within a batch makes the later statements commit by themselves. The appended semicolons make
-        // `mayCommit` treat the text as several statements, among which it counts a ROLLBACK as a possible commit.
-        StatementKind.mayCommit(statements.count > 1 && isIn ? $0 + ";;" : $0, isInTransaction: isIn)
-      }
+    remote.role == .writer
+      && StatementKind.mayCommit(statements, isInTransaction: isInTransaction, isServer: remote.address != nil)
   }
   private func call(
     _ step: SQLCall.Step, number: UInt64 = 0, _ texts: [String] = [], _ values: [SQLValue] = [], mayCommit: Bool? = nil
