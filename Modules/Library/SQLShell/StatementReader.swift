@@ -161,8 +161,9 @@ public struct StatementReader {
       if begins { quote = .blockComment(depth + 1) }
       skip(ends || begins ? 2 : 1)
     case .escaped:
-      if current == 39 { quote = .none }
-      skip(current == 92 ? 2 : 1)
+      let isEscape = current == 92 || current == 39 && byte(at + 1) == 39
+      if current == 39, !isEscape { quote = .none }
+      skip(isEscape ? 2 : 1)
     case .quoted(let end):
       // A doubled quote needs no special case, because it is read as two adjacent quoted texts.
       let found = bytes[at...].firstIndex(of: end)

@@ -50,7 +50,7 @@ struct StatementReaderTests {
       #"INSERT INTO t VALUES (E'it\'s; '' so');"#, "INSERT INTO t VALUES ('two\\');",
       "SELECT ARRAY['a', 'size [cm]; wide'];", "SELECT 1 /* outer /* inner; */ still a comment; */;",
       "CREATE FUNCTION f() RETURNS trigger AS $b$ BEGIN NEW.a := ';'; RETURN NEW; END $b$ LANGUAGE plpgsql;",
-      "BEGIN;", "END;", "CREATE TABLE t (a int);", "SELECT 'e';", "SELECT $1 + 1;",
+      "BEGIN;", "END;", "CREATE TABLE t (a int);", "SELECT 'e';", "SELECT $1 + 1;", #"SELECT E'a''b\';c';"#,
     ])
   func postgresql(statement: String) {
     #expect(statements("\(statement) SELECT 2;\n", .postgresql) == [statement, "SELECT 2;"])
