@@ -8,7 +8,7 @@ enum MountPrerequisites {
   private static let configuration = "/etc/fuse.conf"
 
   static func check(_ path: String, _ options: MountOptions, device: String) throws(MountError) {
-    guard (1...options.threadsMax).contains(options.threads), options.threadsMax <= 1024 else {
+    guard options.threads >= 1, options.threads <= options.threadsMax, options.threadsMax <= 1024 else {
       throw MountError(.system, path, "threads must be in 1...threadsMax, and threadsMax must be at most 1024")
     }
     let descriptor = open(device, O_RDWR | O_CLOEXEC)
