@@ -1,5 +1,5 @@
 #if MySQL
-  import BorealisComputeEngine
+  import Borealis
   import Testing
 
   @testable import BorealisMySQL
