@@ -120,6 +120,15 @@ import Testing
     #expect(try await trail.verify { _ in }.otherChains == 0)
   }
 
+  @Test func aDetachmentIsRecordedAgainAfterARefusal() async throws {
+    let audit = ManagementAudit(recordingIn: trail)
+    let subject = ManagementAudit.Subject.operation(CloneDetachment.operation)
+    await audit.begin(subject, "test")?(ManagementError(.refused, "there is no writer"))
+    for _ in 0..<3 { await audit.begin(subject, "test")?(nil) }
+    try await trail.ship()
+    #expect(try await texts().count == 4)
+  }
+
   @Test func lossesAreRecorded() async throws {
     try await add("first")
     try Files.write("{\"time\":1,\"ki", to: directory.path + "/audit/pending", mode: 0o600)

@@ -23,6 +23,7 @@ extension ManagementAudit {
       }
       await onThread { trail.add(AuditRecord("request", caller: caller, text)) }
       return { error in
+        if error != nil, text == CloneDetachment.operation.name { lastDetachment.withLock { $0 = nil } }
         let kind = error.map { $0.code == .failed ? "failed" : "refused" } ?? "succeeded"
         await onThread { trail.add(AuditRecord(kind, caller: caller, text, error: error.map { "\($0)" })) }
       }
