@@ -139,7 +139,8 @@
               outcome.isTruncated = outcome.rows.count == Self.rowsMax || bytes > Self.bytesMax
               if !outcome.isTruncated { outcome.rows.append(texts) }
             }
-            if outcome.isTruncated, isReadOnly, sql == statements.last { client.interrupt() }
+            // Interrupting closes the connection, so no later statement, not even an identical one, may need it.
+            if outcome.isTruncated, isReadOnly, !statements.dropLast().contains(sql) { client.interrupt() }
           case .statement(let changes, let isInTransaction): (outcome.changedRows, isOpen) = (changes, isInTransaction)
           default: break
           }
