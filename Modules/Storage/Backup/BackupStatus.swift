@@ -84,8 +84,8 @@ public enum BackupEvent: Hashable, Sendable, CustomStringConvertible {
       "the backup destination is too small, so the restorable window was discarded and a new base backup was "
         + "started; snapshots and holds are kept. Increase the capacity of the destination"
     case .newHistory(let name):
-      "another copy of this cluster is writing to the same backup; this cluster continues with the new backup "
-        + "\(name)"
+      "another copy of this cluster is writing to the same backup, or the backup's data key is lost; this cluster "
+        + "continues with the new backup \(name)"
     case .copied: "all pages have been copied from the backup"
     case .backtracked(let to, let from): "the cluster was backtracked to \(to) from \(from)"
     }
