@@ -148,5 +148,5 @@ public struct PSQLScript {
   }
 
   /// Quotes a text as an argument of a psql command.
-  private static func word(_ text: String) -> String { SQLDump.quoted(text.replacing("\\", with: "\\\\")) }
+  private static func word(_ text: String) -> String { SQLDump.quoted(ShownText.doubled(text, "\\")) }
 }

@@ -50,7 +50,7 @@ extension PostgreSQLAdapter {
       "SELECT 1 FROM pg_database WHERE datname = $1", parameters: [SQLValue.text(database)])
     if found.isEmpty { try await run("CREATE DATABASE \(Self.quoted(database)) OWNER \(name)") }
   }
-  static func quoted(_ name: String) -> String { "\"" + name.replacing("\"", with: "\"\"") + "\"" }
+  static func quoted(_ name: String) -> String { name.asSQLIdentifier }
 }
 
 #if MySQL

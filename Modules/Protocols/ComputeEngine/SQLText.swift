@@ -37,7 +37,7 @@ public struct SQLText: ExpressibleByStringInterpolation, Sendable, Hashable {
     }
     /// Adds the name of a table or a column, in quotes.
     public mutating func appendInterpolation(identifier name: String) {
-      sql += "\"" + name.split(separator: "\"", omittingEmptySubsequences: false).joined(separator: "\"\"") + "\""
+      sql += name.asSQLIdentifier
     }
   }
 }

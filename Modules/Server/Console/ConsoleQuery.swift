@@ -47,7 +47,7 @@
     /// The statement that reduces a superuser session to the master user's privileges, for managed PostgreSQL clusters.
     private var roleSetting: String? {
       guard dialect == .postgresql, let user = cluster.record?.masterUsername else { return nil }
-      return "SET SESSION AUTHORIZATION \"\(user.replacing("\"", with: "\"\""))\""
+      return "SET SESSION AUTHORIZATION \(user.asSQLIdentifier)"
     }
 
     /// Returns the results up to the first error, and the equivalent `borealis` command.

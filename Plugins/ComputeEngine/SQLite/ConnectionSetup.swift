@@ -1,3 +1,4 @@
+import BorealisComputeEngine
 import CBorealisSQLite
 
 /// Applies the pragmas that a connection to a volume needs before the application uses it.
@@ -26,9 +27,8 @@ enum ConnectionSetup {
       guard let handle = handle(of: name, connection), handle.needsBoundedJournal, !handle.holdsWriteLock else {
         continue
       }
-      let quoted = name.flatMap { $0 == "\"" ? "\"\"" : String($0) }
       handle.journal = .changing
-      let code = sqlite3_exec(connection, "PRAGMA \"\(String(quoted))\".journal_mode = DELETE", nil, nil, nil)
+      let code = sqlite3_exec(connection, "PRAGMA \(name.asSQLIdentifier).journal_mode = DELETE", nil, nil, nil)
       handle.journal = code == SQLITE_OK ? .bounded : .inMemory
     }
   }

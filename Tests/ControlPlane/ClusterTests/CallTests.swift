@@ -7,6 +7,15 @@ import Testing
     "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n WHERE i < 0"
   private static let configuration = ClusterConfiguration("calls") { Writer() }
 
+  @Test func aQuoteBeforeACombiningMarkIsEscaped() async throws {
+    #expect("a'\u{301}; b".asShellWord() == "'a'\\''\u{301}; b'")
+    try await Cluster.with(Self.configuration) { cluster in
+      let table = "t\"\u{301} (a); --"
+      try await cluster.writer.execute(literal: "CREATE TABLE \(identifier: table) (a)")
+      #expect(try await cluster.writer.rows("SELECT count(*) FROM sqlite_schema WHERE name = $1", table)[0].get(0) == 1)
+    }
+  }
+
   @Test func valuesBelongToTheirNumbers() async throws {
     try await Cluster.with(Self.configuration) { cluster in
       let db = cluster.writer

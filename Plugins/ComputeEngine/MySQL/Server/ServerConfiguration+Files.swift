@@ -23,7 +23,7 @@
       }
       let lines = settings.configured(parameters).filter { $0.key != "time_zone" }.sorted { $0.key < $1.key }.map {
         name, value in
-        "\(name) = \"\(value.replacing("\\", with: "\\\\").replacing("\"", with: "\\\""))\"\n"
+        "\(name) = \"\(value.escaping("\\\"", with: "\\"))\"\n"
       }
       let script = ["SET sql_mode = '', sql_log_bin = 0"] + accounts.ownStatements + accounts.masterReset
       for (path, text) in [

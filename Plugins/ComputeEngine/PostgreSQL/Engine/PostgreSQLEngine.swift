@@ -103,7 +103,7 @@ extension PostgreSQLEngine: DatabaseServerEngine {
   package func passwordChange(to wanted: String?) throws(SQLError) -> (password: String, statement: String) {
     let (password, name) = (wanted ?? ServerDirectories.randomPassword(), options.superuser)
     let verifier = try verifier(of: password, for: name)
-    return (password, "ALTER ROLE \"\(name.replacing("\"", with: "\"\""))\" PASSWORD '\(verifier)'")
+    return (password, "ALTER ROLE \(name.asSQLIdentifier) PASSWORD '\(verifier)'")
   }
   /// Returns the SCRAM verifier of a role's password; blocks.
   package func verifier(of password: String, for role: String) throws(SQLError) -> String {

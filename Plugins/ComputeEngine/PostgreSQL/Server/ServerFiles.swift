@@ -142,7 +142,7 @@ struct ServerFiles: Sendable {
   }
   /// Quotes a value for `postgresql.conf` or a connection string.
   static func quoted(_ value: String) -> String {
-    "'" + value.map { $0 == "'" ? "\\'" : $0 == "\\" ? "\\\\" : String($0) }.joined() + "'"
+    "'" + value.escaping("'\\", with: "\\") + "'"
   }
 
   /// Returns the command line, which has the instance-specific settings and those that users must not override.
@@ -216,10 +216,10 @@ struct ServerFiles: Sendable {
   }
   /// Quotes a name for `pg_hba.conf` or `pg_ident.conf`.
   private static func name(_ name: String) -> String {
-    "\"" + name.replacing("\"", with: "\"\"") + "\""
+    name.asSQLIdentifier
   }
   private func passwordLine(_ primary: EngineAddress) -> String {
-    let password = configuration.login.password.replacing("\\", with: "\\\\").replacing(":", with: "\\:")
+    let password = configuration.login.password.escaping(":\\", with: "\\")
     return "*:\(primary.port):*:*:\(password)\n"
   }
 }

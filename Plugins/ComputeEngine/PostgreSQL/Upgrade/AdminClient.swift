@@ -65,7 +65,7 @@ package final class AdminClient {
   /// Closes the connection to one database.
   func close(_ database: String) { sessions[database] = nil }
   static func literal(_ text: String) -> String {
-    "E'" + text.replacing("\\", with: "\\\\").replacing("'", with: "''") + "'"
+    "E'" + text.escaping("\\", with: "\\").escaping("'", with: "'") + "'"
   }
 
   /// Returns the names of the databases that accept connections, beginning with the one that `run` prefers.
