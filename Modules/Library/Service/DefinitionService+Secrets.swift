@@ -120,7 +120,8 @@ extension ServerEngine {
     _ = try await running.writer.rows("select 1")
     let change = try await onThread(throwing: { try engine.passwordChange(to: wanted) })
     do { _ = try await running.writer.execute(change.statement) } catch {
-      throw ManagementError(.failed, "the password change did not complete: \(error); run the command again")
+      // The error's full description contains the statement, and so may contain the password.
+      throw ManagementError(.failed, "the password change did not complete: \(error.message); run the command again")
     }
     try await onThread(throwing: { try engine.store(password: change.password, of: cluster) })
   }
