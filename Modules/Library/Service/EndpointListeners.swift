@@ -104,6 +104,11 @@ import BorealisSystem
         try await replaceRoutes(with: try await wantedRoutes(requested), advice: advice)
         guard engine.network == nil else { return }
         guard let known = ports else { return await names.take()?.stop() ?? () }
+        // The port is stored, so it should lie above the range that Linux assigns to clients, which could take it while
+        // the server is stopped. If these attempts fail, the kernel chooses the port.
+        for _ in 0..<8 where names == nil && known[ClusterFile.nameServer] == nil {
+          names = try? await NameServer.start(cluster, port: .random(in: 61_000...65_535))
+        }
         do throws(RouterError) {
           if names == nil { names = try await NameServer.start(cluster, port: known[ClusterFile.nameServer] ?? 0) }
         } catch { throw failure("the DNS server", error, advice, isDatagram: true) }

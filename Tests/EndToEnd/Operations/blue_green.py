@@ -42,6 +42,8 @@ def clusters(binary: str, *options: str, is_encrypted: bool = False) -> Iterator
         blue, green = shop(fleet, *SINGLE, "--port", str(free_port()), *options), fleet.place("green")
         try:
             expect("wal_level" in blue.ask("blue-green create", green.directory, fails=True), "wal_level is not named")
+            with open(f"{blue.directory}/cluster.json") as file:
+                expect(json.load(file)["ports"]["name server"] > 60999, "a client could take the DNS server's port")
             blue.ask("parameters", "set", "wal_level=logical")
             blue.ask("patch")
             yield fleet, blue, green
