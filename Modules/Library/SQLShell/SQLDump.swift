@@ -109,6 +109,10 @@ struct SQLDump {
       guard case .row(let row) = part else { return }
       let values = columns.indices.map { column in
         if case .blob(let bytes) = row[column * 2 + 1], row[column * 2] == .text("text") { return SQLDump.text(bytes) }
+        // A UTF-16 database would decode the UTF-8 bytes in the usual literal of a text with a NUL as UTF-16.
+        if case .text(let text) = row[column * 2 + 1], text.utf8.contains(0) {
+          return SQLDump.replacing(0, in: Array(text.utf8), letter: UInt8(ascii: "z"))
+        }
         return SQLDump.literal(row[column * 2 + 1])
       }
       try write("INSERT INTO \(into) VALUES(\(values.joined(separator: ",")));\n")
@@ -122,17 +126,16 @@ struct SQLDump {
   /// Returns the literal of a text with these bytes.
   static func text(_ bytes: [UInt8]) -> String {
     if !bytes.contains(0), let text = String(validating: bytes, as: UTF8.self) {
-      return bytes.contains(13) ? withReturns(bytes) : quoted(text)
+      // SQLite's shell removes carriage returns at the ends of lines.
+      return bytes.contains(13) ? replacing(13, in: bytes, letter: UInt8(ascii: "r")) : quoted(text)
     }
     return "CAST(\(hexadecimal(bytes)) AS TEXT)"
   }
-  /// Carriage returns are escaped, because SQLite's shell removes them at the ends of lines.
-  private static func withReturns(_ bytes: [UInt8]) -> String {
-    var marker = Array("\\r".utf8)
-    while contains(bytes, marker) { marker.append(114) }
-    let marked = bytes.flatMap { $0 == 13 ? marker : [$0] }
-    return
-      "replace(\(quoted(String(decoding: marked, as: UTF8.self))),\(quoted(String(decoding: marker, as: UTF8.self))),char(13))"
+  /// Returns an expression for a text, in whose literal a backslash and one or more `letter`s stand for `byte`.
+  private static func replacing(_ byte: UInt8, in bytes: [UInt8], letter: UInt8) -> String {
+    var marker = [UInt8(ascii: "\\"), letter]
+    while contains(bytes, marker) { marker.append(letter) }
+    return "replace(\(text(bytes.flatMap { $0 == byte ? marker : [$0] })),\(text(marker)),char(\(byte)))"
   }
   private static func contains(_ bytes: [UInt8], _ part: [UInt8]) -> Bool {
     bytes.indices.contains { bytes[$0] == part[0] && bytes[$0...].starts(with: part) }

@@ -137,6 +137,13 @@ struct DumpTests {
     #expect(again.run("SELECT hex(v) FROM t;").contains("610D0A5C720D"))
   }
 
+  @Test func dumpKeepsNULsInUTF16() throws {
+    let (terminal, again) = (try Terminal(), try Terminal())
+    terminal.run("PRAGMA encoding = 'UTF-16le'; CREATE TABLE t (v); INSERT INTO t VALUES (char(97, 0, 13, 98));")
+    again.run(terminal.run(".dump"))
+    #expect(again.run("SELECT hex(v) FROM t;").contains("610000000D006200"))
+  }
+
   @Test("a dump of a virtual table has its data, and one without counters does not need them")
   func dumpVirtualTable() throws {
     let terminal = try Terminal()
