@@ -1,4 +1,4 @@
-/// Parses durations in options, scaler texts and points in time.
+/// Parses durations in command-line options, in the text form of scalers, and in recovery targets.
 package enum DurationParser {
   private static let units: [(names: [Substring], length: Duration)] = [
     (["ms", "msec", "msecs", "millisecond", "milliseconds"], .milliseconds(1)),

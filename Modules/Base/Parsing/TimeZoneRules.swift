@@ -27,7 +27,8 @@ package struct TimeZoneRules: Hashable, Sendable {
     var (time, fields) = (time_t(moment), tm())
     tzset()
     guard localtime_r(&time, &fields) != nil else { return Offset(seconds: 0, abbreviation: "UTC") }
-    // `tm_gmtoff` would leave out the correction of a zone that counts leap seconds.
+    // The offset is computed from the local date and time, because `tm_gmtoff` omits the leap seconds in zones that
+    // count them.
     let clock = Int(fields.tm_hour) * 3600 + Int(fields.tm_min) * 60 + Int(fields.tm_sec)
     return Offset(
       seconds: CalendarDate(fields).start + clock - moment,
@@ -62,7 +63,8 @@ package struct TimeZoneRules: Hashable, Sendable {
 
   /// Returns the moments at which the zone's clocks show `clock`, in ascending order.
   ///
-  /// There is none for a time that a change of the offset skips, and there are two for a time that it repeats.
+  /// The result is empty if the clocks skip that time, as when daylight saving time begins. It has two moments if the
+  /// clocks show that time twice, as when daylight saving time ends.
   func moments(showing clock: Int) -> [Int] {
     let offsets = Set([-86_400, 0, 86_400].map { offset(clock + $0).seconds })
     return offsets.filter { offset(clock - $0).seconds == $0 }.map { clock - $0 }.sorted()

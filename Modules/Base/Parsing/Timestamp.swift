@@ -78,7 +78,8 @@ package struct Timestamp: Sendable {
     func applies(at moment: Int) -> Bool { local.offset(moment).abbreviation.lowercased() == abbreviation }
     let (matches, name) = (local.moments(showing: clock).filter(applies), abbreviation.uppercased())
     if matches.count == 1 { return matches[0] }
-    // "CET" in July can mean the local time or the offset of winter, which are an hour apart.
+    // An abbreviation that the local zone uses only in another season is ambiguous. For example, "CET" in July can mean
+    // either the local summer time or the winter offset, which are an hour apart.
     if (-2...2).contains(where: { applies(at: clock + $0 * 91 * 86_400) }) {
       throw TimestampError(
         description: "the local time zone does not use \(name) at that time; leave it out, or use an offset such as "

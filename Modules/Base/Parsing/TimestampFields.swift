@@ -39,7 +39,8 @@ struct TimestampFields {
     }
     var date = CalendarDate(year: year, month: month, day: day)
     if values[.year] == nil, let today {
-      // Logs leave out the year. Without a time, "Dec 26" could also be a month of 2026.
+      // Timestamps in logs often omit the year, so it is inferred. That requires a time of day, because "Dec 26" alone
+      // could also mean December 2026.
       guard values[.clock] != nil else { return nil }
       if date.start > today + 86_400 { date.year -= 1 }
     }

@@ -196,8 +196,8 @@ package final class ChildProcess: Sendable {
       }
       if rest.count > lineMax {
         onLine(String(decoding: rest, as: UTF8.self))
-        // In a server's log, a leading tab marks a continuation line. Without it, a database client could forge a log
-        // entry by having a long statement logged.
+        // In a server's log, a leading tab marks a continuation line. The next part gets a tab, because a database
+        // client could otherwise have a long statement logged whose next part looks like a new log entry.
         rest = [9]
       }
     }

@@ -15,7 +15,7 @@ package struct ControlGroup: Sendable {
       guard path.utf8.count > mountPoint.utf8.count else { return [self] }
       return [self] + Directory(path: Files.parent(of: path), mountPoint: mountPoint, isUnified: isUnified).ancestry
     }
-    /// Returns the numbers in a file, which has none if it says `max` or `-1`, or does not exist.
+    /// Returns the numbers in a file, or an empty array if the file begins with `max` or `-1` or does not exist.
     fileprivate func numbers(in file: String) -> [UInt64] {
       let words = Files.text(of: "\(path)/\(file)")?.split(whereSeparator: \.isWhitespace) ?? []
       return words.first.flatMap { UInt64($0) } == nil ? [] : words.compactMap { UInt64($0) }

@@ -253,8 +253,9 @@ package enum FileOperations<Failure: SystemFailure> {
   }
   /// Makes the name of a directory that the caller has just created durable, where that is possible.
   ///
-  /// A user may be allowed to write to the parent but not to open it, and some file systems cannot flush a directory.
-  /// After any other error the empty directory is removed, so that the next attempt creates and flushes it again.
+  /// Two failures are ignored: a user may be allowed to write to the parent but not to open it, and some file systems
+  /// cannot flush a directory. After any other error the empty directory is removed, so that the next attempt creates
+  /// and flushes it again.
   package static func syncNewDirectory(_ path: String) throws(Failure) {
     do throws(SystemError) { try Files.syncDirectory(of: path) } catch {
       if [EACCES, EPERM, EINVAL, EOPNOTSUPP].contains(error.number) { return }

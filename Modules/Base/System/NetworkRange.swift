@@ -12,7 +12,7 @@ package struct NetworkRange: Hashable, Sendable, CustomStringConvertible {
       inet_pton(address.count == 4 ? AF_INET : AF_INET6, parts[0], &address) == 1,
       var prefix = parts.count == 2 ? UInt8(parts[1]).map(Int.init) : 8 * address.count, prefix <= 8 * address.count
     else { return nil }
-    // A socket for both families shows an IPv4 client in this form.
+    // `::ffff:a.b.c.d` is converted to IPv4, because a socket for both IPv4 and IPv6 shows IPv4 clients in that form.
     if prefix >= 96, address.starts(with: [UInt8](repeating: 0, count: 10) + [255, 255]) {
       (address, prefix) = (Array(address[12...]), prefix - 96)
     }

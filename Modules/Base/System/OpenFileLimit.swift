@@ -20,8 +20,9 @@ package enum OpenFileLimit {
     return getrlimit(files, &limit) == 0 ? Int(min(limit.rlim_cur, wanted)) : 1024
   }
 
-  /// Raises the soft limit within the hard limit, because shells default to 1,024 and each client needs two
-  /// descriptors.
+  /// Raises the soft limit as far as `wanted` and the hard limit allow.
+  ///
+  /// The usual default of 1,024 is too low, because each client needs two descriptors.
   package static func raise() {
     var limit = rlimit()
     guard getrlimit(files, &limit) == 0, limit.rlim_cur < min(limit.rlim_max, wanted) else { return }

@@ -1,6 +1,6 @@
 /// A deterministic, authenticated cipher for whole messages.
 package protocol MessageCipher: Sendable {
-  /// Encrypts a message, which opens only with the same `context`.
+  /// Encrypts a message, which `open` can decrypt only with the same `context`.
   func seal(_ message: [UInt8], context: String) -> [UInt8]
   /// Returns the message, or nil if the key or the context is wrong or the bytes were changed.
   func open(_ sealed: [UInt8], context: String) -> [UInt8]?
@@ -18,7 +18,7 @@ package enum ProcessKeys {
   private static let entries = Guarded<[Entry]>([])
   private static let makeTemporary = Callback<@Sendable () -> any SectorCipher>()
 
-  /// Makes keys available for as long as they exist.
+  /// Lets `cipher(of:at:)` use the keys of `opener` until `opener` is deallocated.
   package static func register(_ opener: any EnvelopeOpener) {
     entries.withLock { $0 = [Entry(opener: opener)] + $0.filter { $0.opener != nil } }
   }

@@ -1,6 +1,6 @@
 /// Inspects and signals the descendants of a process, using `/proc`.
 ///
-/// Each backend of a server has its own session, so no process group contains them all.
+/// Signaling a process group is not enough, because each PostgreSQL backend calls setsid(2) and so has its own group.
 package enum ProcessTree {
   /// All processes below `root`; none where the system has no `/proc`.
   package static func descendants(of root: pid_t) -> [pid_t] {

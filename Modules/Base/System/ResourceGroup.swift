@@ -34,7 +34,8 @@ package struct ResourceGroup: Equatable, Sendable {
       throw SystemError(.file, "/proc/self/cgroup", "no hierarchy with the cpu and memory controllers is mounted")
     }
     var root = ResourceGroup(cpu: cpu, memory: memory)
-    // The API service has already moved into `main`, so the cluster processes that it starts begin there.
+    // A cluster process that the API service has started inherits the service's group `main`. The delegated group is
+    // then the parent of this process's group.
     if root.paths.allSatisfy({ $0.hasSuffix("/" + mainName) }) {
       (root.cpu.path, root.memory.path) = (Files.parent(of: cpu.path), Files.parent(of: memory.path))
     }

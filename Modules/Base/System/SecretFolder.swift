@@ -1,4 +1,4 @@
-/// A folder whose secrets and logs are encrypted if it has a data key, which is wrapped in `secrets/data-key`.
+/// A folder whose secrets and logs are encrypted if its file `secrets/data-key` holds a wrapped data key.
 ///
 /// An encrypted text is one line that begins with the prefix `mark`. Any other text is plaintext, so an operator can
 /// still write a password into its file. The process that runs a cluster *maintains* its folder: it keeps the wrapped

@@ -1,4 +1,6 @@
-/// A cipher for files that are changed in place, which keeps offsets and encrypts each block of 16 bytes separately.
+/// A cipher for files that are changed in place, which encrypts each block of 16 bytes separately.
+///
+/// The ciphertext of a block has the same size and the same offset in the file as its plaintext.
 ///
 /// Files that share a key use different values of `stream`, so that equal data has different ciphertext. A stored block
 /// of zeros decrypts to zeros, so the holes of a sparse file still read as zeros.
@@ -13,7 +15,8 @@ extension SectorCipher {
   /// Returns whether a range consists of whole blocks.
   package func isAligned(_ offset: UInt64, _ count: Int) -> Bool { offset % 16 == 0 && count % 16 == 0 }
 
-  /// Fills `buffer` with the plaintext of any range; `load` reads stored bytes, and zeros beyond the end.
+  /// Fills `buffer` with the plaintext of any range; `load` reads stored bytes, and must supply zeros beyond the end of
+  /// the file.
   package func read<Failure>(
     into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, stream: UInt8 = 0,
     load: (UnsafeMutableRawBufferPointer, UInt64) throws(Failure) -> Void

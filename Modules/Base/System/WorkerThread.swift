@@ -49,8 +49,9 @@ package final class WorkerThread: @unchecked Sendable {
   /// Prevents the calling thread from preempting the thread that wakes it, on Linux only.
   ///
   /// If six storage nodes run in the writer's process, the thread that sends a batch wakes the flush thread of each. If
-  /// the first ones preempt the sender, the others are woken late. On two cores, this setting reduces the sender's time
-  /// from 90 to 44 us, and a single client's commit latency from 1.29-1.43 to 1.14-1.34 times the lowest possible one.
+  /// the first flush threads preempt the sender, the remaining flush threads are woken late. On two cores, this setting
+  /// reduces the sender's time from 90 to 44 us, and a single client's commit latency from 1.29-1.43 to 1.14-1.34 times
+  /// the lowest possible latency.
   package static func useBatchScheduling() {
     // A failure costs speed only.
     _ = borealis_schedule_as_batch()

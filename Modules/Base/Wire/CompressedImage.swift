@@ -3,8 +3,8 @@ import BorealisCore
 /// Makes and reads the payload of a compressed page image, which is `u32 0xFFFFFFFF | LZ4 block`.
 ///
 /// The record has the kind `delta` and header version 2. An ordinary delta starts with the page offset of a changed
-/// byte range. The marker is never a valid offset, so `RecordPayload` applies it correctly for a caller that knows
-/// nothing of compression. Missing trailing bytes of the page are zero.
+/// byte range. The marker 0xFFFFFFFF is never a valid offset, so `RecordPayload` recognizes and applies a compressed
+/// image without help from its caller. Missing trailing bytes of the page are zero.
 package struct CompressedImage: Sendable {
   private static let marker = UInt32.max
   private static let markerSize = 4

@@ -19,7 +19,7 @@ package struct FilteredRead: Hashable, Sendable {
   /// The maximum size of an encoded filter.
   package static let filterBytesMax = 4096
 
-  /// One bit for each requested page, from the lowest bit on; the other pages are returned empty.
+  /// One bit for each page of the `readPages` range, lowest bit first; a page whose bit is 0 is returned empty.
   package var wanted: UInt64
   package let filterKind: UInt8
   package let filter: [UInt8]
@@ -31,9 +31,9 @@ package struct FilteredRead: Hashable, Sendable {
     (self.wanted, self.filterKind, self.filter) = (wanted, filterKind, filter)
   }
 
-  /// Returns whether a message has this kind, without looking at the rest.
+  /// Returns whether a message has the kind byte `messageKind`, without checking its other bytes.
   package static func isOne(_ bytes: [UInt8]) -> Bool { bytes.count > 5 && bytes[5] == messageKind }
-  /// Encodes the message, of which `read` must be a `readPages`.
+  /// Encodes `read`, which must be a `readPages` message, followed by this filter.
   package func encoded(_ read: Message, _ header: MessageHeader) -> [UInt8] {
     var bytes = Message.begin(kind: Self.messageKind, header, capacity: 64 + filter.count)
     read.encodeBody(into: &bytes)

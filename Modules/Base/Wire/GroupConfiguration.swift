@@ -108,8 +108,8 @@ public struct QuorumRule: Hashable, Sendable, CustomStringConvertible {
 /// The members and quorum rules of one protection group at one membership epoch.
 ///
 /// In a transition, `pending` is the rule that will replace `rule`. Commits and recoveries need only `rule` until the
-/// new members have caught up. In the next membership epoch, the *handover*, commits need both rules. The epoch after
-/// it ends the transition (protocol §8).
+/// new members have caught up. In the next membership epoch, the *handover*, `rule` is the new rule, `pending` is the
+/// old rule, and commits need both. The epoch after the handover removes the old rule (protocol §8).
 public struct GroupConfiguration: Hashable, Sendable {
   /// The most members a configuration can name (old and new ones during a transition).
   public static let membersMax = 16
@@ -124,7 +124,7 @@ public struct GroupConfiguration: Hashable, Sendable {
   public var members: [SegmentMember]
   /// The rule in force.
   public var rule: QuorumRule
-  /// The rule to come, in a transition.
+  /// The new rule in a transition, the old rule in a handover, and otherwise nil.
   public var pending: QuorumRule?
   /// The LSN that each new member must reach before the handover.
   ///
@@ -156,7 +156,9 @@ public struct GroupConfiguration: Hashable, Sendable {
     for i in members.indices where members[i].node == node { return i }
     return nil
   }
-  /// Whether `set` is a write quorum now: of the rule, and in a transition of the pending rule too.
+  /// Whether `set` is a write quorum of `rule`, and also of `pending` if that is set.
+  ///
+  /// This is more than a commit needs before the handover, when a write quorum of `rule` is enough.
   public func isWriteQuorum(_ set: MemberSet) -> Bool {
     rule.isWriteQuorum(set) && (pending?.isWriteQuorum(set) ?? true)
   }

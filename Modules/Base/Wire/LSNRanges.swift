@@ -13,7 +13,7 @@ public struct LSNRange: Hashable, Sendable, CustomStringConvertible {
   }
   /// Whether the range holds `lsn`.
   @inlinable public func contains(_ lsn: LSN) -> Bool { after < lsn && lsn <= through }
-  /// `(10, 20]`.
+  /// The range in interval notation, such as `(10, 20]`.
   public var description: String { "(\(after), \(through)]" }
 }
 
@@ -43,7 +43,8 @@ public struct TruncationList: Hashable, Sendable {
 /// Specifies which records a segment applies to pages, and which old page versions it must keep.
 ///
 /// Reads apply a record only if its LSN lies in one of the `visible` intervals. The version visible at each pin, and
-/// every version at or above `floor`, must be kept. `epoch` orders replacements as for `TruncationList`.
+/// every version at or above `floor`, must be kept. A retention replaces any retention with a lower `epoch`, or with
+/// the same `epoch` and a lower `sequence`.
 public struct Retention: Hashable, Sendable {
   /// The volume epoch; a retention with a higher one replaces this one completely.
   public var epoch: VolumeEpoch

@@ -1,7 +1,7 @@
 package import BorealisCore
 
-// The writer encodes records directly into an `append` message, and knows the other fields only when it sends it. These
-// functions access the fields in place, so that the batch need not be decoded or copied.
+// The writer encodes records directly into an `append` message, and knows the other fields only when it sends the
+// message. These functions access the fields in place, so that the batch need not be decoded or copied.
 extension Message {
   private static let appendKind: UInt8 = 1
   private static let streamKind: UInt8 = 28

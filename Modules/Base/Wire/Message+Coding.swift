@@ -5,7 +5,9 @@ public import BorealisCore
 
 private let magic: UInt32 = 0x314C_5242
 private let version: UInt8 = 1
-/// The version of an envelope that has an `OpeningID`.
+/// The version of an envelope that has an `OpeningID` in its field `opening`.
+///
+/// That random number distinguishes attempts to open the volume for writing at the same volume epoch.
 private let versionWithOpening: UInt8 = 2
 
 extension Message {
@@ -87,7 +89,10 @@ extension Message {
     b.storeInteger(sum, at: 12)
   }
 
-  /// Computes the checksum of all other bytes, including the kind, because several kinds share a body layout.
+  /// Computes the checksum of all bytes of a message except the checksum field.
+  ///
+  /// It covers the kind byte, because several kinds share a body layout, so a corrupt kind could otherwise still
+  /// decode.
   private static func checksum(_ bytes: UnsafeRawBufferPointer) -> UInt32 {
     let start = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: bytes[..<12]))
     return CRC32C.checksum(UnsafeRawBufferPointer(rebasing: bytes[16...]), seed: start)

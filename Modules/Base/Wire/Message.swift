@@ -282,8 +282,8 @@ public enum Message: Hashable, Sendable {
   case vdlAdvanced(vdl: LSN)
   /// Reports a reader's lowest open read point and its applied LSN to the writer.
   ///
-  /// If `applied` is 0, the writer has expired the read point. The reader still uses it, but it does not hold back the
-  /// PGMRPL.
+  /// If `applied` is 0, `lowest` is a read point that the writer has expired. The reader still uses that read point,
+  /// but it no longer holds back the PGMRPL.
   case readPoint(lowest: LSN, applied: LSN)
   /// Ends a reader's subscription.
   ///

@@ -5,7 +5,7 @@ public import BorealisCore
 /// Each is encoded as `u64 LSN | u32 length | image`, without the image's trailing zeros. A page that does not exist
 /// has the LSN `.zero` and an empty image.
 public struct PageRun: Sendable {
-  /// Bytes of a version besides its image.
+  /// The bytes that each encoded version takes in addition to its image.
   public static let overhead = 12
   /// The bytes of the whole message.
   public let bytes: [UInt8]
@@ -21,7 +21,7 @@ public struct PageRun: Sendable {
     range = 0..<bytes.count
     count = pages.count
   }
-  /// Reads and checks a run of `count` versions, to the end of `r`; `bytes` is what `r` reads.
+  /// Reads `count` versions from `r` and checks their lengths; `bytes` must be the message that `r` is reading.
   init(count: Int, from r: inout ByteReader, bytes: [UInt8]) throws(DecodeError) {
     let start = r.offset
     for _ in 0..<count {

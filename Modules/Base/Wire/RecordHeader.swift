@@ -28,7 +28,7 @@ public struct RecordHeader: Hashable, Sendable {
   public var previousInGroup: LSN
   /// The LSN of the previous record of this page, which is only a diagnostic hint.
   ///
-  /// It is `.zero` for the first record, and if the writer changed the page without having it in its cache.
+  /// It is `.zero` for the page's first record, and also if the writer changed the page without having it in its cache.
   public var previousOfPage: LSN
   /// The page that changes.
   public var page: PageID
