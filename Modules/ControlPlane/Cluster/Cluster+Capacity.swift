@@ -144,7 +144,8 @@ extension Cluster {
     load.capacityMax = member.scaler.bounds.upperBound
     guard member.state == .available, let measured = member.meter.last else { return load }
     let (own, pages) = (measured.engine.memoryBytes, measured.cache.workingSetBytes)
-    // Add the time for which the CPU limit has throttled the instance, or a scaler would never see demand above it.
+    // Add the time for which the CPU limit has throttled the instance, or a scaler would never see demand above that
+    // limit.
     let throttled = member.meter.rate(over: Self.scalerIntervals, \.throttledNanoseconds) / 1e9
     load.processorsUsed = member.meter.processors(over: Self.scalerIntervals) + throttled
     load.memoryUsed = ByteCount(own + measured.cache.cachedBytes)

@@ -27,7 +27,7 @@ extension ClusterConfiguration {
 extension Storage {
   /// Opens the storage nodes, and then encrypts the secrets that are still plaintext; blocks.
   ///
-  /// Opening fails with a wrong key, so this order never encrypts the secrets with one.
+  /// Opening fails with a wrong key, so this order ensures that a wrong key never encrypts the secrets.
   func open(protecting secrets: ServerSecrets?) throws(StorageBackendError) -> StorageFleet {
     let fleet = try open()
     do {

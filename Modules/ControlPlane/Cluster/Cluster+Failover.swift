@@ -27,8 +27,8 @@ extension Cluster {
     let old = members.first { $0.role == .writer }
     if old?.state == .available {
       try checkSuccessor(target)
-      // The checkpoint can take long, so it runs outside `serialized`, and other changes can run meanwhile, including
-      // the replacement of a failed writer.
+      // The checkpoint can take long, so it runs outside `serialized`, which admits one change of the cluster at a
+      // time. Other changes can therefore run meanwhile, including the replacement of a failed writer.
       if let old {
         _ = activities.begin(old.identifier, "its last changes to be written before the failover")
         await perform(.prepareHandover, on: old)
@@ -80,8 +80,8 @@ extension Cluster {
       guard member.role == .reader, !member.isHeld else { return false }
       return member.state == .available || member.state == .changing && member.run != nil
     }
-    // A reader that has no running engine, or whose attachment to the writer must be interrupted, ranks last, because
-    // its promotion needs a start of the engine.
+    // A reader that has no running engine, or that must be interrupted because it is still attaching to the writer,
+    // ranks last, because its promotion needs a start of the engine.
     func distance(_ member: Member) -> Int {
       if member.state == .available { return 0 }
       return member.needsStart || joins[member.identifier] != nil ? 2 : 1
@@ -203,7 +203,8 @@ extension Cluster {
   /// Opens the volume for the next writer, and removes the previous writer's readers from the endpoints.
   private func openVolume(for next: Member, isRestart: Bool) async throws(ClusterError) -> VolumeEpoch {
     activities.change = "a failover to \(next.identifier), for which the volume is being recovered"
-    // Without a write quorum, recovery can wait indefinitely, so the readers keep serving from their caches.
+    // Without a write quorum, recovery can wait indefinitely, so in that case the readers stay in the endpoints and
+    // keep serving from their caches.
     let withdrawn = host.volume?.hasWriteQuorum == true ? withdrawReaders() : []
     // The first host that is assigned the writer creates the volume.
     let mode: VolumeOpenMode = hosts == nil ? .open : .openOrCreate

@@ -71,7 +71,8 @@ extension Cluster {
       directory.setAvailable(name, false)
       log.add(.waiting(name.name, for: "the new writer"))
     case .terminated:
-      // The instance has certainly terminated, so the failover need not treat it as one that may still be running.
+      // A failover assumes that an instance with a failure score above zero may still be running. This instance has
+      // certainly terminated, so its score is cleared.
       members[i].failureScore = 0
       fail(name, failure.detail)
     case .unresponsive, .cannotStart, .unusableStorage, .volume:

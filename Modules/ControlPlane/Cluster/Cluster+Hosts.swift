@@ -54,7 +54,8 @@ struct OtherHosts: Sendable {
 
 // A cluster as one of several hosts. It always runs its own instances, but has a writer only while it is assigned one.
 extension Cluster {
-  /// Starts a cluster without a writer, whose instances wait until `follow` names one or `takeOver` promotes one.
+  /// Starts a cluster without a writer, whose instances wait until `follow` names another host's writer or `takeOver`
+  /// promotes one of them.
   package static func startAsHost(
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart
   ) async throws(ClusterError) -> Cluster {
@@ -123,7 +124,7 @@ extension Cluster {
   package func setRoleCheck(_ objection: @escaping @Sendable (_ isOpen: Bool) async -> String?) {
     hosts?.objection = objection
   }
-  /// Opens the volume, which fences the writer of any other host, and makes an instance of this one the writer.
+  /// Opens the volume, which fences the writer of any other host, and makes an instance of this host the writer.
   ///
   /// - Parameter wanted: The instance to promote, if it can be promoted.
   /// - Returns: The instance, and the time at which the volume was opened, in nanoseconds since 1970.

@@ -30,7 +30,7 @@ extension Cluster {
       post(members[i].isStale ? "readerStale" : "readerCurrent", text, fields: ["instance": name.name])
     }
   }
-  /// Restarts a reader whose engine has asked for that in order to move to a newer read point.
+  /// Restarts a reader whose engine has requested a restart in order to move to a newer read point.
   ///
   /// To keep the reader endpoint available, the readers take turns in time slots, and restart only while all are
   /// available. The slots are derived from the wall clock, so that hosts agree on them without communicating.

@@ -78,8 +78,9 @@ extension Cluster {
     defer { writerOrder = nil }
     return try await give(order, to: run)
   }
-  /// Performs an operation, such as a resize or a stop, on a member's engine, if it has one, and returns false if the
-  /// step timed out.
+  /// Performs an operation, such as a resize or a stop, on a member's engine, and returns false if it timed out.
+  ///
+  /// Nothing is done for a member without an engine.
   @discardableResult
   func perform(_ step: InstanceStep, on member: Member) async -> Bool {
     guard let run = member.run else { return true }

@@ -8,8 +8,8 @@ import BorealisSystem
 import BorealisVolume
 import Synchronization
 
-// Attaches readers to the current writer. Each attachment is called a join, and runs concurrently with other joins and
-// with all other changes to the cluster.
+// Attaches readers to the current writer. Attaching one reader is called a *join*, and runs concurrently with other
+// joins and with all other changes to the cluster.
 //
 // A joining reader is `.changing`, or `.failed` if it had terminated, and no endpoint routes to it. A failover cancels
 // all joins, which start again when the new writer is available.
@@ -43,7 +43,8 @@ extension Cluster {
       return
     }
     let isStart = member.state == .failed || member.needsStart
-    // An unresponsive engine may still be running, and is terminated only after its replacement has started.
+    // A failure score above zero means that the engine has missed health checks. It may still be running, and is
+    // terminated only after its replacement has started.
     if isStart, member.failureScore == 0 { terminate(member) }
     do throws(ClusterError) {
       guard let writer = writerToFollow, joins[name]?.isCancelled == false else {
@@ -64,7 +65,8 @@ extension Cluster {
   private func hasJoined(_ run: InstanceRun, insteadOf former: InstanceRun?) {
     let name = run.instance
     guard members.contains(where: { $0.identifier == name }) else {
-      // The reader was removed during the join. The removal stops only the engine that it knew, so stop a new one here.
+      // The reader was removed during the join. The removal stops only the `former` engine, so an engine that the join
+      // has started must be stopped here.
       if run != former { host.terminate(run) }
       return
     }
@@ -85,8 +87,9 @@ extension Cluster {
     guard joins[name]?.isCancelled == false, let member = members.first(where: { $0.identifier == name }) else {
       return
     }
-    // Losing the writer is not a failure of the reader, which joins the next writer. The exception is a reader of the
-    // cluster's start (`isKept`): no failover runs until the start ends, so the start must get the error.
+    // Losing the writer is not a failure of the reader, which joins the next writer. The exception is a reader for
+    // which `Cluster.start` waits (`isKept`). No failover runs until that call ends, so it must get the error instead
+    // of waiting for a next writer.
     if member.arrival?.isKept != true, writerToFollow == nil { return }
     if let arrival = member.arrival {
       if arrival.isKept, case .engine = error {

@@ -34,7 +34,7 @@ extension Cluster {
     guard let openedVolume else { throw .stopped }
     return openedVolume
   }
-  /// Attaches the readers to the result of `writer`.
+  /// Attaches the readers to the writer that the closure returns.
   ///
   /// The closure runs on this actor, so `stopReaders` cannot invalidate its result before it is used.
   package func follow(_ writer: @Sendable () -> FollowedWriter?) { follow(writer()) }

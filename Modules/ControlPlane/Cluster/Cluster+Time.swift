@@ -164,7 +164,7 @@ extension Cluster {
       expires: isEphemeral ? SystemClock.wallClock + temporaryHold.nanoseconds : .max, places)
     let release: @Sendable () async -> String? = {
       let problem = await releaseHold(of: origin, in: history, places)
-      // A destination that has rejected the hold has none to release.
+      // If the destination refused to store the hold, no hold exists, so a failure to release it is not reported.
       return rejection == nil ? problem : nil
     }
     do throws(ClusterError) {

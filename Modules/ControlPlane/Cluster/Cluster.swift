@@ -334,7 +334,7 @@ public actor Cluster {
 
   /// Applies the backup retention period, the storage tier and the replica lag limit of a changed configuration.
   ///
-  /// The reader scaler is replaced only if `replacingScaler` is set, because that resets its state.
+  /// The reader scaler is replaced only if `replacingScaler` is set, because replacing it resets the scaling state.
   package func update(from new: ClusterConfiguration, replacingScaler: Bool) {
     archiving.changeWindow(to: new.backup.window)
     storageTier = new.storage.tier

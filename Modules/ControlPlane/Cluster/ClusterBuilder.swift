@@ -73,7 +73,9 @@ public struct Balancing: ClusterPart {
   public func add(to configuration: inout ClusterConfiguration) { configuration.balancing = resolver }
 }
 
-/// The replica lag above which the reader endpoint avoids a reader while another one is current; the default is 10 s.
+/// The replica lag above which the reader endpoint avoids a reader if another reader is within this limit.
+///
+/// The default is 10 s.
 public struct MaxReaderLag: ClusterPart {
   private let lag: Duration
   /// Chooses the limit, which must be above zero.

@@ -52,7 +52,8 @@ public struct ClusterConfiguration: Sendable {
   public var customEndpoints: [CustomEndpoint] = []
   /// The resolver that distributes connections over instances.
   public var balancing: any EndpointResolver = RoundRobinResolver()
-  /// The replica lag above which the reader endpoint avoids a reader for as long as another one is current.
+  /// The replica lag above which the reader endpoint avoids a reader for as long as another reader is within this
+  /// limit.
   public var maxReaderLag = Duration.seconds(10)
   /// How instance failures are detected.
   public var healthChecks = HealthChecks()
@@ -170,9 +171,9 @@ public struct Storage: Sendable {
   package var onOpen: @Sendable (StorageFleet) -> Void = { _ in }
   /// The default node limits, with 48 MiB of memory for the index of the log records that are not coalesced yet.
   ///
-  /// That covers about 150 MB of log, which is a minute or two of a busy database. A page that changes repeatedly in
-  /// that time is coalesced only once, and the page reads of an engine's crash recovery find their records in the
-  /// index.
+  /// That covers about 150 MB of log, which is a minute or two of a busy database. Under load, coalescing is deferred
+  /// while the index fits in this memory, so a page that changes repeatedly in that time is coalesced only once. The
+  /// page reads of an engine's crash recovery also find their records without reading an index from disk.
   public static let defaultNodes: StorageNodeConfiguration = {
     var nodes = StorageNodeConfiguration()
     nodes.indexMemory = 48 << 20
@@ -249,8 +250,9 @@ public struct HealthChecks: Hashable, Sendable {
   public var drainMilliseconds: UInt64 = 1000
   /// Creates the defaults.
   ///
-  /// They detect an exited instance within 0.1 s and an unresponsive one within 2 s, or within 8 s if there is no other
-  /// instance, whose responses would rule out an overloaded machine.
+  /// They detect an exited instance within 0.1 s and an unresponsive one within 2 s. If the unresponsive instance is
+  /// the only one, detection takes up to 8 s, because no other instance can show by responding that the machine is not
+  /// merely overloaded.
   public init() {}
 
   /// `intervalMilliseconds` as a duration, rounded down to whole milliseconds.

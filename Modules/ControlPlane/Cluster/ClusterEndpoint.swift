@@ -27,8 +27,9 @@ public final class ClusterEndpoint: Sendable {
   }
   /// The consistency of a read when the writer may be in another process or Region.
   public enum GlobalConsistency: Sendable {
-    /// All commits of all clients before the statement began; it costs a round trip to the writer, and fails without
-    /// one.
+    /// All commits that any client made before the statement began.
+    ///
+    /// Each statement costs a round trip to the writer, and fails if no writer is available.
     case global
   }
   private static let visibleMilliseconds: UInt64 = 1000

@@ -147,8 +147,8 @@ extension ClusterStatus {
         "etcd would have only \(healthy.count) of its \(voters.count) members, so a failed writer would not be replaced"
       )
     }
-    // If no etcd member is known to be on the lost machine, one with an unrecognized address may be there under another
-    // name, so assume that it is lost too.
+    // If no etcd member is known to be on the lost machine, a member whose address matches no known machine may still
+    // run there, because a machine can have several addresses. Assume that one such member is lost too.
     let known = Set(nodes.compactMap(\.machine) + fleet.hosts.map(\.machine))
     let mayLoseOne = others.count == voters.count && healthy.contains { !known.contains($0.machine) }
     guard healthy.count - (mayLoseOne ? 1 : 0) < majority else { return nil }

@@ -31,7 +31,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var state: String
     /// The zone that it runs in.
     public var zone: String
-    /// The instance class or capacity range, or the current capacity if the scaler has no name.
+    /// The instance class or capacity range, or the current capacity if a custom scaler decides the size.
     public var size: String
     /// Memory in bytes.
     public var memoryBytes: UInt64
@@ -103,7 +103,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var lagRecords: UInt64
     /// The number of corruptions that reads and scrubbing have found on its disk; nil if the node is not running.
     public var damageFound: UInt64?
-    /// The number of those that were repaired from other nodes; nil if the node is not running.
+    /// The number of corruptions that were repaired from other nodes; nil if the node is not running.
     public var damageRepaired: UInt64?
     /// A description of the node's problem, such as why it is down; nil if none is known.
     public var trouble: String?
@@ -282,7 +282,8 @@ extension Cluster {
       status.security = ClusterStatus.Security()
       status.security?.key = key
     }
-    // `ClusterHost` fills in `fleet` itself, because surviving the loss of a machine also depends on the other hosts.
+    // In a multi-host cluster, `ClusterHost` fills in `status.fleet` instead, because surviving the loss of a machine
+    // also depends on the other hosts.
     if remote != nil, configuration.hostName == nil { status.describeFleet(FleetStatus()) }
     return status
   }
@@ -346,7 +347,7 @@ extension Cluster {
   }
   /// Describes the segments that a replacement node on a storage machine still lacks, or returns nil if there are none.
   ///
-  /// Until it has them, the cluster cannot tolerate the loss of another machine.
+  /// Until the node has copied those segments, the cluster cannot tolerate the loss of another machine.
   func copying(of report: NodeReport, _ groups: [GroupConfiguration]) -> String? {
     guard report.machine != nil, report.statistics != nil else { return nil }
     let (place, present) = (report.place, Set(fleet.topology.map(\.node)))

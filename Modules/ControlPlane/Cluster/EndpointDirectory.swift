@@ -69,7 +69,8 @@ final class EndpointDirectory: Sendable {
   private static let wakingNanoseconds: UInt64 = 60_000_000_000
   /// The time that the reader endpoint waits for a reader after a resume.
   ///
-  /// Without this wait, a connection pool that resumes the cluster would stay connected to the writer for hours.
+  /// Without this wait, the reader endpoint would route to the writer, which starts first. A client's connection pool
+  /// could then keep those connections for hours.
   private static let readersDueMilliseconds: UInt64 = 5000
   /// The number of callers in this process that may have chosen an instance but have not connected to it yet.
   let connecting = Atomic(0)

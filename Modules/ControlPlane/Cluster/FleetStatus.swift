@@ -44,13 +44,13 @@ public struct FleetStatus: Sendable, Codable, Hashable {
   }
   /// A failover controller that is connected to the host that was asked.
   public struct Controller: Sendable, Codable, Hashable {
-    /// The address of its machine, which is inferred from its certificate; nil unless exactly one machine uses that.
+    /// The address of its machine, which is inferred from its certificate; nil if that identifies no single machine.
     public var machine: String?
-    /// The host name of its operating system; nil from release 0.2.0.
+    /// The host name of its operating system; nil if the controller runs release 0.2.0, which does not report it.
     public var hostName: String?
     /// Its release.
     public var release: String
-    /// Whether its last request to etcd succeeded; nil from release 0.2.0.
+    /// Whether its last request to etcd succeeded; nil if the controller runs release 0.2.0, which does not report it.
     public var reachesEtcd: Bool?
 
     package init(machine: String?, hostName: String?, release: String, reachesEtcd: Bool?) {
@@ -170,7 +170,7 @@ extension ClusterStatus {
     public var since: UInt64
     /// The seconds in which the writer endpoint could commit.
     public var availableSeconds = 0.0
-    /// The seconds in which a process of the cluster observed that it could not.
+    /// The seconds in which a process of the cluster observed that the writer endpoint could not commit.
     public var unavailableSeconds = 0.0
     /// The seconds that no process observed, as while the whole cluster was stopped or had crashed.
     public var unobservedSeconds = 0.0

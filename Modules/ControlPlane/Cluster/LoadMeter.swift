@@ -15,8 +15,8 @@ struct LoadMeter: Sendable {
 
   /// Adds a reading, and returns the I/Os since the previous one.
   mutating func add(_ new: InstanceMeasurement, at now: Instant) -> (writes: UInt64, reads: UInt64) {
-    // `order` increases, and the counters restart, whenever the engine is attached to storage. Ignore a late reading
-    // from before that.
+    // `order` increases, and the counters restart, whenever the engine is attached to storage. A reading with a lower
+    // `order` belongs to an earlier attachment and has arrived late, so it is ignored.
     if let last, new.order < last.order { return (0, 0) }
     if last?.order != new.order { readings = [] }
     let (writes, reads) = (last?.cache.writeIOs ?? 0, last?.cache.readIOs ?? 0)

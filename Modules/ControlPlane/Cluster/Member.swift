@@ -76,7 +76,9 @@ struct Member: Sendable {
     if role == .writer { leavingSince = nil }
   }
 
-  /// The instance as a failover candidate, with its maximum capacity so that scaling does not change the order.
+  /// The instance as a failover candidate.
+  ///
+  /// It has the maximum capacity instead of the current one, so that scaling does not change the ranking of candidates.
   var candidate: FailoverChoice.Candidate {
     FailoverChoice.Candidate(identifier, tier: tier, capacity: scaler.bounds.upperBound)
   }

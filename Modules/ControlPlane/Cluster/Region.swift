@@ -56,8 +56,8 @@ public struct Link: ClusterPart, Hashable {
 
 /// The recovery point objective (RPO), which limits the data that is lost with the primary Region.
 ///
-/// The primary delays new commits while its oldest acknowledged commit that no secondary has is older than the bound.
-/// It applies once a secondary has copied all pages. With zero, every commit waits for a secondary.
+/// The primary delays new commits while an acknowledged commit that is older than the bound has not reached any
+/// secondary. The bound applies once a secondary has copied all pages. With zero, every commit waits for a secondary.
 public struct RecoveryPoint: ClusterPart, Hashable {
   /// The maximum replication lag, which is zero or more.
   public var bound: Duration

@@ -20,7 +20,9 @@ public struct Usage: Hashable, Sendable, Codable {
   public var provisioned: [String: Provisioned] = [:]
   /// The size of one copy of the pages, integrated over time.
   public var storageByteSeconds = 0.0
-  /// The size of the backup beyond that of the volume, integrated over time; a retention period of one day is free.
+  /// The amount by which the backup is larger than the volume, integrated over time.
+  ///
+  /// Nothing is counted while the retention period is one day, because such a backup is not billed.
   public var backupByteSeconds = 0.0
   /// The log writes in units of 4 KiB, rounded up for each batch and counting one copy.
   public var writeIOs = 0.0

@@ -19,7 +19,9 @@ import BorealisVolumeHost
 /// 3. An order that is withdrawn while it is in progress ends promptly.
 /// 4. A run that the host does not know is treated as terminated.
 package protocol InstanceHost: Sendable {
-  /// Opens the volume for writing, which fences the previous writer, and keeps it for a `.write` order with that epoch.
+  /// Opens the volume for writing, which fences the previous writer, and returns the result.
+  ///
+  /// The host keeps the open volume for a later `.write` order that names the new volume epoch.
   ///
   /// From then on, the host archives the volume's log.
   func openVolume(for capacity: InstanceCapacity, _ mode: VolumeOpenMode) async throws(InstanceError)

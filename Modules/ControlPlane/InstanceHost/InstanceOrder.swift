@@ -48,7 +48,7 @@ package enum VolumeOpenMode: Sendable {
 /// The result of opening the volume for a writer.
 package struct VolumeOpenResult: Sendable {
   package let epoch: VolumeEpoch
-  /// After a backtrack, the position in the backup at which the volume was before.
+  /// The archive position that the volume had just before it was backtracked, or nil if it was not backtracked.
   package var left: ArchivePosition?
 }
 

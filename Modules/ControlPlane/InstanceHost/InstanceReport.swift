@@ -27,8 +27,10 @@ package enum InstanceNotice: Sendable {
 package struct InstanceReport: Sendable {
   package var address: EngineAddress?
   package var statistics = EngineStatistics()
-  /// The replica lag that the engine reports, in milliseconds; nil if the engine has no lag beyond that of
-  /// `ReaderPosition`.
+  /// The replica lag that the engine reports, in milliseconds.
+  ///
+  /// It is nil if the engine shows changes as soon as the stream is applied, so that `ReaderPosition` determines the
+  /// lag.
   package var lagMilliseconds: Double?
   /// The reason why a reader requests a restart, or nil if it does not.
   package var restartReason: String?

@@ -98,7 +98,8 @@ package final class LocalInstanceHost: InstanceHost {
     async throws(InstanceError) -> ArchivePosition?
   {
     var origin = target
-    // The previous origin is needed only to release its hold. If it cannot be decoded, the hold stays, which is safe.
+    // The previous origin is needed only to release its hold. If the origin cannot be decoded, the hold stays, which
+    // only keeps backup data for longer than necessary.
     let former = volume.inheritedReader.flatMap { try? VolumeOrigin(decoding: $0.inheritance.origin) }
     do throws(InstanceError) {
       do throws(BackupError) { origin.left = try await archiver.flush().head } catch { throw .backup(error) }
@@ -124,8 +125,8 @@ package final class LocalInstanceHost: InstanceHost {
         let (history, head) = try await archiver.flush()
         return (history.number, head)
       } catch {
-        // If a pause or a failover has replaced the archiver meanwhile, retry with the new one, which continues its
-        // log.
+        // If a pause or a failover has replaced the archiver meanwhile, retry with the new archiver, which continues
+        // the log of the old one.
         guard let next = state.withLock({ $0.archiver }), next !== archiver, !Task.isCancelled else { throw error }
       }
     }
@@ -236,8 +237,8 @@ package final class LocalInstanceHost: InstanceHost {
     guard let engine = engine(of: run) else { return Self.forgotten(run) }
     let resources = state.withLock { $0.resources[run.instance] }
     do throws(EngineError) { try await engine.checkHealth(timeoutMilliseconds: timeoutMilliseconds) } catch {
-      // The CPU limit may have delayed the response. Lift it until a check succeeds, so that it cannot cause a
-      // failover.
+      // The CPU limit may have delayed the response. Lift the limit until a check succeeds, so that throttling cannot
+      // cause a failover.
       resources?.liftProcessorLimit()
       if let limit = resources?.takeMemoryKill() {
         let message =
@@ -282,7 +283,8 @@ package final class LocalInstanceHost: InstanceHost {
       defer { state = State() }
       return state
     }
-    // A new archiver begins with a commit. Wait for that first, because the writer's engine closes the volume.
+    // A new archiver first records its archiver run in the volume, which takes a commit. Wait for that commit now,
+    // because stopping the writer's engine closes the volume.
     await last.archiver?.prepareToStop()
     for resources in last.resources.values { resources.liftProcessorLimit() }
     defer { for resources in last.resources.values { resources.release() } }
@@ -344,7 +346,7 @@ package final class LocalInstanceHost: InstanceHost {
   package func position(of run: InstanceRun) -> ReaderPosition? {
     guard case .reader(let reader, _)? = running(run)?.storage else { return nil }
     let statistics = reader.statistics
-    // A page that is requested while it is being prefetched is counted twice.
+    // `bytesRead` counts a page twice if it is requested while it is being prefetched.
     return ReaderPosition(
       applied: reader.appliedVDL, lowestReadPoint: reader.lowestReadPoint, timestamp: statistics.lastTimestamp,
       bytesRead: (statistics.cacheMisses + statistics.pagesAhead) * UInt64(reader.pageSize))

@@ -61,7 +61,7 @@ public struct FailoverPolicy: Sendable {
   private var wasNeverReached = false
   /// The number of recent assignments to hosts that this controller could not reach.
   ///
-  /// Each one quadruples the time that it waits before it replaces such a host.
+  /// Each such assignment quadruples the time that the controller waits before it replaces such a host.
   private var unreachedAssignments = 0
   /// The number of assignments in a row under which the engine did not start, and the last of them.
   private var engineFailures: (count: Int, last: WriterAssignment?) = (0, nil)
@@ -158,11 +158,13 @@ public struct FailoverPolicy: Sendable {
     if confirmedSilence >= FailureDetector.silence + Self.unreachableMax { return .unreachable }
     let isReachable = hosts.contains { $0.appointment == current ? $0.hearsWriter : age < Self.settling }
     guard !isReachable || roll.plantedBug == .ignoreWitnesses else { return nil }
-    // If this controller has never reached the assigned host, another controller that does reach it has assigned it.
-    // Without a back-off, two controllers that reach different hosts would move the writer back and forth every second.
+    // If this controller has never reached the assigned host, the assignment was made by another controller, which does
+    // reach that host. Without a back-off, two controllers that reach different hosts would move the writer back and
+    // forth every second.
     let backOff = wasNeverReached && roll.plantedBug != .neverBackOff ? 2 * unreachedAssignments : 0
-    // If this controller reaches no majority of the hosts, it and its witnesses may be the partitioned side. Such a
-    // witness reports the loss of the writer slightly before the loss of its write quorum, so wait for that report.
+    // If this controller reaches no majority of the hosts, it and its witnesses may be the partitioned side. A witness
+    // on that side reports the writer as unreachable slightly before it reports that it has lost its write quorum. The
+    // margin allows time for the second report, after which that host no longer counts as a witness.
     let margin = 2 * hosts.count > roll.count ? 0 : FailureDetector.silence / 2
     return confirmedSilence >= min((FailureDetector.silence << backOff) + margin, Self.unreachableMax) ? .silent : nil
   }

@@ -97,8 +97,8 @@ extension FailureDetector {
   /// Returns whether the named host may start the writer now.
   ///
   /// In a planned failover, the predecessor first finishes its transactions, unless it is unreachable or times out. The
-  /// result can become false again if the predecessor becomes reachable, so a host stops a running writer only when
-  /// another host is assigned.
+  /// result can become false again if the predecessor becomes reachable, so a host must not stop a running writer
+  /// because of this result. It does so only when another host is assigned.
   public func isToWrite(_ name: String, now: Instant) -> Bool {
     guard let appointment, appointment.host == name else { return false }
     guard now.nanoseconds(since: appointedAt) < Self.handover, plantedBug != .skipDrain,

@@ -4,7 +4,8 @@
 package enum LeadershipBug: CaseIterable, Sendable {
   /// A controller replaces a host that it cannot reach, although other hosts can.
   case ignoreWitnesses
-  /// A controller believes a host that cannot reach the writer, although that host has only just reconnected.
+  /// A controller accepts a host's report that the writer is unreachable, although the reporting host has only just
+  /// reconnected.
   case trustNewcomers
   /// A controller waits indefinitely for an assigned host that never receives its assignment.
   case waitForDeafHost

@@ -28,9 +28,12 @@ package struct RoleController: Sendable {
     case open
     /// Open the volume and make an instance the writer.
     case promote
-    /// Make the action in progress end soon; this is repeated until it has, and needs no `finish` of its own.
+    /// Make the action in progress end soon.
+    ///
+    /// `step` keeps returning `cancel` until that action has ended. The caller calls `finish` only for the canceled
+    /// action.
     case cancel
-    /// Stop the writer, if there is one, and close the volume. If it is graceful, open transactions may finish.
+    /// Stop the writer, if there is one, and close the volume. If `isGraceful` is true, open transactions may finish.
     case demote(isGraceful: Bool)
   }
   /// The component that caused an action to fail.
@@ -46,7 +49,7 @@ package struct RoleController: Sendable {
     package var term: UInt64?
     /// Whether another Region reports a later term.
     package var isSuperseded = false
-    /// Whether a change of the Region's `GlobalRecord` is in progress, and whether that is a switchover.
+    /// Whether the configuration of the global database is being changed, and whether the change is a switchover.
     package var (isChanging, isSwitchingOver) = (false, false)
     /// Which of the other Regions are reachable.
     package var reach = Reach.allRegions
@@ -150,7 +153,8 @@ package struct RoleController: Sendable {
   }
   /// Stops reporting a failure that the cluster store caused, because the store responds again.
   ///
-  /// Otherwise, the failover controllers would replace this host while it is recovering the volume.
+  /// If the failure were still reported, the failover controllers would assign the writer to another host while this
+  /// host's next attempt is recovering the volume.
   package mutating func noteStoreResponded() { if failure?.kind == .store { failure = nil } }
 
   private func assertInvariants() {
@@ -194,7 +198,8 @@ package struct RoleController: Sendable {
   /// Whether the process may open the volume or keep it open, given that `assignment` is the latest one.
   package func mayHold(under assignment: WriterAssignment?) -> Bool {
     guard let served, let assignment, !isCanceled, state != .demoting else { return false }
-    // If a term was skipped, another host may have been assigned in it and have fenced this one.
+    // If the term has advanced by more than one, this host has missed an assignment. That assignment may have named
+    // another host, which may have fenced this host's writer.
     return assignment.host == host && assignment.term <= served.term + 1
   }
   /// What the host reports to the failover controllers.

@@ -5,7 +5,7 @@ import BorealisCore
 /// The volume epoch keeps a replaced writer from committing, but not from answering reads from its cache. So a host
 /// needs recent evidence that its writer has not been replaced. For the assigned host, each of these is sufficient:
 ///
-/// - The cluster store still has its assignment. Every successor is recorded there first.
+/// - The cluster store still has the host's assignment. Every successor is recorded there first.
 /// - A write quorum of storage nodes has promised no later epoch. Every successor needs a write quorum.
 /// - All other hosts that could run the writer report the same assignment.
 ///
@@ -38,7 +38,9 @@ package struct WriterLease: Sendable {
 
   package init(host: String, now: Instant) { (self.host, confirmedAt, resumedAt, tickedAt) = (host, now, now, now) }
 
-  /// Whether statements wait for evidence from after a suspension, which a read of the store provides soonest.
+  /// Whether statements must wait because the process has had no new evidence since it was last suspended.
+  ///
+  /// A read of the cluster store is the quickest way to get that evidence.
   package var awaitsEvidence: Bool { confirmedAt < resumedAt }
 
   /// Records the result of a read of the cluster store that started at `start`.

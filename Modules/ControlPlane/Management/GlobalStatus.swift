@@ -73,7 +73,7 @@ public struct GlobalStatus: Hashable, Sendable, Codable {
   public var identifier: String
   /// The Region that was asked.
   public var region: String
-  /// The Region that writes; nil until the one that was asked has joined.
+  /// The Region that writes; nil until the Region that was asked has joined the global database.
   public var primary: String?
   /// A counter that starts at 1 and increases with each switchover and failover.
   public var generation: UInt32 = 0
@@ -83,7 +83,7 @@ public struct GlobalStatus: Hashable, Sendable, Codable {
   public var areCommitsWaiting = false
   /// The Regions, the primary first.
   public var regions: [Region] = []
-  /// The active format level of the Region that was asked; nil from release 0.2.0, whose level is 1.
+  /// The active format level of the Region that was asked; nil if it runs release 0.2.0, whose level is 1.
   public var formatLevel: Int?
 
   package init(identifier: String, region: String) { (self.identifier, self.region) = (identifier, region) }

@@ -112,7 +112,7 @@ public struct ManagementError: Error, Hashable, Sendable, Codable, CustomStringC
 
   /// Creates an error without a specific reason.
   public init(_ code: Code, _ description: String) { (self.code, self.description, reason) = (code, description, nil) }
-  /// Creates an error with a specific reason, and the code that describes it best to programs that do not know it.
+  /// Creates an error with a specific reason; `code` is the closest category, for programs that do not know the reason.
   public init(_ code: Code, _ description: String, reason: Reason) {
     (self.code, self.description, self.reason) = (code, description, reason)
   }

@@ -32,7 +32,8 @@ extension ManagementService {
   }
   /// Updates the listening ports after an endpoint or an instance was removed.
   ///
-  /// If that fails, the removal is saved instead of rolled back, because a port that was closed may be in use by now.
+  /// If that fails, the removal is saved instead of rolled back, because a port that was closed may have been taken by
+  /// another process, so that it cannot be reopened.
   func updateListenersAfterRemoval() async throws {
     do { try await hooks.onEndpoints([:]) } catch {
       try await hooks.onChange()

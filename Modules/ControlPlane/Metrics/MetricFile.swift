@@ -41,7 +41,7 @@ struct MetricFile: Hashable {
     }
   }
 
-  /// Calls `body` with each entry of the minutes since the Unix epoch that are in this file.
+  /// Calls `body` with each entry that this file has for `minutes`, which are counted from the Unix epoch.
   func read(_ minutes: Range<Int>, in folder: String, _ body: (Int, ClusterMetric, MetricStatistics) -> Void) {
     let minutes = minutes.clamped(to: day * Self.minutesPerDay..<(day + 1) * Self.minutesPerDay)
     guard !minutes.isEmpty else { return }

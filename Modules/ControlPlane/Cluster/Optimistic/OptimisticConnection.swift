@@ -5,8 +5,9 @@ import BorealisSystem
 /// A connection to a remote SQLite writer on which a plain `BEGIN` starts a tentative transaction on a local reader.
 ///
 /// The statements and their results are collected in a `TransactionRecord`, which the writer replays at `COMMIT`. If
-/// the results differ, the commit fails with `.busy`, because only the client can repeat its transaction. If the reader
-/// cannot run a statement, the transaction moves to the writer and takes SQLite's write lock there.
+/// the results differ, the commit fails with `.busy`. It is not retried here, because the client may have chosen its
+/// statements based on the earlier results. If the reader cannot run a statement, the transaction moves to the writer
+/// and takes SQLite's write lock there.
 final class OptimisticConnection: SQLBatchConnection {
   private typealias Reply = (changes: Int, rows: [SQLRow])
   private struct State: Sendable {
@@ -94,8 +95,8 @@ final class OptimisticConnection: SQLBatchConnection {
     TransactionBoundary(sql) == .begin && StatementKind(sql).isWhole
       && !["immediate", "exclusive"].contains { sql.lowercased().contains($0) }
   }
-  /// Returns whether a statement may depend on earlier ones of the writer's connection, or is too large for a
-  /// `TransactionRecord`.
+  /// Returns whether a statement's result may depend on earlier statements on the writer's connection, or is too large
+  /// for a `TransactionRecord`.
   private static func readsState(_ sql: String) -> Bool {
     guard sql.utf8.count <= TransactionRecord.bytesMax else { return true }
     let text = sql.lowercased()

@@ -6,7 +6,8 @@ import BorealisSystem
 ///
 /// The caller's closure runs on a reader of this process, and a *record* (`TransactionRecord`) collects its statements
 /// and their results. The writer replays the record, and reports a *conflict* if the results differ. Each attempt also
-/// writes a *ticket* (`CommitTicket`) to the database, which shows after a lost connection whether it has committed.
+/// writes a *ticket* (`CommitTicket`) to the database, which shows after a lost connection whether the attempt has
+/// committed.
 final class OptimisticWriter: Sendable {
   /// The outcome of an attempt to commit on the writer.
   enum Verdict {
@@ -71,7 +72,8 @@ final class OptimisticWriter: Sendable {
     guard let pooled = await local.lendTentative() else { return nil }
     defer { local.release(pooled) }
     let ran = Guarded<(TransactionRecord, Result<T, any Error>)?>(nil)
-    // The transaction always throws, in order to roll back. If it fails earlier, `ran` stays nil.
+    // The transaction always throws, in order to roll back. If it fails before `body` has run, or the record becomes
+    // too large, `ran` stays nil.
     _ = try? await pooled.connection.transaction(.write) { [skipsValidation] session in
       try CommitTicket.tentative.claim(in: session)
       let recording = RecordingSession(session, skipsValidation: skipsValidation)
