@@ -17,7 +17,7 @@ extension BackupDestination {
   }
   /// A directory whose mount point is recorded in the cluster directory `cluster`.
   ///
-  /// After a restart, the record shows if the backup's file system is not mounted.
+  /// After a restart, the sink uses the recorded mount point to detect that the backup's file system is not mounted.
   package static func directory(_ path: String, capacity: ByteCount?, ofClusterIn cluster: String?) -> BackupDestination
   {
     let absolutePath = absolute(path)

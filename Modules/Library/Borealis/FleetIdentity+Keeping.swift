@@ -15,8 +15,9 @@ extension FleetIdentity {
 
   /// Restores `volume.id`, `volume.meta` and the node markers if they are deleted while the storage nodes run.
   ///
-  /// Without the first two, the next start would mistake the volume for a different or new one. A marker in `nodes`
-  /// records that a node has stored data, so that a node that has lost its disk is not mistaken for a new one.
+  /// Without `volume.id` and `volume.meta`, the next start would mistake the volume for a different or new one. A
+  /// marker file in the subdirectory `nodes` records that a node has stored data, so that a node that has lost its disk
+  /// is not mistaken for a new one.
   ///
   /// Nothing is created if the directory itself is missing, because it may have been moved. The returned events report
   /// each restored or lost file.

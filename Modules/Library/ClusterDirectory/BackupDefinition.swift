@@ -111,7 +111,8 @@ package struct BackupDefinition: Sendable {
     self.sealed = nil
   }
 
-  /// Makes a replacement set the original's latest superuser password, even if the restored data has an older one.
+  /// Arranges for a replacement cluster to use the original's latest superuser password, even if the restored data has
+  /// an older one.
   package mutating func enforcePassword() {
     if ServerSecrets.password(in: secretFiles) != nil { secretFiles[ServerSecrets.unsetMark] = "" }
   }
@@ -122,7 +123,7 @@ package struct BackupDefinition: Sendable {
     for setting in ClusterSetting.all where setting.copy == .never || original.program?.contains(setting.name) == true {
       if !setting.isRequired { setting.take(from: .blank, into: &file) }
     }
-    // Only a managed cluster can have an endpoint without members.
+    // Endpoints without members are removed, because only a managed cluster may have them.
     file.endpoints.removeAll { $0.only == [] }
     // A policy that relied on Ceph's redundancy is unsafe on local files, and a custom policy exists only in the Swift
     // program that ran the original. Both are replaced by the default.

@@ -40,7 +40,7 @@ package struct ClusterDefinition: Codable, Hashable, Sendable {
     return shared
   }
 
-  /// Takes the settings that `other` has changed later.
+  /// Adopts each setting whose last change in `other` is later than its last change in this definition.
   package mutating func merge(_ other: ClusterDefinition) {
     entries.merge(other.entries) { own, theirs in theirs.supersedes(own) ? theirs : own }
   }

@@ -8,7 +8,8 @@ public enum ClusterDirectory {
 
   /// Creates the directory if it is missing, and refuses one to which another user could have written.
   ///
-  /// The process trusts the passwords, certificates and links in it, and in `/tmp` any user could create it first.
+  /// The process trusts the passwords, certificates and links in it, and in `/tmp` any user could create the directory
+  /// first.
   ///
   /// - Throws: An error that says what is wrong with the directory and what to do.
   public static func prepare(_ directory: String) throws(ControlError) {

@@ -87,7 +87,8 @@ extension ClusterFile {
   /// The spool starts forwarding at once, so only the process that runs the cluster may call this.
   public func addSpool(to configuration: inout ClusterConfiguration, in directory: String) {
     // A directory sink records its mount point at its first use, so that it later notices a missing mount. A host uses
-    // the sink only while it runs the writer, so this listing causes a first use now. Errors recur at the next use.
+    // the sink only while it runs the writer, so this listing causes a first use now. An error is ignored, because the
+    // next use of the sink reports a problem that persists.
     if host != nil, let sink = configuration.backup.place?.storedSink as? DirectoryBackupSink {
       Task { _ = try? await sink.list("histories/", after: nil, limit: 1) }
     }
@@ -96,8 +97,8 @@ extension ClusterFile {
   }
   /// Returns whether the spool has objects that the destination lacks; blocks.
   ///
-  /// Names that begin with `zz.` are the spool's own markers and keys. A spool that cannot be read may have
-  /// such objects, so the result is true for it.
+  /// Names that begin with `zz.` are the spool's own markers and keys. The result is true if the spool cannot be read,
+  /// because it may then hold objects that the destination lacks.
   public static func hasSpooled(in directory: String) -> Bool {
     guard let spool = opendir(directory + "/spool") else { return errno != ENOENT && errno != ENOTDIR }
     closedir(spool)
@@ -131,7 +132,7 @@ extension BackupDestination {
     }
     #if S3
       do throws(BackupSinkError) { self = try .s3(address, deferringCredentials: deferringCredentials) } catch {
-        // An invalid address may contain a secret.
+        // The message omits an invalid address, because it may contain a secret.
         throw ControlError(error.code == .invalid ? error.detail : "\(address): \(error.detail)")
       }
     #else

@@ -76,11 +76,11 @@ extension ClusterFile {
 
   /// Gives a new directory the settings that the definition has for its host or Region name.
   ///
-  /// If there are none, it takes those of `sibling` or of another host.
+  /// If there are none, the directory takes the settings of `sibling` or of another host.
   ///
   /// - Parameters:
   ///   - definition: The definition of the cluster that the directory joins.
-  ///   - sibling: The Region through which a Region joins.
+  ///   - sibling: The existing Region through which a new Region joins the global database.
   ///   - given: The settings that the user has specified, with `class` and `readers` for the instances.
   package mutating func inherit(from definition: ClusterDefinition, sibling: String?, except given: Set<String>) {
     let hosts = definition.entries.keys.sorted().filter { $0.hasPrefix("host/") }.map { $0.split(separator: "/")[1] }

@@ -12,7 +12,7 @@ extension ClusterFile {
     let (newValues, oldValues) = (encodedSettings, original.encodedSettings)
     for key in Set(newValues.keys).union(oldValues.keys).subtracting(described).sorted()
     where newValues[key] != oldValues[key] {
-      // The description of a model can hold credentials.
+      // The description of a model can hold credentials, so it is not shown.
       func shown(_ value: String?) -> String { value.map { key == "models" ? "other addresses" : $0 } ?? "the default" }
       sentences.append("The setting \(key) has \(shown(newValues[key])); the original had \(shown(oldValues[key])).")
     }

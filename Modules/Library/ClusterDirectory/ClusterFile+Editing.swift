@@ -16,7 +16,8 @@ extension ClusterFile {
     let found: ClusterFile?
     var aside: (path: String, reason: String)?
     do throws(ControlError) { found = try ClusterFile.load(from: directory) } catch {
-      // The user may be editing the file, so it is written only if necessary.
+      // The file may be invalid because the user is still editing it, so it is replaced only if the cluster has changes
+      // to save.
       guard self != before else { return Written(file: self, putAside: nil) }
       let (path, kept) = (ClusterFile.path(in: directory), ClusterFile.path(in: directory) + ".edited")
       guard rename(path, kept) == 0 else { throw ControlError("cannot write \(path): \(error)") }

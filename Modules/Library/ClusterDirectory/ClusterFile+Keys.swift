@@ -38,7 +38,7 @@ package enum KeyName {
   package static func keyring(_ key: String?, others: [String]) throws(ControlError) -> Keyring {
     let (provider, providers) = (try key.map(provider), try others.map(provider))
     return keyrings.withLock { known in
-      // A cached keyring no longer matches its names once a rotation has changed its key.
+      // A key rotation changes the key of an existing keyring, so the keyring cached for `key` may now use another.
       if let found = known[[key] + others], found.keyName == key { return found }
       let keyring = Keyring(key: provider, otherKeys: providers)
       known[[key] + others] = keyring
@@ -59,7 +59,7 @@ package enum KeyName {
 extension ClusterFile {
   /// The keys that are only used for decryption, followed by the current key.
   package var keyNames: [String] { (otherKeys ?? []) + [key].compactMap(\.self) }
-  /// Returns the cluster's keys, through which this process can then read its secrets and logs; nil if it has none.
+  /// Returns the keyring with which this process can read the cluster's secrets and logs, or nil if there are no keys.
   @discardableResult
   package func keyring() throws(ControlError) -> Keyring? {
     keyNames.isEmpty ? nil : try KeyName.keyring(key, others: otherKeys ?? [])

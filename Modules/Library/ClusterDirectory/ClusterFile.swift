@@ -236,8 +236,9 @@ public struct ClusterFile: Sendable, Hashable {
   /// Records the instances, endpoints and ports that a running cluster has now.
   public mutating func update(from status: ClusterStatus, _ customEndpoints: [CustomEndpoint]) {
     let before = instances
-    // Readers from auto scaling are not saved, because the scaler adds them again. The exceptions are a promoted one,
-    // and one that a custom endpoint lists, which must exist when the cluster starts.
+    // Readers from auto scaling are not saved, because the scaler adds them again. Such a reader is saved only if it
+    // has become the writer, or if a custom endpoint lists it, because listed instances must exist when the cluster
+    // starts.
     let named = Set(status.endpoints.flatMap { ($0.staticMembers ?? []) + ($0.excludedMembers ?? []) })
     let kept = status.instances.filter { $0.isScaled != true || $0.role == "writer" || named.contains($0.identifier) }
     instances = kept.map { instance in
@@ -355,8 +356,8 @@ public struct ClusterFile: Sendable, Hashable {
     if base == nil || program?.contains("replication") != true {
       volume.replication = try PluginRegistry.policy(replication)
     }
-    // Unlike an explicit policy, `.standard` also opens an existing volume with the former default policy, which a new
-    // directory may find on remote storage.
+    // At its first start, a directory may find an existing volume on remote storage that was created with `aurora`, the
+    // former default policy. `.standard` accepts such a volume, whereas an explicit `FullAndTailPolicy` does not.
     if isBegun == true, volume.replication is FullAndTailPolicy { volume.replication = .standard }
     volume.place.backupBeside = { .beside(directory) }
     volume.spares = spares

@@ -41,7 +41,8 @@ public final class ClusterLease: Sendable {
   }
   /// Returns whether the directory is a copy of a cluster that was running or had been killed.
   ///
-  /// The process has recorded the inode of its file, and a copy of the file has another one.
+  /// The process has recorded the inode number of `up.pid` in `up.inode`. In a copy of the directory, `up.pid` has a
+  /// different inode number.
   public static func isCopy(_ directory: String) -> Bool {
     let file = open(path(in: directory), O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { return false }

@@ -62,7 +62,7 @@ package struct ClusterSetting: Sendable {
   package let scope: Scope
   package let effect: Effect
   package let copy: Copy
-  /// The first release that accepts the key, as the changelog numbers it; 0.1.0 stands for the first release.
+  /// The first release that accepts the key, as the changelog numbers it; 0.1.0 means that every release does.
   package let firstRelease: String
   /// The text that stands for the default.
   package let unset: String

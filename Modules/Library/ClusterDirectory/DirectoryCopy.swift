@@ -53,8 +53,8 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     {
       usage = text
     }
-    // definition.json is read first. If it were newer than the copy of cluster.json, the outdated values in
-    // cluster.json would be mistaken for a user's edits, and would undo the latest revision.
+    // `definition.json` is read before `cluster.json`, so that its copy is never the newer of the two. Otherwise, the
+    // outdated values in `cluster.json` would be mistaken for a user's edits, and would undo the latest revision.
     let state = Files.text(of: DefinitionState.path(in: directory))
     guard let text = Self.cluster(in: directory), let file = try? ClusterFile.read(Data(text.utf8), path: ""),
       file.storage != nil

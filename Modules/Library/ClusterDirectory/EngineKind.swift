@@ -77,8 +77,8 @@ package struct EngineKind: Sendable {
     for (name, value) in auditParameters { parameters[name] = isOn ? (wasOn ? parameters[name] : nil) ?? value : nil }
     let libraries = listed(parameters["shared_preload_libraries"] ?? "")
     guard isOn, dialect == .postgresql, !libraries.contains("pgaudit") else { return }
-    // Any installed version passes this check. A server is test-started with changed parameters before they are saved,
-    // which shows whether the cluster's own version has the library.
+    // This check passes if any installed PostgreSQL version has pgaudit. A server is test-started with changed
+    // parameters before they are saved, which shows whether the cluster's own version has the library.
     let bases = (try [PostgreSQLInstallation.find()] + PostgreSQLInstallation.all()).map {
       Files.parent(of: $0.directory)
     }

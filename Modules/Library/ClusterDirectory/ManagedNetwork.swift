@@ -10,8 +10,9 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package static let instanceHosts = 10...25
   /// The last bytes of the addresses of the readers that auto scaling adds.
   package static let scaledHosts = 31...45
-  /// The keys for the connection proxy's two endpoints in `HostPorts.ports`, whose other keys are last bytes of
-  /// addresses.
+  /// The keys under which a host publishes the ports of the connection proxy's two endpoints in `HostPorts.ports`.
+  ///
+  /// Every other key in that dictionary is the last byte of an address, so these two lie outside the ranges above.
   package static let proxyHosts = (writer: 251, reader: 252)
   /// The end of every DNS name.
   package static let nameSuffix = ".rds.amazonaws.com"
@@ -28,7 +29,7 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package var identifiers: [String: String]?
   /// The DNS names of the endpoints, including those of the proxy.
   package var dnsNames: [String]?
-  /// The size from which the cluster's tables cannot grow, in bytes; nil for no limit.
+  /// The size in bytes at which the cluster's tables stop growing, or nil for no limit.
   package var storageLimit: UInt64?
   /// The API service, if it spans several machines.
   ///

@@ -75,7 +75,8 @@ public enum PointInTimeParser {
         \(choices.joined(separator: " or ")), or add an offset such as +02:00
         """)
     }
-    // A fraction is padded with nines. Commit times are printed truncated, and must still select their commit.
+    // A fraction of a second is padded with nines. Commit times are printed with their last digits cut off, so padding
+    // with zeros would give a time just before the commit whose printed time the user has entered.
     let nanoseconds = parsed.fraction.isEmpty ? 0 : UInt64((parsed.fraction + "999999999").prefix(9)) ?? 0
     return .time(UInt64(seconds) * 1_000_000_000 + nanoseconds)
   }

@@ -4,8 +4,8 @@ import Foundation
 /// The directory into which a restore or a clone writes a new cluster.
 ///
 /// The directory can be a mount point, which cannot be replaced by a rename. The cluster is therefore built in a
-/// subdirectory and moved up with `cluster.json` last, so the directory has a cluster only when that is complete. All
-/// calls block.
+/// subdirectory, whose entries are then moved up. `cluster.json` is moved last, so that the directory is recognized as
+/// a cluster only when all files are in place. All calls block.
 package final class RestoreTarget {
   private static let stagingName = "restore.incomplete"
   /// The file that lists the entries being moved out of the subdirectory, so that a later attempt can remove them.
@@ -88,7 +88,7 @@ package final class RestoreTarget {
   package func commit() throws {
     let last = "cluster.json"
     let listed = Files.names(in: staging)
-    // A listing that fails is empty, and the cluster would then be committed without its volume.
+    // `Files.names` returns no names on an error. Without this check, `cluster.json` would be moved without the volume.
     guard listed.contains(last) else { throw ControlError("cannot list the files in \(staging); try again") }
     let names = listed.filter { $0 != Self.holdName && $0 != last }
     try Files.write(names.joined(separator: "\n"), to: "\(staging)/\(Self.movedName)", mode: 0o600)

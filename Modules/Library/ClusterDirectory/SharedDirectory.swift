@@ -5,8 +5,9 @@ import Foundation
 /// The directory of a cluster whose volume is in shared storage, while this process has locked that storage.
 ///
 /// The storage holds a copy of the directory's settings and secrets (`DirectoryCopy`), with which another machine can
-/// take over. The local file `stored.json` records that copy as this machine last saw it. If the copy is unchanged at a
-/// start, the directory and its edits take precedence, and otherwise the copy does. All calls block.
+/// take over. The local file `stored.json` records that copy as this machine last saw it. If the copy still equals that
+/// file at a start, the directory's files, including any local edits, take precedence. Otherwise another machine has
+/// changed the copy, and the copy takes precedence. All calls block.
 package final class SharedDirectory: Sendable {
   /// The storage of the volume.
   package let storage: any SharedStorage
@@ -65,7 +66,8 @@ package final class SharedDirectory: Sendable {
   ) throws(ControlError) -> SharedDirectory {
     let occupied = ControlError("\(address.text) already contains a volume; choose another name with rados:POOL/NAME")
     let storage = try convertingErrors(address.connect)
-    // This is checked before locking too, because taking the lock would fence a cluster that is briefly unresponsive.
+    // The location is checked for a volume both before and after it is locked. Without the first check, locking an
+    // occupied location would fence the cluster that uses it, if that cluster were briefly unresponsive.
     guard try convertingErrors(storage.metadata) == nil else { throw occupied }
     try convertingErrors { () throws(StorageBackendError) in
       try storage.check(policy)

@@ -9,7 +9,7 @@ package protocol SharedStorage: Sendable {
   var address: String { get }
   /// Returns the metadata of the volume, or nil if no volume has been created.
   func metadata() throws(StorageBackendError) -> VolumeMetadata?
-  /// Refuses a policy that does not fit the existing volume, or the location if it has no volume.
+  /// Refuses a policy that does not match the existing volume or, if there is no volume, does not suit the location.
   func check(_ policy: any ReplicationPolicy) throws(StorageBackendError)
   /// Locks the location, or throws `.locked` if a running process holds it.
   func hold() throws(StorageBackendError)
@@ -58,7 +58,8 @@ package struct StorageAddress: Sendable {
         throw ControlError(error)
       }
       options.zonePools = zonePools
-      // The exit handlers of librados are unsafe while connections are open, and `borealis` needs no exit handler.
+      // The exit handlers of librados are unsafe while connections are open, so the process exits without running any
+      // exit handlers. `borealis` has none that it depends on.
       RADOSExit.skipDestructors()
       text = options.address
       connect = { [options] () throws(StorageBackendError) in try RADOSVolume(options) }

@@ -64,14 +64,15 @@ public final class ControlServer: Sendable {
   static func makeListener(at path: String) -> (listener: Int32, failure: Int32?) {
     let listener = LineSocket.make()
     guard listener >= 0 else { return (listener, errno) }
-    // The umask is left alone, because it also applies to the files that other threads are creating.
+    // The mode is not set through the umask, because the umask also applies to the files that other threads are
+    // creating.
     #if os(Linux)
       // `bind` gives the file the mode of the socket.
       guard fchmod(listener, 0o600) == 0 else { return (listener, errno) }
     #endif
     guard LineSocket.withAddress(path, { bind(listener, $0, $1) }) == 0 else { return (listener, errno) }
     #if !os(Linux)
-      // No client can connect before `listen`.
+      // Setting the mode after `bind` is safe, because no client can connect before `listen`.
       guard chmod(path, 0o600) == 0 else { return (listener, errno) }
     #endif
     return (listener, listen(listener, 64) == 0 ? nil : errno)
@@ -87,7 +88,8 @@ public final class ControlServer: Sendable {
       let (made, failure) = ControlServer.makeListener(at: path)
       defer { close(made) }
       if let failure { return [.fileLost(path, reason: String(cString: strerror(failure)))] }
-      // This wakes the thread that waits at the old socket, which then finds the new one under the same descriptor.
+      // The shutdown wakes the thread that is blocked in `accept` on the old socket. After `dup2`, that thread finds
+      // the new socket under the same descriptor.
       shutDownSocket(listener)
       _ = dup2(made, listener)
       _ = fcntl(listener, F_SETFD, FD_CLOEXEC)

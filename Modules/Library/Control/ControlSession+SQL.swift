@@ -39,7 +39,9 @@ extension ControlSession {
     try? EngineKind.named(cluster.configuration.engine?.name ?? EngineKind.standard.name)
   }
 
-  /// An unknown name is refused, because a connection to it would wait until its timeout.
+  /// Returns the custom endpoint or the instance endpoint with this name.
+  ///
+  /// An unknown name is refused here, because an attempt to connect would wait for such an instance until it timed out.
   private func namedEndpoint(_ name: String) throws -> ClusterEndpoint {
     if let custom = try? cluster.endpoint(name) { return custom }
     let instances = cluster.instances.map(\.name)
@@ -107,7 +109,8 @@ extension ControlSession {
     }
     updateTransaction(text, on: connection)
     try socket.write(ControlReply.statement(changes: changes, isInTransaction: transaction != .none))
-    // The result describes what Parallel Query has saved. That takes another query, so quick statements skip it.
+    // The returned text describes how much data Parallel Query has filtered out. Getting that text takes another query,
+    // which is skipped if the statement took at most 2 ms.
     guard cluster.configuration.features.hasParallelQuery, engineKind?.isServer == false,
       .now > begin + .milliseconds(2),
       ["select", "with"].contains(StatementKind.firstWord(of: text))
@@ -179,7 +182,8 @@ extension ControlSession {
     }
   }
 
-  /// Refuses statements after a transaction was lost, so that its remainder is not committed by itself.
+  /// Refuses statements after a transaction was lost, so that its later statements do not commit without its earlier
+  /// ones.
   ///
   /// This lasts until the client sends COMMIT or ROLLBACK, or sends BEGIN after it has been told of the loss.
   ///

@@ -10,7 +10,10 @@ package final class ControlTunnel: Sendable {
   private let path: String
   private let isClosed = Guarded(false)
 
-  /// Listens in a directory; `forward` returns the lines of the reply to the line of a request, and blocks.
+  /// Listens on the control socket of a directory.
+  ///
+  /// `forward` receives each request as one line of JSON, blocks until it is answered, and returns the lines of the
+  /// reply.
   package init(in directory: String, forward: @escaping @Sendable (String) throws -> [String]) throws(ControlError) {
     path = ClusterDirectory.socketPath(in: directory)
     unlink(path)

@@ -20,7 +20,7 @@ extension LineSocket {
       }
     }
   }
-  /// Reports a statement's progress; an error is ignored, because sending the statement's result then fails too.
+  /// Reports a statement's progress; a write error is ignored, because it recurs when the result is sent.
   func write(progress text: String) {
     try? write(ControlReply.event(time: SystemClock.wallClock, level: "info", text: text))
   }

@@ -15,7 +15,7 @@ struct ProcessReport: Hashable, Sendable, Codable {
   var release: String?
   var highestFormatLevel: Int?
   @TolerantList var dropped: [Dropped] = []
-  /// The time at which its certificate bundle expires, in seconds since 1970.
+  /// The time at which the process's certificate bundle expires, in seconds since 1970.
   var bundleExpiry: Int64?
 }
 

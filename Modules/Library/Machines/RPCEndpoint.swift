@@ -68,7 +68,9 @@ final class RPCEndpoint: MessageReceiver {
   private static let (round, kept): (UInt64, UInt64) = (100, 30_000)
   /// The delay before an unacknowledged reply is sent again, and the additional delay per MiB, in milliseconds.
   private static let (resendDelay, resendDelayPerMebibyte): (UInt64, UInt64) = (1000, 250)
-  /// The number of probe rounds within which a broken connection is restored if the peer is still running.
+  /// The number of consecutive probe rounds without a connection after which a call fails.
+  ///
+  /// This is enough time to restore a broken connection if the peer is still running.
   private static let reconnection = 3
 
   /// This endpoint's ID, which is random so that a restarted process is not mistaken for its predecessor.
@@ -228,7 +230,8 @@ final class RPCEndpoint: MessageReceiver {
       return nil
     }
     let reply = Reply(json: bytes)
-    // An empty reply means that the peer could not read the request, which the peer counts.
+    // An empty reply means that the peer could not read the request. The peer has counted that, so it is not counted
+    // here.
     if reply == nil, !bytes.isEmpty { countDropped(from: other) }
     return reply
   }
@@ -263,7 +266,8 @@ final class RPCEndpoint: MessageReceiver {
         offer(request, to: call.peer)
       }
     }
-    // Probe only after the request was sent, because the server would answer `unknown`, which fails the call.
+    // Probe only the calls whose request has been sent. The server would answer an earlier probe with `unknown`, which
+    // fails the call.
     for (number, call) in calls where call.isSent {
       let isOver = call.rounds < 0 || call.unconnected >= Self.reconnection || !call.isWanted()
       let isSent = send(call.head.answer(call.isCancelled || isOver ? .cancel : .probe, from: peer), to: call.peer)
@@ -300,8 +304,8 @@ final class RPCEndpoint: MessageReceiver {
   private func send(_ encoded: Encoded, to other: PeerID) -> Bool {
     let message = encoded.message
     guard message.isAllowed(at: transport.formatLevel) else { return false }
-    // Rows and pages must not delay heartbeats. All messages of one call use the same connection, so they stay in
-    // order.
+    // Rows and pages use a separate bulk connection, so that they do not delay heartbeats. All messages of one call use
+    // the same connection, so they stay in order.
     let isBulk = message.topic == .sql || message.topic == .replication
     return transport.send(
       encoded.bytes, to: other, isBulk: isBulk, mayReachApplications: message.mayReachApplications)

@@ -26,7 +26,7 @@ final class SecretReplica: Sendable {
   func read() -> [String: String] { files.read() }
   /// Returns the reply to a host or Region that asks for the secrets; blocks.
   ///
-  /// An incomplete set is never sent, because the receiver would remove the files that it lacks.
+  /// An incomplete set is never sent, because the receiver would remove its own copies of the files that the set lacks.
   func reply() -> HostReply {
     do { return .secrets(try files.readAll()) } catch {
       let message = "the database credentials cannot be copied to other hosts or Regions: \(error)"
@@ -40,7 +40,8 @@ final class SecretReplica: Sendable {
   /// - Parameters:
   ///   - theirs: The secrets of the other host or Region.
   ///   - writer: The address of the writer's server, if there is one.
-  ///   - offer: Sends the local password there; it is called if the database accepts only that one.
+  ///   - offer: Sends the local password to the other host or Region. It is called if the database accepts only the
+  ///     local password.
   /// - Returns: Whether the secrets were saved.
   func adopt(_ theirs: [String: String], writer: EngineAddress?, offer: @escaping @Sendable (String) async -> Void)
     async -> Bool
@@ -70,7 +71,7 @@ final class SecretReplica: Sendable {
     await onThread { [self] in if accepts(password, at: writer) == true { store(password) } }
   }
 
-  /// Returns whether the database accepts `own`, after storing `other` if it accepts that instead; blocks.
+  /// Stores `other` and returns false if the database accepts it, or else returns whether it accepts `own`; blocks.
   private func prefers(_ own: String, to other: String?, at writer: EngineAddress) -> Bool {
     if let other, accepts(other, at: writer) == true {
       // Do not overwrite a password that an operator has written during the check; the next `adopt` compares it.

@@ -16,7 +16,8 @@ package final class ServiceLink: Sendable {
   }
   /// The RPC topic of all calls.
   ///
-  /// It is chosen only because `RPCEndpoint` sends it on a separate connection, where large calls delay no heartbeats.
+  /// The calls have nothing to do with replication. They use its topic because `RPCEndpoint` sends that topic on a
+  /// separate connection, where large calls delay no heartbeats.
   private static let calls = RPCMessage.Topic.replication
 
   private let endpoint: RPCEndpoint
@@ -52,7 +53,7 @@ package final class ServiceLink: Sendable {
       return await server(caller, request).json
     }
   }
-  /// Calls another process, and waits for as long as that responds and `isWanted` returns true.
+  /// Calls another process, and waits for as long as that process responds and `isWanted` returns true.
   package func call<Reply: Decodable>(
     _ peer: PeerID, _ request: some Encodable, while isWanted: @escaping @Sendable () -> Bool = { true }
   ) async throws(Failure) -> Reply {

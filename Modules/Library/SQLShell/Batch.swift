@@ -1,4 +1,6 @@
-/// Statements of a script that are sent together, because a dump has one for each row and round trips would dominate.
+/// Statements of a script that are sent together.
+///
+/// A dump has one statement for each row, so a round trip for each statement would dominate the time to load it.
 struct Batch {
   /// The limits save most round trips, and bound the statements whose outcome is unknown after an interruption.
   private static let (countMax, bytesMax) = (1000, 1 << 20)

@@ -23,7 +23,8 @@ struct CSVReader {
   var ignoresLeadingSpaces = false
 
   /// - Parameters:
-  ///   - separator: For nil, the one that the first line names (`sep=;`) or has most of: comma, semicolon or tab.
+  ///   - separator: The field separator, or nil to detect it. The first line then either names it (`sep=;`), or it is
+  ///     whichever of comma, semicolon and tab occurs most often in that line.
   ///   - more: Returns the next part in UTF-8, or nil at the end.
   init(separator: UInt8?, _ more: @escaping () throws -> [UInt8]?) {
     self.separator = separator

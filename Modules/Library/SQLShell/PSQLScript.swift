@@ -13,7 +13,8 @@ public struct PSQLScript {
 
   /// Creates a converter.
   ///
-  /// - Parameter owner: The role that runs the script; changes of its password are dropped so that it can reconnect.
+  /// - Parameter owner: The role that runs the script; statements of a `pg_dumpall` script that change its password are
+  ///   omitted, so that psql can still log in when the script connects to the next database.
   public init(owner: String? = nil) { self.owner = owner }
 
   /// Returns the text for psql of one line of the script.
@@ -62,9 +63,9 @@ public struct PSQLScript {
       }
     }
   }
-  /// Returns a working form of the line with which `pg_dumpall --clean` drops `postgres`, or nil for other lines.
+  /// Adds `WITH (FORCE)` to the line with which `pg_dumpall --clean` drops `postgres`, or returns nil for other lines.
   ///
-  /// The drop must end the connections to that database, because the cluster always has some.
+  /// The cluster always has connections to that database, so the drop would fail unless it ends them.
   private static func forcedDrop(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
     guard line.starts(with: "DROP DATABASE ".utf8),
       let statement = String(decoding: line, as: UTF8.self).wholeMatch(

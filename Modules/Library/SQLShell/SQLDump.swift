@@ -51,8 +51,8 @@ struct SQLDump {
     for row in tables {
       guard case .text(let name) = row[0], case .text(let sql) = row[1] else { continue }
       if name == "sqlite_sequence" {
-        // SQLite creates this table with the first AUTOINCREMENT table, so without one the new database will not have
-        // it.
+        // SQLite creates `sqlite_sequence` along with the first AUTOINCREMENT table. If the dump has no such table, the
+        // new database will have no `sqlite_sequence` to fill.
         guard hasSequences else { continue }
         try write("DELETE FROM sqlite_sequence;\n")
       } else if name.hasPrefix("sqlite_stat") {

@@ -70,8 +70,9 @@ extension SQLShell {
       throw error
     }
   }
-  /// Reads the column names of a new table, after skipping `skipped` lines, or for nil any title lines above the
-  /// header.
+  /// Reads the column names of a new table from the header line.
+  ///
+  /// It first skips `skipped` lines. If `skipped` is nil, it skips any title lines that it detects above the header.
   private func header(_ reader: inout CSVReader, skipping skipped: Int?, _ path: String) throws -> [String]? {
     let title = skipped == nil ? try reader.preview().titleRecords : 0
     for _ in 0..<(skipped ?? title) {

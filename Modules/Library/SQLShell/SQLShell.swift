@@ -19,7 +19,7 @@ public final class SQLShell {
   public var isEchoing = false
   /// Whether the number of changed rows is shown.
   public var showsChanges: Bool
-  /// The separator of a list, and if the user has chosen it, also of the files that `.import` reads.
+  /// The column separator that the user has chosen for the list format and for `.import`, or nil for their defaults.
   var separator: String?
   /// A hint that names the engine's own client, for an engine other than SQLite.
   public var otherShell = "psql"
@@ -93,7 +93,7 @@ public final class SQLShell {
         if !continuesAfterError { return false }
       case .end:
         guard run(&batch, file: file) || continuesAfterError else { return false }
-        // A truncated statement could do more than the whole one, so it is not run.
+        // After a read error, the last statement is not run, because it may be truncated and lack its WHERE clause.
         if let failure = input.failure {
           report(ShellError(failure), line: lineNumber + 1, file: file, text: "")
           return false

@@ -52,7 +52,7 @@ public struct ScriptLines {
   }
   /// Returns the next line with its line end, or nil if more input is needed.
   ///
-  /// The last one may have no end.
+  /// The last line of the script may lack a line end.
   public mutating func next() -> ArraySlice<UInt8>? {
     guard let end = find(ending == .carriageReturn ? Self.carriageReturn : Self.feed) else {
       guard isOver, start < bytes.count else { return nil }

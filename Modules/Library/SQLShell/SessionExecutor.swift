@@ -22,7 +22,8 @@ public final class SessionExecutor: SQLExecutor {
     let shape = try session.describe(sql)
     var changes: Int?
     var isFirst = true
-    // The columns come from the first row, because SQLite may only now notice a change of the schema.
+    // The columns come from the first row instead of `shape`, because SQLite may notice a change of the schema only
+    // when it runs the statement.
     func give(_ row: SQLiteRow) throws {
       if isFirst { try sink(.columns(row.columns)) }
       isFirst = false
@@ -60,10 +61,11 @@ public final class SessionExecutor: SQLExecutor {
     let source = try SQLiteSession(localFile: path)
     defer { source.close() }
     let pageSize = try source.query("PRAGMA page_size")[0].get(0, as: Int.self)
-    // Only a new database accepts another page size, and not one that was emptied or whose first transaction failed.
+    // The PRAGMA takes effect only on a new database. It has no effect on a database that was emptied or whose first
+    // transaction failed, so the resulting size is read back.
     try session.execute("PRAGMA page_size = \(pageSize)")
     let ownSize = try count("PRAGMA page_size")
-    // Another session may have committed since the first check. `copy` detects commits after this one.
+    // Another session may have committed since the first check. `copy` detects commits after this second check.
     try checkIsEmpty(path, replacing)
     let emptyVersion = replacing ? nil : dataVersion
     if pageSize != ownSize {
@@ -103,9 +105,9 @@ public final class SessionExecutor: SQLExecutor {
   }
   private func count(_ sql: String) throws -> Int { try session.query(sql)[0].get(0) }
 
-  /// A database that was written keeps its page size, so the source is first converted to that size.
+  /// Copies `source` through a temporary file with `pageSize`, because the target's page size can no longer change.
   private func copyThroughFile(of source: SQLiteSession, pageSize: Int, over version: UInt32?) throws {
-    // The temporary copy is private, because the source may be.
+    // Only this user can read the temporary copy, because the source may contain confidential data.
     let folder = NSTemporaryDirectory() + "/borealis-import-\(UUID().uuidString)"
     guard mkdir(folder, 0o700) == 0 else {
       throw ShellError("cannot create directory \(folder): \(String(cString: strerror(errno)))")
@@ -120,12 +122,14 @@ public final class SessionExecutor: SQLExecutor {
   }
   /// Copies all of `source` with SQLite's online backup API.
   ///
-  /// - Parameter version: The data version that may be replaced, or nil for any.
+  /// - Parameter version: The `dataVersion` at which the target was found empty, or nil to overwrite any contents. The
+  ///   copy fails if another session has written to the target since that version.
   private func copy(_ source: SQLiteSession, over version: UInt32?) throws {
-    // An empty source is skipped, because the first step below would overwrite the database before `version` is
-    // checked.
+    // An empty source is skipped, because even the step of zero pages below would complete its copy, and so overwrite
+    // the database before `version` is checked.
     if version != nil, try source.query("PRAGMA page_count")[0][0] == 0 { return }
-    // With the intent `.undeclared`, the VFS returns from the commit only when it is durable.
+    // The intent tells Borealis's VFS which kind of access follows. With `.undeclared`, the VFS returns from the commit
+    // only when it is durable.
     var intent = SQLiteIntent.undeclared.rawValue
     _ = sqlite3_file_control(session.handle, "main", SQLiteFileControl.intent, &intent)
     guard let backup = sqlite3_backup_init(session.handle, "main", source.handle, "main") else {

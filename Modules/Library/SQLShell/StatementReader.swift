@@ -63,7 +63,9 @@ public struct StatementReader {
   /// The line end, which is a carriage return in a script that has no line feeds.
   private var lineEnd: UInt8 = 10
 
-  /// Whether the incomplete statement has a backslash outside quotes, because a psql command such as `\gx` can end it.
+  /// Whether the incomplete statement has a backslash outside quotes.
+  ///
+  /// The backslash may begin a psql command, such as `\gx`, that ends the statement without a semicolon.
   private(set) var hasBackslash = false
   /// Whether the current position is inside a string, a quoted identifier or a block comment.
   var isQuoted: Bool { quote != .none && quote != .lineComment }
@@ -151,7 +153,8 @@ public struct StatementReader {
     case .lineComment:
       let end = bytes[at...].firstIndex(of: lineEnd)
       skip((end.map { $0 + 1 } ?? bytes.count) - at)
-      // The engines end a line comment only at a line feed, so a carriage return that ends the line is replaced.
+      // The engines end a line comment only at a line feed, so a carriage return that ends the line is replaced with a
+      // line feed.
       if let end { bytes[end] = 10 }
       if end != nil { quote = .none }
     case .blockComment(let depth):

@@ -83,7 +83,7 @@ final class AuroraService: Sendable {
       var lines = status.instances.filter { $0.state != "failed" && $0.state != "leaving" }.compactMap {
         instance -> String? in
         guard let identifier = network.identifier(of: instance.identifier) else { return nil }
-        // Drivers must never see two writers, or take an instance that is being promoted for one.
+        // Drivers must never see two writers, or mistake an instance that is still being promoted for the writer.
         let isWriter = instance.role == "writer" && ["available", "paused"].contains(instance.state)
         let share = instance.load.map { 100 * $0.processors / Double(SystemInfo.processors) } ?? 0
         let numbers = [isWriter ? 1 : 0, instance.lagMilliseconds ?? 0, share].map { "\(Int(min(max($0, 0), 1e9)))" }
@@ -103,7 +103,9 @@ final class AuroraService: Sendable {
       }
     }
   }
-  /// Installs the functions once for each new writer, because a backtrack or an earlier release may have left none.
+  /// Installs the functions once for each new writer.
+  ///
+  /// The database may lack them after a backtrack, or if an earlier release has created it.
   private func prepareWriter() async {
     guard let server = engine.engine as? PostgreSQLEngine, let address = await cluster.writerState.writer?.address,
       let running = server.parameters.servers.first(where: { $0.address == address })

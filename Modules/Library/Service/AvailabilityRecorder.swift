@@ -40,7 +40,7 @@ final class AvailabilityRecorder: Sendable {
       guard arguments.isEmpty else { throw ManagementError(.invalidArgument, "this operation takes no arguments") }
       return ["record": state.withLock { $0.record }.text]
     }
-    // A disk or a peer that hangs must not delay the samples.
+    // Sampling has its own task, so that it continues while `keep` waits for a disk or another host that hangs.
     let sampling = Task { [self] in while (try? await Task.sleep(for: .seconds(1))) != nil { await sample() } }
     let keeping = Task { [self] in await keep() }
     tasks.withLock { $0 = [sampling, keeping] }
@@ -102,7 +102,7 @@ final class AvailabilityRecorder: Sendable {
     if let record = Files.text(of: path).flatMap({ AvailabilityRecord(text: $0) }) {
       return state.withLock { $0.record = record }
     }
-    // If the file cannot be kept for inspection, the next save replaces it.
+    // The unreadable file is renamed so that it can be inspected. If that fails, the next save overwrites it.
     try? Files.move(path, to: path + ".unreadable")
     LineWriter.errors.add("warning: \(path) cannot be read, so the record of availability starts again")
   }

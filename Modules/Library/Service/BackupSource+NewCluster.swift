@@ -105,7 +105,7 @@ extension BackupSource {
       last + Duration.seconds(60).nanoseconds > SystemClock.wallClock
     else { return }
     onNote("the backup was written less than a minute ago; checking that the original cluster has stopped")
-    // A cluster archives its commits every five seconds.
+    // A cluster archives its commits every five seconds, so one that is still writing moves the head within seven.
     for _ in 0..<7 {
       Thread.sleep(forTimeInterval: 1)
       guard try wait({ try await history.map().head }) == head else {

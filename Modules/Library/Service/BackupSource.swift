@@ -82,7 +82,7 @@ package struct BackupSource: Sendable {
   /// - Parameters:
   ///   - written: A cluster directory or a backup destination.
   ///   - name: A cluster's name or a backup's identifier, if the destination has several backups.
-  ///   - point: The point that will be resolved, for which a running cluster archives what it has acknowledged.
+  ///   - point: The point that will be resolved; if it is set, a running cluster first archives its commits.
   ///   - sources: The destinations to which the backups that this one depends on have moved.
   ///   - keys: The names of keys for an encrypted backup, besides those in the cluster's file.
   ///   - onNote: Receives the notes and warnings of this call and of all later ones.
@@ -114,8 +114,9 @@ package struct BackupSource: Sendable {
     directory = written
     end = status == nil ? Self.end(of: file, state, in: written) : .running
     if status != nil, let point {
-      // Only `.latest`, or a history that is not known yet, requires this request. An earlier point may already be in
-      // the backup, so it does not wait for an archiver that is stalled.
+      // The cluster is asked to archive its latest commits. That must succeed only if the point is `.latest`, or if the
+      // reply is needed to identify the history. An earlier point may already be in the backup, so the request is then
+      // abandoned after three seconds, in case the archiver is stalled.
       let isNeeded = point == .latest || status?.backup?.history == nil && own == nil
       do {
         let archived = try Self.archive(in: written, seconds: isNeeded ? 0 : 3)

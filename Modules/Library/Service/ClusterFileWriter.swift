@@ -99,8 +99,8 @@ final class ClusterFileWriter: Sendable {
       edit(&edited)
       if edited != found { try edited.save(in: directory) }
       state.written = edited
-      // `known` replaces a file that has become invalid, so it must include this edit, which would otherwise be undone.
-      // Its instances, endpoints and ports continue to describe what is running.
+      // If the file later becomes invalid, `change` rewrites it from `known`, so `known` must include this edit. The
+      // instances, endpoints and ports in `known` are not edited, because they describe what is running.
       let running = state.known
       state.known = edited
       state.known.instances = running.instances

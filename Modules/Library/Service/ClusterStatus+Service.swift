@@ -2,7 +2,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisMachines
 
-// Adds information to a status that `Cluster` lacks: Regions, connection strings and machines.
+// Completes a status with the information that `Cluster` does not have: Regions, connection strings and machines.
 extension ClusterStatus {
   /// Adds the Regions of the global database.
   mutating func describeRegions(_ global: GlobalStatus) {
@@ -33,7 +33,8 @@ extension ClusterStatus {
   /// Adds the machines, hosts and etcd members to a status that release 0.2.0 has sent; blocks for seconds.
   ///
   /// That release does not report the machines of its hosts and failover controllers. `borealis join` names a host
-  /// after its zone, which identifies the machine. Any other host may be an application, which cannot run the writer.
+  /// after its zone, so the storage nodes of that zone identify the host's machine. A host whose machine cannot be
+  /// found in this way may be an application, which cannot run the writer.
   package mutating func describeEarlierFleet(_ file: ClusterFile, in directory: String) {
     guard fleet == nil, nodes.contains(where: { $0.address != nil }) else { return }
     guard let own = file.host else { return describeFleet(FleetStatus()) }

@@ -80,7 +80,7 @@ actor DefinitionBackup {
     return true
   }
 
-  /// Copies the settings in the backup to a new directory on existing storage nodes, and returns whether it had any.
+  /// Copies the backup's settings to a new directory on existing storage nodes; returns false if the backup has none.
   private func inherit(from history: BackupHistory) async throws -> Bool {
     guard let original = try await BackupDefinition.read(from: history)?.original else {
       mayInherit = false

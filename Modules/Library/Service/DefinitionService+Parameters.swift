@@ -10,7 +10,7 @@ package struct ParameterReport: Codable, Sendable {
   package var revision: Int?
   /// The parameters that all hosts and Regions share.
   package var parameters: [String: String]
-  /// The parameters that override those in this directory.
+  /// The parameters that apply only to this cluster directory, where they override `parameters`.
   package var localParameters: [String: String]
   /// The parameters for which the writer uses a value from `ALTER SYSTEM` instead.
   package var overridden: [String] = []
@@ -56,7 +56,7 @@ extension DefinitionService {
     let snapshot = await snapshot()
     var report = ParameterReport(snapshot.accepted, revision: snapshot.definition.revision)
     let parameters = snapshot.accepted.engineParameters
-    // A query would resume a paused cluster.
+    // A paused cluster is not queried, because the query would resume it.
     guard !parameters.isEmpty, let query = engine?.adapter.overriddenParametersQuery,
       await cluster.status().instances.allSatisfy({ $0.state != "paused" })
     else {

@@ -15,6 +15,8 @@ package enum SecretOperation {
     ManagementOperation(passwordName, arguments: password.map { ["password": $0] } ?? [:], runsOnWriterHost: true)
   }
   /// Takes a step of replacing the certificate authority of the servers.
+  ///
+  /// The step `start` adds a new authority, `switch` signs with it, and `finish` removes the old one.
   package static func rotate(authority step: String) -> ManagementOperation {
     ManagementOperation(authorityName, arguments: ["step": step], runsOnWriterHost: true)
   }
@@ -77,7 +79,7 @@ extension DefinitionService {
     await distribute()
     let deadline = ContinuousClock.now + time
     while true {
-      // The replies are not needed, because the next call finds the hosts that have failed.
+      // The replies are not needed, because `hostsWithOtherSecrets` finds the hosts whose copy has failed.
       _ = await deployment.host?.performOnOtherHosts { _ in SecurityOperation.copySecrets }
       let behind = await deployment.host?.hostsWithOtherSecrets() ?? []
       guard !behind.isEmpty, .now < deadline, (try? await Task.sleep(for: .milliseconds(100))) != nil else {

@@ -34,7 +34,7 @@ final class DefinitionService: Sendable {
     var password: (text: String, until: Instant)?
     /// When the servers' certificates are checked next.
     var nextCertificateCheck = Instant.zero
-    /// The file whose live settings were applied last, or nil for that of the start.
+    /// The file whose live settings were applied last, or nil if it is the file with which the process started.
     var applied: ClusterFile?
     /// The settings that wait for a restart, and the error if applying the settings has failed or would fail.
     var waiting: (names: [String], problem: String?) = ([], nil)
@@ -46,7 +46,7 @@ final class DefinitionService: Sendable {
   let state = Guarded(State())
   let deployment: Deployment
   private let backup: DefinitionBackup
-  /// Held while the definition is applied, so that an older one is never applied last.
+  /// Held while the definition is applied, so that an older definition is never applied after a newer one.
   let applying = Guarded(())
 
   init(
@@ -177,7 +177,8 @@ final class DefinitionService: Sendable {
       // An unchanged scaler keeps its measurements and cooldowns.
       let hasNewScaler = file.changedNames(from: applied).contains { ["readerScaling", "readerClass"].contains($0) }
       blocking { [cluster, configuration] in await cluster.update(from: configuration, replacingScaler: hasNewScaler) }
-      // If auto scaling was turned off, this removes its readers. After a failure, they only keep running.
+      // If auto scaling was turned off, this removes its readers. An error is ignored, because its only effect is that
+      // those readers keep running.
       if hasNewScaler { Task { [cluster] in try? await cluster.removeScaledReaders() } }
     } catch { problem = "a setting was not applied, because \(error)" }
     // `ports` is excluded, because it also changes when the cluster records the ports that it already uses.
@@ -256,8 +257,8 @@ final class DefinitionService: Sendable {
   }
   /// Returns the part of a definition that this process exchanges with other Regions.
   ///
-  /// A multi-host Region exchanges only the shared parameters. Its other entries are not qualified by the name of the
-  /// Region, and would collide with those of another Region.
+  /// A multi-host Region exchanges only the server parameters that apply to all Regions. The other entries of its
+  /// definition are not qualified by the name of the Region, and would collide with those of another Region.
   private func betweenRegions(_ text: String) -> String {
     guard deployment.host != nil, let definition = try? ClusterDefinition(text, at: "") else { return text }
     return definition.sharedParameters.text
@@ -302,7 +303,8 @@ final class DefinitionService: Sendable {
   }
   /// Stores the definition with all valid edits of `cluster.json`, so that a snapshot is restored with them.
   ///
-  /// The data matters more than the settings, so both steps have a timeout, and the status reports a failure.
+  /// A snapshot without the latest settings is better than no snapshot. Checking the edits and storing the definition
+  /// therefore each have a timeout, and a failure appears only in the status.
   private func backUpEdits() async {
     _ = await withTimeout(milliseconds: 60_000) { [self] in
       await apply()

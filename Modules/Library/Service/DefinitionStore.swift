@@ -117,7 +117,7 @@ final class DefinitionStore: Sendable {
     let other = try ClusterDefinition(text, at: "the cluster definition of \(source)")
     state.withLock { $0.current.definition.merge(other) }
   }
-  /// Makes a revision of edits of parameters that have been checked.
+  /// Turns edits of parameters into a revision; the caller must have checked the new values.
   func record(_ changes: [String: String?]) {
     state.withLock { $0.current.record(changes, now: SystemClock.wallClock) }
   }
@@ -138,7 +138,8 @@ final class DefinitionStore: Sendable {
   /// - Throws: If the file is invalid, in which case its edits are not recorded, or if a file cannot be written.
   func synchronize(_ fileWriter: ClusterFileWriter) throws {
     try state.withLock { state in
-      // definition.json is written first. After a crash, values that only cluster.json had would be mistaken for edits.
+      // definition.json is written first. Otherwise, a crash could leave new values only in cluster.json, where they
+      // would be mistaken for a user's edits.
       try save(&state)
       var next = state
       var refusal: (any Error)?

@@ -70,7 +70,8 @@ package struct DirectoryService: Sendable {
     // Until here, a signal may end the process at once, because nothing has to be stopped.
     if terminal != nil { stopping.catchSignals() }
     shared?.storage.onTaken { [stopping] in stopping.raise() }
-    // A process ID that remains in `up.pid` marks a cluster as killed. A failed start must not erase that mark.
+    // A graceful stop clears the process ID in `up.pid`, so an ID that remains there marks the cluster as killed. If an
+    // earlier process has left that mark, a failed start must not erase it.
     var keepsMark = true
     var failure: (any Error)?
     do {
@@ -133,12 +134,13 @@ package struct DirectoryService: Sendable {
     let definition = DefinitionService(store, cluster, deployment, fileWriter, engine)
     let security = SecurityService(definition, access, audit) { [stopping] in stopping.raise() }
     do {
-      // This sets up the encryption of SQLite's logs; a server engine does so during its start. It follows the start,
-      // so that no file is changed with a key that does not open the volume.
+      // This gives the folder with SQLite's logs a data key; a server engine does the same during its own start. The
+      // call comes after the volume has opened, which proves that the user's key is right, so no file is changed with a
+      // wrong key.
       if engine == nil, file.key != nil { try file.keyring()?.protect(file.secretFolder(in: directory)) }
       try await serve(definition, security, server, onRunning: onRunning)
     } catch {
-      // This leaves no server and no mount behind.
+      // Stop the cluster, so that the failure leaves no server running and no volume mounted.
       await cluster.stop()
       throw error
     }
@@ -221,7 +223,9 @@ package struct DirectoryService: Sendable {
     await saving.value
     await fileWriter.shared?.storeOrWarn()
   }
-  /// Opens the endpoints, and records their ports and the end of the first start in `cluster.json`.
+  /// Opens the endpoints, and records their ports in `cluster.json`.
+  ///
+  /// It also clears `isBegun`, which marks a cluster whose first start has not finished.
   private func openEndpoints(_ definition: DefinitionService) async throws -> EndpointListeners? {
     let file = definition.store.started
     var listeners: EndpointListeners?

@@ -40,8 +40,9 @@ import BorealisSystem
         guard let name = file.listeningHost, name != engine.endpointHost, engine.network == nil else { return nil }
         return TCPAddress(host: name, port: 0).ownLoopback
       }
-      // Forwarding in the kernel works only within this machine, and for fewer clusters than the API service may run.
-      // In the other cases, this process relays the bytes itself.
+      // Forwarding in the kernel works only within this machine, and supports fewer clusters than the API service may
+      // run. This process therefore relays the bytes itself for a managed cluster, and for a cluster with a listening
+      // address that other machines may use.
       let needsRelay = isRelayed == true || engine.network != nil || file.listeningHost ?? file.listen != nil
       let forwarding: Forwarding = needsRelay ? .relay : isRelayed == nil ? .automatic : .kernel
       router = try await EndpointRouter.start(cluster, [], forwarding: forwarding) { error in

@@ -60,7 +60,9 @@ package final class LineWriter: Sendable {
   }
 }
 
-/// Returns a text without terminal control characters, which any client can put into the log with a failed login.
+/// Returns the text with its terminal control characters replaced.
+///
+/// Any client can put such characters into a server's log, for example in the user name of a failed login.
 package func printable(_ text: String) -> String {
   String(
     String.UnicodeScalarView(

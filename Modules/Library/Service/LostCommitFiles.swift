@@ -107,7 +107,8 @@ package struct LostCommitFiles {
 
   /// Writes the changes to a volume that has been restored to the commit `after`.
   ///
-  /// A page image replaces whatever the earlier changes have made of its page, so the order of LSNs is sufficient.
+  /// A page image replaces whatever the earlier changes have made of its page, so images and log records can be applied
+  /// together in LSN order.
   func apply(to volume: Volume) throws {
     var pages: [PageID: [UInt8]] = [:]
     func flush() throws {

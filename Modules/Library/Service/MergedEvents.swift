@@ -39,8 +39,8 @@ package struct MergedEvents: Codable, Sendable {
   private init(of host: ClusterHost, after position: String?) {
     var events = host.cluster.recentEvents
     if let time = position.flatMap({ UInt64($0) }) {
-      // The clock may have been set back, so times are compared only if the last reported event is no longer in the
-      // list.
+      // Continue after the last reported event's place in the list, because later events can have earlier times if the
+      // clock was set back. Only if that event has left the list are the events selected by their times.
       let index = events.lastIndex { $0.time == time }
       events = index.map { Array(events[($0 + 1)...]) } ?? events.filter { $0.time > time }
     }
@@ -75,8 +75,9 @@ package struct MergedEvents: Codable, Sendable {
         merged.omissions.append("the events of host \(name) are missing, because it did not answer")
       }
     }
-    // A host that has been unreachable for ten minutes is no longer asked. With fewer than the usual two other hosts,
-    // the machines without a known host are therefore reported.
+    // A host that has been unreachable for ten minutes is no longer asked, so the loop above reports nothing for it. A
+    // cluster usually has three hosts. If fewer than two others were asked, one may have been left out in this way, so
+    // each storage machine on which no host is known is reported.
     if replies.count < 2 {
       merged.omissions += host.machinesWithoutHost.map { "no host on machine \($0) is known, so events may be missing" }
     }

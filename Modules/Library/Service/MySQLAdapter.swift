@@ -45,7 +45,8 @@
       let (user, database) = (server.engine.options.superuser, database(of: server))
       let mode = server.verifiesHost(hasMachineNames: hasMachineNames) ? "VERIFY_IDENTITY" : "VERIFY_CA"
       guard addresses.count == 1 else {
-        // Connector/J would apply `user@` to one host only, and make sessions on all but the first one read-only.
+        // Connector/J would apply `user@` to one host only, so the user is passed as a parameter. Without
+        // `failOverReadOnly=false`, it would also make sessions read-only on every host but the first.
         return "mysql://\(hosts)/\(database)?user=\(user)&sslMode=\(mode)&failOverReadOnly=false&connectTimeout=5000"
       }
       let unreserved = CharacterSet.alphanumerics.union(CharacterSet(charactersIn: "-._~"))

@@ -74,8 +74,9 @@ struct PostgreSQLAdapter: ServerAdapter {
   }
   func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async throws
   {
-    // This refuses limits that are too low for the existing replication slots and prepared transactions. Skipping it
-    // without a writer is safe, because a starting writer raises such limits to what its data requires.
+    // This refuses limits that are too low for the existing replication slots and prepared transactions. If no writer
+    // answers, the check is skipped. That is safe, because a starting writer raises such limits to what its data
+    // requires.
     guard changed.contains(where: DataRequirements.names.contains), let row = await ask(DataRequirements.query)?.first
     else { return }
     try DataRequirements(slots: row.get(0), logicalSlots: row.get(1), preparedTransactions: row.get(2))

@@ -36,7 +36,8 @@ package enum ProxyOperation {
     private let supervisor: ProxySupervisor?
     private let state = Guarded(State())
 
-    /// Creates the service; `part` is the `Proxy` of a Swift program, which may have a pooler of its own.
+    /// Creates the service; `part` is the `Proxy` in a Swift program's cluster configuration, which may supply a custom
+    /// pooler.
     init(_ definition: DefinitionService, _ access: AccessService?, part: (any ClusterPart)?) {
       var peers = ProxySupervisor.Peers()
       if let host = definition.deployment.host {

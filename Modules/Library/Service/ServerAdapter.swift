@@ -19,7 +19,8 @@ protocol ServerAdapter: Sendable {
   func integrityProblems(_ server: ServerEngine, at address: EngineAddress) throws -> [String]
   /// The query for the IDs of the connections whose transactions have been open for more than a second.
   var longTransactionsQuery: String { get }
-  /// The query for the names of the parameters that a user has overridden in the database, if that is possible.
+  /// The query for the names of the parameters that a user has overridden in the database, or nil if the engine allows
+  /// no such overrides.
   var overriddenParametersQuery: String? { get }
   /// Refuses parameters that the database's contents do not allow; `ask` returns nil if there is no writer.
   func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async throws

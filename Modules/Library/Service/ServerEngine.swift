@@ -59,8 +59,8 @@ package struct ServerEngine: Sendable {
     let (isFailure, audited) = (adapter.makeLogFilter(), adapter.makeAuditFilter())
     let network = try ManagedNetwork.load(from: directory)
     try file.keyring()
-    // An encrypted managed cluster prints no server errors, because they can contain data and its output is a plain
-    // file.
+    // An encrypted managed cluster prints no server errors, because the errors can contain user data and the process's
+    // output goes to an unencrypted file.
     let showsFailures = network == nil || file.key == nil
     encryptedDirectory = file.key == nil ? nil : directory
     // Managed Regions on loopback addresses share one machine, so their servers need no externally reachable address.

@@ -17,7 +17,8 @@ public struct SettingsChange: Sendable, Equatable {
   /// - Parameters:
   ///   - directory: The cluster's directory.
   ///   - named: The settings to store even if they are unchanged here, because other hosts may have other values.
-  ///   - operation: Returns an older operation for the same change, which a process of an earlier release knows.
+  ///   - operation: Returns a management operation to send instead of the general one for settings, so that a cluster
+  ///     that runs an earlier release also understands the change.
   ///   - edit: Changes the settings.
   @discardableResult
   package init(
@@ -58,7 +59,7 @@ public struct SettingsChange: Sendable, Equatable {
   }
   /// Returns the key in `ClusterFile.values` for a setting's name, or nil if it names a whole table of parameters.
   private static func valueName(_ written: String) -> String? {
-    // The edit has already refused an unknown name.
+    // The error can be ignored, because the `edit` closure of the initializer has already thrown for an unknown name.
     guard let name = try? ClusterSetting.named(written).name else { return nil }
     guard name.lowercased().hasSuffix("parameters") else { return name }
     return written.contains(".") ? name + written.drop { $0 != "." }.lowercased() : nil

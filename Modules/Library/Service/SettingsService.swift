@@ -15,7 +15,9 @@ struct SettingsService: Sendable {
   let proxy: ProxyService
   let listeners: EndpointListeners?
 
-  /// Registers the operation `set`, and the operations for single settings, which earlier releases also send.
+  /// Registers the operation `set`, and the operations that each change particular settings.
+  ///
+  /// Earlier releases also send the operations for particular settings.
   func serve(with hooks: inout ManagementService.Hooks) {
     hooks.operations[Self.operationName] = { values, _ in
       try await change(values)
@@ -36,8 +38,8 @@ struct SettingsService: Sendable {
     }
     hooks.operations[ProxyOperation.setName] = { arguments, _ in
       try DefinitionService.check(arguments, has: ["checked"], mayHave: ["settings"])
-      // With `checked` false, a proxy that fails to start is no error; the API service finds that in the status
-      // instead.
+      // With `checked` false, a proxy that fails to start does not fail the request. The API service learns of the
+      // failure from the cluster's status instead.
       try await change(["proxy": arguments["settings"] ?? "null"], isChecked: arguments["checked"] == "true")
       return [:]
     }
@@ -52,7 +54,8 @@ struct SettingsService: Sendable {
     }
     hooks.operations[BlueGreen.Listeners.operationName] = { arguments, cluster in
       let new = try BlueGreen.Listeners(arguments)
-      // In a blue/green switch, the ports are saved first, so that a restart cannot reopen those that were given up.
+      // In a blue/green switch, this cluster gives its ports to the other cluster. The new ports are saved first, so
+      // that this cluster cannot reopen its old ports if it restarts.
       try await definition.fileWriter.change { $0.ports = new?.ports }
       if new == nil { try await cluster.holdingClients { try await store(["proxy": "null"], isChecked: false) } }
       try await listeners?.move(to: new?.ports)
@@ -69,7 +72,7 @@ struct SettingsService: Sendable {
     await definition.distribute()
     if isChecked, values.keys.contains(where: Self.accessSettings.contains) { try await confirm(onOtherHosts: true) }
   }
-  /// Makes the change in this directory, after validating it and testing new parameters and proxy settings.
+  /// Makes the change on this host only, after validating it and testing new parameters and proxy settings.
   private func store(_ values: [String: String], isChecked: Bool = true) async throws {
     try await definition.serialized {
       let old = await definition.snapshot().accepted
@@ -156,7 +159,7 @@ struct SettingsService: Sendable {
     if onOtherHosts, let host = definition.deployment.host {
       let question = ManagementOperation(SecurityOperation.confirmAccessName, arguments: ["digest": await digest()])
       for (name, result) in await host.performOnOtherHosts(within: 20_000, { _ in question }) {
-        // A host of an earlier release cannot confirm it, and applies it within a second.
+        // A host of an earlier release cannot confirm the change, but still applies it within a second.
         guard case .failure(let error) = result, error.reason != .unsupportedOperation else { continue }
         problems.append("host \(name) has not confirmed it: \(error)")
       }

@@ -55,8 +55,8 @@ struct StartAttempt: Sendable {
     while true {
       do throws(ClusterError) { return try await attempt() } catch {
         guard case .storage(let failure) = error, failure.code == .locked, !start.isGivenUp else { throw error }
-        // A lock on remote storage, which has no local path, is not retried, because the attempt has already waited for
-        // it.
+        // The start is not retried if the locked storage is remote and so has no local path, because `attempt` has
+        // already waited for such a lock.
         guard failure.advice == nil || FileManager.default.fileExists(atPath: failure.detail) else { throw error }
         // For local storage, `detail` is the path of the locked directory.
         let who = ProcessTable.holder(ofLock: failure.detail + "/lock") ?? "another process"

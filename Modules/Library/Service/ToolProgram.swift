@@ -5,7 +5,7 @@ package enum ToolProgram {
   /// Whether this process is that program, or a user's build of it.
   package static let isThisProcess = Guarded(false)
 
-  /// This program, or for another Swift program the `borealis` beside it or in the search path.
+  /// The path of this process's executable if `isThisProcess` is set, or else of the `borealis` beside it or in `PATH`.
   package static var path: String {
     guard !isThisProcess.withLock({ $0 }) else { return SystemInfo.executable }
     let folders = getenv("PATH").map { String(cString: $0) }?.split(separator: ":").filter { $0.hasPrefix("/") } ?? []

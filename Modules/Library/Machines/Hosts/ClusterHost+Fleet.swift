@@ -103,7 +103,8 @@ extension ClusterHost {
           machine: owner(peer), hostName: report.machine, release: report.process?.release ?? FormatLevel.firstRelease,
           reachesEtcd: report.reachesStore)
       }
-    // A host without `keys` cannot run the writer. No controller connects to it, so it reports them as unknown.
+    // `keys` is nil on a host that has no cluster store and so cannot run the writer. No failover controller connects
+    // to such a host, so it reports the controllers as unknown.
     return FleetStatus(
       hosts: hosts.sorted { $0.name < $1.name },
       controllers: keys == nil
@@ -122,9 +123,9 @@ extension ClusterHost {
 extension ClusterStatus {
   /// Adds to each endpoint the addresses at which clients reach it through any host.
   ///
-  /// A connection string outlives an outage, so the list includes hosts that are unreachable now. At the first start,
-  /// some hosts have not reported yet. If this host shares its machine with storage nodes, the other storage machines
-  /// are assumed to run hosts too, up to the usual total of three.
+  /// Clients keep their connection strings after an outage has ended, so the list includes hosts that are unreachable
+  /// now. At the first start, some hosts have not reported yet. If this host shares its machine with storage nodes, the
+  /// other storage machines are assumed to run hosts too, up to the usual total of three.
   mutating func listEndpointAddresses(_ replies: [String: ClusterStatus]) {
     guard let fleet else { return }
     var places: [(machine: String, reply: ClusterStatus?)] = fleet.hosts.map { ($0.machine, replies[$0.name]) }

@@ -140,7 +140,7 @@ public final class ClusterHost: Sendable {
 
   /// Starts a host.
   ///
-  /// The call does not wait for a writer; connections to the endpoints do.
+  /// The call can return before the cluster has a writer. Connections to the endpoints then wait for a writer.
   ///
   /// If the storage nodes are empty, the first host that is assigned the writer creates the volume.
   ///
@@ -303,7 +303,8 @@ public final class ClusterHost: Sendable {
         state.detector.hear(state.report.state, now: now)
         state.report.state.hearsWriter = state.detector.hearsWriter(now: now)
         // `hearsWriter` says whether the assigned host is reachable, so the report must name the same assignment. The
-        // report's `duty` may still reflect the previous one, until the role driver has run.
+        // report's `duty`, which is this host's role, may still reflect the previous assignment, until the role driver
+        // has run.
         state.report.state.appointment = state.detector.appointment
         state.report.sessions = state.remotes.flatMap(\.sessions)
         state.nodesAgree = nodesAgree

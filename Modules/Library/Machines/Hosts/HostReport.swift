@@ -45,7 +45,9 @@ struct HostReport: Hashable, Sendable, Codable {
   var startedAt: UInt64
   /// The listening address, or nil for an application that only makes outgoing connections.
   var address: String?
-  /// An instance with a role that this release does not know is left out, so no endpoint routes to it.
+  /// The instances that the host runs.
+  ///
+  /// Decoding leaves out an instance whose role this release does not know, so no endpoint routes to that instance.
   @TolerantList var instances: [Instance] = []
   var writer: Writer?
   var region: Region?
@@ -57,7 +59,9 @@ struct HostReport: Hashable, Sendable, Codable {
   ///
   /// It is set while the host has a Region's volume open, and is unrelated to a backup history.
   var history: UInt64?
-  /// The host's open SQL sessions on other hosts, which close a session when it is no longer listed here.
+  /// The IDs of the SQL sessions that this host has open on other hosts.
+  ///
+  /// The host that serves a session closes it when its ID is no longer in this list.
   @Defaulted var sessions: [UInt64] = []
   var process: ProcessReport?
 }
@@ -116,7 +120,7 @@ enum HostRequest: Sendable, Codable {
   case lastFailover
   /// A request for the receiver's management service.
   case manage(ManagementRequest)
-  /// An operation for the receiver's management service; release 0.2.0 sends an empty reply.
+  /// An operation for the receiver's management service; release 0.2.0 does not know it, and sends an empty reply.
   case perform(ManagementOperation)
   /// Offers the writer's host a superuser password that the database accepts, to replace its outdated password file.
   case password(String)

@@ -96,8 +96,8 @@ final class HostWatch: Sendable {
       for host in hosts where reports[host.peer]?.at == host.at { reports[host.peer]?.isDelivered = true }
       reports = reports.filter { _, one in
         let isLast = hosts.contains { $0.peer == one.peer }
-        // An unreachable host is remembered for long, so that the status reports it as missing. Applications, hosts of
-        // removed machines and replaced processes are not expected back, and are forgotten after 10 s.
+        // An unreachable host is remembered for ten minutes, so that the status reports it as missing. Applications,
+        // hosts of removed machines and replaced processes are not expected back, and are forgotten after 10 s.
         let isExpected = one.report.state.isCandidate && !link.hasRemoved(one.report.address)
         let retention = isLast && isExpected ? Self.retention : 10_000
         return now < one.at.advanced(byMilliseconds: retention) || isLast && one.report.state.name == assignedHost

@@ -240,8 +240,8 @@ package final class FleetEditor: Sendable {
       held += groups
     }
     return Dictionary(grouping: held, by: \.number).values.count { copies in
-      // A node that has left the group may keep an old configuration, so only the configurations held by the members of
-      // the newest one count.
+      // A node that has left the group may keep an old configuration. A node's configuration therefore counts only if
+      // the newest configuration lists that node as a member.
       let newest = copies.max { ($0.proposedBy, $0.epoch) < ($1.proposedBy, $1.epoch) }?.members ?? []
       let named = newest + copies.filter { newest.contains($0.holder) }.flatMap(\.members)
       return named.contains { roster.machine(of: NodeID($0)) == machine.index }
@@ -276,7 +276,8 @@ package final class FleetEditor: Sendable {
     let accepting = voters(of: before).filter { _, voter in
       (try? link.ask(voter.address, .learn(new)))?.membership.map { isAccepted($0.roster) } ?? false
     }
-    // The replies were merged into `roster`, and may have revealed added machines. Require a majority of both lists.
+    // The replies were merged into `roster`, and may have revealed added machines. A majority is therefore required
+    // both of the earlier members and of the current members.
     let after = roster
     let hasMajorities = [before, after].allSatisfy { roster in
       let members = roster.members.filter { $0 != newcomer }

@@ -64,7 +64,7 @@ package struct MachineKeys: Sendable {
     }
     .sorted()
   }
-  /// Throws unless a majority of the machines respond, and all of those have the key; blocks.
+  /// Throws unless a majority of the machines respond, and every machine that responds has the key; blocks.
   package func check(_ key: VolumeKey) throws(MachinesError) {
     let (reports, needed) = (link.recentReports(), link.roster?.majority ?? 1)
     guard reports.count >= needed else {
@@ -74,7 +74,8 @@ package struct MachineKeys: Sendable {
   }
   /// Makes a key the current one, and returns the machines that have not rewrapped their data keys yet; blocks.
   ///
-  /// A machine whose request fails is among those. It learns the key later from the rosters of the other machines.
+  /// The result includes each machine to which the request has failed. Such a machine learns the key later from the
+  /// rosters of the other machines.
   package func rotate(to key: VolumeKey) throws(MachinesError) -> [String] {
     guard var roster = link.roster else { return [] }
     roster.keys?.append(key)

@@ -26,7 +26,8 @@ struct MachineState: Sendable, Codable {
     var number: UInt32
     /// The node's statistics, or nil if it is not running.
     var running: Running?
-    /// Why the node could not be started; the property's name is a released JSON key.
+    /// Why the node could not be started; the property cannot be renamed, because earlier releases use its name as a
+    /// JSON key.
     var trouble: String?
   }
   struct Running: Sendable, Codable {
@@ -86,17 +87,17 @@ enum MachineRequest: Sendable, Codable {
   case grant(volume: String, machine: Int, generation: Int)
   /// Lists the group configurations of the machine's nodes.
   ///
-  /// Release 0.2.0 sends an empty reply.
+  /// A machine that runs release 0.2.0 does not know this request, and sends an empty reply.
   case listGroups
   /// Starts a node, or stops it as `kill -9` would.
   case run(node: UInt32, isRunning: Bool)
   /// Raises the active format level of the volume.
   ///
-  /// Release 0.2.0 sends an empty reply.
+  /// A machine that runs release 0.2.0 does not know this request, and sends an empty reply.
   case raiseFormatLevel(Int, volume: String)
   /// Checks that the machine can use a key, and changes nothing.
   ///
-  /// Release 0.2.0 sends an empty reply.
+  /// A machine that runs release 0.2.0 does not know this request, and sends an empty reply.
   case checkKey(VolumeKey)
 }
 

@@ -31,7 +31,8 @@ struct NodeBackedMetadataStore: MetadataStore {
   }
   /// Stores the metadata on all machines before it marks the volume as created.
   ///
-  /// From then on, an empty machine is recognized as one that has lost its disk, and is not mistaken for a new one.
+  /// The stored metadata proves that the volume exists. A machine that is later found empty is therefore recognized as
+  /// one that has lost its disk, and is not mistaken for a machine of a new volume.
   func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) {
     if var created = try store.load(), created.isBeingCreated, created.epoch == epoch, var roster = link.roster {
       created.isBeingCreated = false

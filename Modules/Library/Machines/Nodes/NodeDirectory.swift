@@ -80,8 +80,9 @@ final class NodeDirectory: Sendable {
     var formatted = membership
     _ = try keys.open(membership.roster)
     try save(membership)
-    // The first start formats the nodes. It uses a transport that no writer can reach, because until `isFormatted` is
-    // saved, a restart would accept a node that has lost acknowledged records as a new one.
+    // The first start formats the nodes. It uses a transport that no writer can reach, so that the nodes acknowledge no
+    // records before `isFormatted` is saved. Until then, a restart would format a node that has lost its files as if it
+    // were new, instead of reporting the loss.
     try start(membership, on: InProcessTransport()).stop()
     formatted.isFormatted = true
     try save(formatted)
@@ -92,8 +93,9 @@ final class NodeDirectory: Sendable {
     -> StorageFleet
   {
     let (roster, isFormatted) = (membership.roster, membership.isFormatted)
-    // `StorageFleet` formats an empty node only if the volume has no metadata. This placeholder makes it report data
-    // loss instead. Creating it cannot fail, because the store is new and in memory.
+    // `StorageFleet` formats an empty node only if the volume has no metadata. Once the nodes are formatted,
+    // placeholder metadata makes it report an empty node as data loss instead. Storing the placeholder cannot fail,
+    // because the store is new and in memory.
     let known = InMemoryMetadataStore()
     if isFormatted {
       try? known.create(

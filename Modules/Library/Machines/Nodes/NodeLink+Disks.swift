@@ -1,8 +1,8 @@
 import Borealis
 import BorealisTCP
 
-// Calculates disk space from the last report of each storage machine. It is used once machines have been added or
-// removed, after which the machines of a zone can hold different shares of the volume.
+// Calculates disk space from the last report of each storage machine. This calculation is used once machines have been
+// added or removed, after which the machines of a zone can hold different shares of the volume.
 extension NodeLink {
   private static func report(of machine: Int, in roster: Roster, _ reports: [TCPAddress: Received]) -> MachineState? {
     reports.values.first {
@@ -28,8 +28,9 @@ extension NodeLink {
 
   /// Returns the total and the free space for one copy of the volume, in the zone with the median free space.
   ///
-  /// A zone's disks are divided by the number of nodes with which it was created. Its free fraction is that of its
-  /// fullest machine, which is the first to reject writes.
+  /// The space for one copy is the total size of a zone's disks, divided by the number of storage nodes that the zone
+  /// had when the volume was created. The fraction that counts as free is that of the zone's fullest machine, because
+  /// that machine is the first to reject writes.
   static func diskSpace(of roster: Roster, _ reports: [TCPAddress: Received]) -> (total: ByteCount, free: ByteCount)? {
     let serving = roster.members.filter { roster.machines[$0].state == nil }
     let zones = Dictionary(grouping: serving) { roster.machines[$0].zone }

@@ -63,8 +63,8 @@ final class NodeLink: Sendable {
     guard let address = known ?? addresses.first(where: { rpc.others(at: $0).contains(sender) }) else { return }
     if let level = report.membership?.format { rpc.transport.raiseFormatLevel(to: level) }
     state.withLock { state in
-      // A reply can overtake an older report. A process never leaves its volume, so a report without `membership` is
-      // stale if the same process has already sent one with it.
+      // The state in a reply can arrive before an older broadcast report. A node process never leaves the volume that
+      // it has joined, so a report without `membership` is stale if the same process has already reported a membership.
       guard
         report.membership != nil || state.reports[address]?.peer != sender
           || state.reports[address]?.state.membership == nil
@@ -88,7 +88,8 @@ final class NodeLink: Sendable {
     }
     let members = roster.members.compactMap { try? TCPAddress(roster.machines[$0].address) }
     // Until machines are added or removed, dial the user's addresses, which may be proxies for those in the roster. If
-    // the user has listed all of the roster's addresses, skip the extra ones, which belong to no member yet.
+    // the user has listed all of the roster's addresses, skip any further address of the user's, because its machine is
+    // not a member yet.
     let isListed = roster.metadata != nil && members.allSatisfy(seeds.contains)
     let wanted = roster.hasChanged ? members : isListed ? seeds.filter(members.contains) : seeds
     for address in state.addresses where !wanted.contains(address) {
@@ -98,7 +99,9 @@ final class NodeLink: Sendable {
     for address in wanted where !state.addresses.contains(address) { rpc.transport.dial(address) }
     state.addresses = wanted
   }
-  /// Keeps a store's endpoints in step with the etcd members in the roster, which lists them once a member has moved.
+  /// Makes a cluster store connect to the etcd members that the roster lists, now and after each change.
+  ///
+  /// The roster lists the members only once one of them has moved to another machine.
   func relocate(_ store: (any ClusterStore)?) {
     guard let store = store as? any RelocatableStore else { return }
     state.withLock { state in

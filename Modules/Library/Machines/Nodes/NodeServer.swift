@@ -143,7 +143,8 @@ public final class NodeServer: Sendable {
     _ = WorkerThread(name) { [self] in
       while !rpc.isClosed {
         body()
-        // Use the default interval while no host is connected, because a starting host waits for the next report.
+        // `options.reportInterval` may be longer than the default. It applies only while a host is connected, because a
+        // host that is starting has to wait for the next report.
         ThreadSignal().wait(milliseconds: state.withLock { $0.hosts.isEmpty } ? Self.interval : options.reportInterval)
       }
     }
@@ -198,8 +199,9 @@ public final class NodeServer: Sendable {
       }
       try body(&new.roster)
       guard new != membership || directory.hasLostFile else { return }
-      // Release 0.2.0 would misread a roster with added machines or keys, and a higher format level makes it refuse the
-      // file. Raise the level here, because this machine may have been down when the cluster's was raised.
+      // Release 0.2.0 would misread a roster with added machines or keys, so such a roster is saved with a higher
+      // format level, which that release refuses. The level is raised here because this machine may have been down when
+      // the other machines raised it.
       if new.roster.needsChangeLevel { new.format = max(new.format, Roster.changeLevel) }
       try directory.save(new)
       state.withLock { [new] in $0.membership = new }

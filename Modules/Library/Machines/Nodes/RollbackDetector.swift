@@ -10,7 +10,7 @@ struct NodeLogPosition: Hashable, Sendable, Codable {
   var position: UInt64
 }
 
-/// Detects that the disk of another machine was rolled back, because its log is shorter than it had reported before.
+/// Detects that the disk of another machine was rolled back, by noticing that a node reports a shorter log than before.
 ///
 /// This happens when a disk or a virtual machine is reverted to a snapshot, which the node cannot notice itself.
 struct RollbackDetector: Sendable, Codable, Equatable {
@@ -22,7 +22,7 @@ struct RollbackDetector: Sendable, Codable, Equatable {
     /// The number of consecutive reports of this run that were below `position`.
     var lowerReports = 0
   }
-  /// The number of consecutive lower reports that indicates a rollback; reordering can explain fewer.
+  /// The number of consecutive lower reports that indicates a rollback; a few may simply have arrived out of order.
   private static let lowerReportsMax = 10
 
   /// The highest reported position of each node, by node ID.
@@ -102,7 +102,7 @@ final class RollbackWatch: Sendable {
       return state.detector
     }
     // A failed write leaves lower positions in the file, which can hide a rollback but cannot cause a false alert. The
-    // storage nodes on the same disk report its failure.
+    // storage nodes on the same disk report the disk's failure.
     if let due { try? Files.write(String(decoding: due.json, as: UTF8.self) + "\n", to: file, mode: 0o644) }
   }
 }

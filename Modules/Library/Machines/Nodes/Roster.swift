@@ -2,11 +2,11 @@ import Borealis
 
 /// The list of machines that hold a volume's storage nodes.
 ///
-/// Every machine stores a copy, so their addresses are sufficient to find the volume.
+/// Every machine stores a copy, so the addresses of the machines are sufficient to find the volume.
 ///
 /// Each node occupies a numbered *place* on one machine. A machine whose disk is lost starts a new *generation*. A
-/// node's ID is derived from its place and generation and is never reused, so a new node is never mistaken for one that
-/// has acknowledged records.
+/// node's ID is derived from its place and generation and is never reused, so a new node is never mistaken for its
+/// predecessor, whose acknowledged records were lost with the disk.
 ///
 /// The *founders* are the machines on which the volume was created. From format level 2 on, more machines can be
 /// appended, and any machine can be drained and removed. An entry is never deleted, so its index is permanent, and

@@ -138,7 +138,7 @@ public final class GlobalDatabase: Sendable {
   ///
   /// Its readers are local, and its writer endpoint forwards writes to the primary.
   ///
-  /// `restore(_:)` creates a new cluster, so call this method again afterwards.
+  /// Restarting the Region with `restore(_:)` replaces its `Cluster` object, so call this method again afterwards.
   ///
   /// - Throws: `.notFound` for an unknown name; `.refused` if the Region is not running.
   public func region(_ name: String) throws(ClusterError) -> Cluster { try host(name).cluster }

@@ -5,12 +5,14 @@ import BorealisSystem
 // Makes a Region follow a new primary, and preserves the commits that the new primary lacks.
 //
 // A `GlobalRecord` lists the Regions and names the primary and its term. After a failover, it also has the *fork*: the
-// last commit of the previous term that the new primary has. Later commits of that term are overwritten here.
+// last commit of the previous term that the new primary has. This Region's later commits of that term are overwritten
+// when it follows the new primary.
 extension RegionHost {
   /// Adopts another Region's record of the global database, after saving any diverging commits in a snapshot.
   func adopt(_ record: GlobalRecord) async throws {
     // Stop applying the old primary's log, so that the position that is compared below cannot advance. This also lets
-    // the backup write to the volume, which it otherwise does only when the primary leaves an LSN gap.
+    // the archiver store its state on the volume for the snapshot. While the Region is mirroring, the archiver can do
+    // so only when the primary leaves an LSN gap.
     if record.term != replicator.view.state?.record.term {
       try await replicator.perform { machine throws(VolumeError) in try machine.stopMirroring() }
     }

@@ -253,8 +253,8 @@ extension RegionHost {
     try await driver.serialized {
       try await replicator.perform { machine throws(VolumeError) in try machine.found(at: address) }
     }
-    // The primary admits every Region whose reports name its global database. Ask it to remove this Region only after
-    // the reports have changed, which is the case once the writer runs here.
+    // The primary adds every Region whose reports name the primary's global database, so it would undo an early
+    // removal. Once the writer runs here, this Region's reports name its new database, and the removal is safe.
     try await awaitWriter(in: name)
     let isForgotten = (try? await ask(state.record.primary, .detach(name), state.record)) != nil
     let rest =

@@ -32,8 +32,9 @@ public final class RegionHost: Sendable {
     public var following: [String] = []
     /// The directory in which a Region writes instructions for reading its commits that a failover has discarded.
     ///
-    /// If the backup is disabled, the Region also copies its data there before it becomes a secondary. If the directory
-    /// is nil, the instructions are only posted as an event, and without a backup those commits cannot be recovered.
+    /// If the backup is disabled, the Region also copies its data to this directory before it becomes a secondary. If
+    /// the directory is nil, the instructions are only posted as an event, and without a backup those commits cannot be
+    /// recovered.
     public var directory: String?
     /// Whether a primary that starts accepts no writes until it reaches another Region of its global database.
     ///
@@ -51,7 +52,7 @@ public final class RegionHost: Sendable {
     }
   }
   struct State: Sendable {
-    /// The next report, without the replication state, which `ownReport` adds.
+    /// The next report that this process sends; `ownReport` adds the replication state to it.
     var report: RegionReport
     /// The primary's writer, if this Region is a secondary.
     var remote: RemoteInstance?
@@ -61,9 +62,9 @@ public final class RegionHost: Sendable {
     var forwarded: (term: Term, lsn: LSN, here: LSN?)?
     /// The reason why this Region cannot assume a role, which makes its start fail.
     var refusal: String?
-    /// Whether it is a primary that has started and waits for a secondary.
+    /// Whether this Region has started as the primary, and accepts no writes until it has reached a secondary.
     var isWaiting = false
-    /// Whether this process *holds* the Region's volume, which means that it has it open for writing or is opening it.
+    /// Whether this process *holds* the Region's volume, that is, has opened or is opening the volume for writing.
     ///
     /// It is always true if the Region has no other hosts.
     var isHolder: Bool

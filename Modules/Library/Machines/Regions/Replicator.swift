@@ -161,7 +161,7 @@ final class Replicator: Sendable {
   }
   private func begin(on volume: Volume) throws(VolumeError) -> (ReplicatedVolume, Machine) {
     // The connections between Regions stay at format level 1 for volumes up to level 3. Those levels change no message
-    // between Regions, and raising the level would disconnect Regions of release 0.2.0.
+    // between Regions, and raising the level of the connections would disconnect Regions of release 0.2.0.
     if volume.metadata.formatLevel > 3 { rpc.transport.raiseFormatLevel(to: volume.metadata.formatLevel) }
     let replicated = ReplicatedVolume(volume) { [self] epoch in
       published.withLock { ($0.isReadable, $0.interruptions) = (false, $0.interruptions &+ 1) }
@@ -245,8 +245,9 @@ final class Replicator: Sendable {
     var next = view
     let (state, before, wasReadable) = (machine.state, next.state, next.isReadable)
     gate.update { gate in
-      // The gate delays commits to enforce the recovery point objective. After opening the volume, it must assume that
-      // another process has acknowledged every commit up to the VDL. A new term starts without such commits.
+      // The gate delays commits to enforce the recovery point objective. After the volume is opened, the gate must
+      // assume that an earlier writer has acknowledged every commit up to the VDL, although the secondaries may lack
+      // some of them. In a new term, no commit has been acknowledged yet, so the gate starts empty.
       if before == nil || hasOtherHosts, machine.isPrimary, epoch != nil {
         gate = RecoveryGate(after: next.vdl)
       } else if state?.record.term != before?.record.term {

@@ -69,9 +69,9 @@ extension RoleDriver {
     if let report = region.primary?.report, let term = report.record?.term, report.isPrimary, report.epoch > 0,
       membership.primaryOpening.map({ $0 != (term, report.epoch) }) ?? true
     {
-      // The primary has reopened its volume, which ends its replication sessions, so start a new one. The first epoch
-      // that is seen is no such change, and a restart could interrupt the transfer of pages. The call fails only if
-      // replication is not running, and then its next start begins a new session anyway.
+      // The primary has reopened its volume, which ends its replication sessions, so start a new session. The first
+      // report of the primary is no evidence of a reopening, and a needless restart could interrupt the transfer of
+      // pages. The call fails only if replication is not running, and then its next start begins a new session anyway.
       if membership.primaryOpening != nil { Task { try? await region.replicator.perform { $0.restartSession() } } }
       membership.primaryOpening = (term, report.epoch)
     }
@@ -238,7 +238,7 @@ extension RoleDriver {
       if membership.problem == nil {
         cluster.post("primaryUnconfirmed", problem, level: .warning)
       } else if host != nil {
-        // A Region without hosts needs no event, because `RegionHost.start` throws the problem.
+        // A Region that runs in a single process needs no event, because `RegionHost.start` throws the problem.
         cluster.logEvent("Region \(region.name): \(problem)", .warning)
       }
     }

@@ -26,7 +26,8 @@ extension RoleDriver {
   /// milliseconds.
   private static let secretsInterval: UInt64 = 10_000
 
-  /// Routes the endpoints to the instances of other hosts and of the primary Region, and closes other connections.
+  /// Routes the endpoints to the instances of other hosts and of the primary Region, and closes the connections to
+  /// remote instances that are no longer offered.
   func offer(_ others: [HostWatch.Received], _ assignment: WriterAssignment?, isCutOff: Bool, _ now: Instant) {
     let known = (host?.state.withLock { $0.remotes } ?? []) + [region?.state.withLock { $0.remote }].compactMap(\.self)
     var offered: [OfferedInstance] = []
@@ -193,7 +194,8 @@ extension RoleDriver {
     routing.copied?.until = .zero
     wake()
   }
-  /// Copies the secrets of another host or Region, and sends it the local password if the database accepts only that.
+  /// Copies the secrets of another host or Region, and sends the local password back if the database accepts that
+  /// password instead of the copied one.
   private func fetchSecrets(from peer: PeerID, _ rpc: RPCEndpoint, _ topic: RPCMessage.Topic, writer: EngineAddress?)
     async -> SecretsOutcome
   {
@@ -217,8 +219,8 @@ extension RoleDriver {
   ///
   /// If no reachable host has secrets, the call returns after a warning, so that the cluster can start without them.
   ///
-  /// - Throws: `.refused` if no host supplies secrets and one cannot read its own, which new ones would overwrite.
-  ///   It is also thrown if the secrets cannot be saved here.
+  /// - Throws: `.refused` if no host supplies secrets and some host has secrets that it cannot read, because newly
+  ///   generated secrets would overwrite those. The error is also thrown if the secrets cannot be saved here.
   func findSecrets() async throws(ClusterError) {
     guard let host, let secrets = host.secrets, host.link.roster?.metadata != nil, !routing.hasSoughtSecrets,
       await onThread({ secrets.read().isEmpty })

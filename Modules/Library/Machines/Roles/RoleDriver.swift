@@ -144,8 +144,8 @@ actor RoleDriver {
     region?.gate.reset()
     // Discard the Region's cached role, because another host may change it before this one reopens the volume.
     if host != nil { region?.replicator.forget() }
-    // If the writer has not just moved to another host, the Region may be becoming a secondary. Its last commits may
-    // then be discarded, so the readers must stop serving them.
+    // Unless the writer has been assigned to another host of this Region, it may have stopped because the Region is
+    // becoming a secondary. The Region's last commits may then be discarded, so the readers must stop serving them.
     if region != nil, host == nil || host?.assignment?.host == host?.name { await cluster.stopReaders() }
     controller.finish(failing: kind, now: SystemClock.now)
     wake()

@@ -26,8 +26,7 @@ final class RemoteConnection: SQLBatchConnection {
   var instance: InstanceIdentifier { remote.name }
   var isUsable: Bool { !state.withLock { $0.isClosed } && !remote.hasEnded }
   var isInTransaction: Bool { state.withLock { $0.isInTransaction } }
-  /// Returns the result of the previous progress request and starts another, so that the caller never waits for a
-  /// reply.
+  /// Returns the result of the previous progress request, and starts the next request without waiting for its reply.
   func takeProgress() -> String? {
     let (text, asks) = state.withLock { state in
       let asks = turns.isBusy && !state.isAsking

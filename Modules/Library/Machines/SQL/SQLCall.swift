@@ -5,8 +5,10 @@ import Borealis
 /// The encoding is binary, because encoding rows as JSON would take longer than the engines take to produce them.
 struct SQLCall: Hashable, Sendable {
   enum Step: UInt8, Sendable {
-    /// Connects to the instance `texts[0]`, provided that it has not restarted since its host reported `number` as its
-    /// `run`.
+    /// Connects to the instance `texts[0]`, provided that it has not restarted.
+    ///
+    /// A host's reports identify each start of an instance by a `run` number. `number` is the one that the caller
+    /// expects.
     case open = 1
     /// These steps run the statement `texts[0]`.
     ///

@@ -113,10 +113,13 @@ private final class ServedSession: Sendable {
   /// The unsent part of a result set: the buffered rows, and the source of further rows.
   private typealias PendingRows = (rows: ArraySlice<SQLRow>, source: (any SQLRowSource)?)
   private struct State: Sendable {
-    /// The open result sets by the caller's numbers; there are several if a loop over rows runs other statements.
+    /// The open result sets, keyed by the numbers that the caller has given them.
+    ///
+    /// Several are open if the client runs other queries while it iterates over the rows of one query.
     var pendingRows: [UInt64: PendingRows] = [:]
     var transaction: ServedTransaction?
-    /// The caller's numbers of the last transaction, and of the last one that it has interrupted.
+    /// The numbers that the caller has given to the last transaction that it began, and to the last that it
+    /// interrupted.
     var begun: UInt64 = 0
     var interrupted: UInt64 = 0
     var isClosed = false

@@ -5,11 +5,11 @@ import BorealisEncryption
 import BorealisSystem
 import Foundation
 
-/// The end of a directory's chain, against which the stored trail is verified; the file `audit/head`.
+/// The file `audit/head`, which records the end of a directory's audit chain for verifying the stored trail.
 struct AuditHead: Codable, Equatable, Sendable {
   private var format = 1
   let location: String
-  /// The name of the chain, which ends with `.encrypted` if its objects are.
+  /// The name of the chain, which ends with `.encrypted` if its objects are encrypted.
   let chain: String
   /// The number and the hash of the last record.
   var number: UInt64 = 0
@@ -107,7 +107,7 @@ extension AuditTrail {
     if !Files.exists(sending) {
       guard Files.exists(pending) else { return nil }
       try withPending { descriptor, _ in
-        // A failed flush must not keep the records from the destination, which makes them durable.
+        // An error of this flush is ignored, because storing the records in the destination also makes them durable.
         fsync(descriptor)
         try Files.move(pending, to: sending)
       }
@@ -115,7 +115,8 @@ extension AuditTrail {
     guard let text = Files.text(of: sending, bytesMax: 4 * Self.pendingBytesMax) else {
       throw ControlError("cannot read \(sending); check its owner")
     }
-    // This throws if the key is unavailable. Otherwise, the loop would discard every encrypted line as damaged.
+    // This call only checks that the key is available. Without the key, the loop below would discard every encrypted
+    // line as damaged.
     _ = try secrets.opened(lines: "")
     var records: [AuditRecord] = []
     for line in text.utf8.split(separator: 10) {

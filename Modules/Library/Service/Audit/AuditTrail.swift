@@ -151,7 +151,8 @@ package final class AuditTrail: Sendable {
       guard write(descriptor, line, line.count) == line.count, isFrequent || fsync(descriptor) == 0 else {
         throw ControlError("cannot write \(folder)/pending; check the free space of its disk")
       }
-      // The file may have been created for a record that was not flushed, so its name is flushed each time.
+      // A record that needs no sync may have created the file, so its directory entry may not be durable yet. The
+      // directory is therefore synced with every durable record.
       if !isFrequent { try Files.syncDirectory(of: folder + "/pending") }
     }
   }

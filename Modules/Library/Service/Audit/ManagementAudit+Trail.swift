@@ -17,7 +17,8 @@ extension ManagementAudit {
     let lastDetachment = Guarded<String?>(nil)
     begin = { subject, caller in
       guard let text = Self.text(of: subject) else { return nil }
-      // `borealis detach` polls for progress by repeating its request, so only a caller's first one is recorded.
+      // `borealis detach` polls for progress by repeating its request, so consecutive repetitions by the same caller
+      // are not recorded.
       if text == CloneDetachment.operation.name, lastDetachment.withLock({ exchange(&$0, with: caller) }) == caller {
         return nil
       }
@@ -59,7 +60,8 @@ extension PostgreSQLAdapter {
       }
       var caller: String?
       defer { continued.withLock { [caller] in $0[instance] = caller } }
-      // Only the first ":  ", which follows the severity, counts, so text in a statement cannot forge an audit line.
+      // The severity of a line ends at the first colon that two spaces follow. Later ones are ignored, so that a user
+      // cannot forge an audit line by putting its text into a statement that is logged.
       guard let gap = line.firstRange(of: ":  "), line[..<gap.lowerBound].hasSuffix(" LOG") else { return nil }
       let (message, process) = (line[gap.upperBound...], "\(instance) " + line.drop { $0 != "[" }.prefix { $0 != " " })
       if message.hasPrefix("connection authorized: ") {

@@ -105,11 +105,11 @@ extension ClusterFile {
 
   /// Returns the settings in which the two clusters must agree, keyed by their descriptions in messages.
   ///
-  /// The result has every key of the file that is not removed here, so it includes settings that are added later.
+  /// Every setting is included unless this function removes it, so settings that later releases add are compared too.
   fileprivate func comparableSettings(in directory: String) throws -> [String: String] {
     var file = resolvingPaths(in: directory)
-    // A switch exchanges the ports and the proxy. The next three settings only record how a cluster was created.
-    // Parameters and instances are compared separately below.
+    // A switch exchanges the ports and the proxy. `backupSources`, `otherKeys` and `initialVersion` only record how a
+    // cluster was created. Parameters and instances are compared separately below.
     file.ports = nil
     file.proxy = nil
     file.backupSources = nil

@@ -8,7 +8,8 @@ import BorealisSystem
 extension BlueGreen {
   /// The parameter that keeps green from writing, for example in a scheduled job.
   ///
-  /// It is set in `cluster.json` for green's first start, until `setReadOnly` has stored that default in the database.
+  /// It is set in `cluster.json` so that it applies from green's first start. That entry is reverted once `setReadOnly`
+  /// has set the parameter with `ALTER SYSTEM`.
   static let readOnlyParameter = "default_transaction_read_only"
 
   /// Creates green as a copy of blue, upgrades it, and has it follow blue.

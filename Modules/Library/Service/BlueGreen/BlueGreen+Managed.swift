@@ -30,7 +30,7 @@ package struct ManagedBlueGreen {
     BlueGreen.Record.remove(in: directory)
   }
 
-  /// Publishes the changes of blue, so that any later copy of it can follow.
+  /// Creates the publication and the replication slots on blue, so that a later copy of blue can subscribe to it.
   package func publish(upgradingTo version: Int?) throws {
     if Self.isJoined(blue) { try Self.leave(blue) }
     let production = try BlueGreen.Side(blue, isManaged: true)
@@ -50,7 +50,7 @@ package struct ManagedBlueGreen {
     var record = try record()
     try record.save()
   }
-  /// Makes green read-only, and returns the position in the WAL of blue up to which it has the changes.
+  /// Makes green read-only, and returns the position in the WAL of blue up to which green has all changes.
   package func detachGreen() throws -> String {
     let standby = try BlueGreen.Side(green, isManaged: true)
     try standby.server.dropSlots()
@@ -97,7 +97,7 @@ package struct ManagedBlueGreen {
       throw error
     }
   }
-  /// Lets clients use blue as before a switchover that has not been committed.
+  /// Makes blue writable and open to clients again, after a `switchOver` whose `commit` has not succeeded.
   package func reopen() throws {
     let production = try BlueGreen.Side(blue, isManaged: true)
     try production.server.setReadOnly(false)

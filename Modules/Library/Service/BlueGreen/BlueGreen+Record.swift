@@ -30,7 +30,8 @@ extension BlueGreen {
 
   /// The state of a deployment, which both directories store in `blue-green.json`.
   ///
-  /// Each save increments `revision`, so if a crash leaves the copies different, the higher one is valid.
+  /// Each save increments `revision`, so if a crash leaves the copies different, the copy with the higher revision is
+  /// valid.
   package struct Record: Codable, Equatable, Sendable {
     /// The listeners of both roles at the beginning of a switch.
     struct Switch: Codable, Equatable, Sendable {
@@ -68,8 +69,9 @@ extension BlueGreen {
           "\(path(in: directory)) belongs to \(pair.joined(separator: " and ")); move the directory back, or delete that file"
         )
       }
-      // The copies can disagree about the roles only during a switch. At other times, a failed disk of the other
-      // cluster must not prevent the end of the deployment.
+      // The copies can disagree about the roles only during a switch, so only then must both be readable. At other
+      // times, an unreadable copy is ignored, so that the deployment can be ended even if the other cluster's disk has
+      // failed.
       let copies = try pair.map { side throws(ControlError) in try read(side, mustBeReadable: own.unfinished != nil) }
       return copies.compactMap { $0 }.filter {
         Set([$0.production, $0.standby]) == Set(pair)

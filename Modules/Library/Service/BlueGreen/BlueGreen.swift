@@ -154,8 +154,8 @@ package struct BlueGreen {
   private func settle(_ record: inout Record, production: Side, standby: Side) throws -> ContinuousClock.Instant {
     guard let listeners = record.unfinished, let port = listeners.production.ports["cluster"] else { return .now }
     do {
-      // The slots for the standby are created after production has stopped subscribing and before it accepts writes.
-      // They therefore contain every new change, and none that came from the other cluster.
+      // The replication slots for the standby are created after production has stopped subscribing and before it
+      // accepts writes. They therefore contain every new change, and none that came from the other cluster.
       try production.server.unsubscribe()
       try production.server.createSlots()
       try production.perform(Listeners.closing)
@@ -201,7 +201,8 @@ package struct BlueGreen {
     }
     try standby?.server.tearDown()
     if standby == nil, var file = try? ClusterFile.load(from: record.standby) {
-      // The standby's next start removes the read-only default from its database, so a parameter must replace it.
+      // The standby is stopped. Its next start removes the deployment's read-only setting from its database, so a
+      // server parameter must keep the standby read-only instead.
       file.set(ClusterFile.key(ofParameter: Self.readOnlyParameter), to: "on")
       try file.save(in: record.standby)
     } else if standby == nil, Files.exists(ClusterFile.path(in: record.standby)) {

@@ -60,7 +60,7 @@ final class BlueGreenWatch: Sendable {
   }
   /// Runs queries until the pool has discarded all connections that a switch has terminated.
   ///
-  /// Each of them would otherwise make a later command fail.
+  /// Each such connection would otherwise make a later command fail.
   private func discardClosedConnections() async {
     for _ in 0..<100 {
       do throws(SQLError) {
@@ -78,7 +78,7 @@ final class BlueGreenWatch: Sendable {
   private func review() async {
     guard let record = await onThread({ [directory] in try? BlueGreen.Record.load(from: directory) }), record.isReady
     else { return state.withLock { $0 = State() } }
-    // A paused cluster has no address, and is not resumed.
+    // A paused cluster has no address, so the check is skipped instead of resuming the cluster.
     let address = await cluster.writerState.writer?.address
     if record.unfinished == nil {
       guard let address else { return state.withLock { $0.confirmedAt = .now } }

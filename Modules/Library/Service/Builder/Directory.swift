@@ -16,9 +16,9 @@ import Foundation
 ///       })
 ///     try await shop.change { $0.backupDays = 7 }
 ///
-/// The first start writes the configuration to `cluster.json`. A later start applies what the program has changed in
-/// its configuration since, and keeps the changes that were made while the cluster ran. The volume is in the directory
-/// unless `Storage` or a setting names another persistent location. Warnings are written to standard error.
+/// The first start writes the configuration to `cluster.json`. A later start applies the settings that the program has
+/// changed since its previous start, and keeps the changes that were made while the cluster ran. The volume is in the
+/// directory unless `Storage` or a setting names another persistent location. Warnings are written to standard error.
 public struct Directory: DeploymentStarter {
   let path: String
   private let engine: String?
@@ -132,7 +132,9 @@ public struct Directory: DeploymentStarter {
     }
     return (isHere ? [] : ["storage"]) + (hasAddress ? [] : ["backupTo"]) + (isBuiltIn ? [] : ["replication"])
   }
-  /// Stores the settings of scaling, routing and SQL features in `file`, with the same result as `describeStorage`.
+  /// Stores the settings of scaling, routing and SQL features in `file`.
+  ///
+  /// Returns the names of the settings whose values are custom Swift objects, which `cluster.json` cannot describe.
   private func describeCompute(_ configuration: ClusterConfiguration, in file: inout ClusterFile) -> [String] {
     let (scaling, checks) = (configuration.readerScaling, configuration.healthChecks)
     file.readerScaling = scaling.flatMap { BuiltInScalers.name(of: $0.scaler) }

@@ -65,7 +65,7 @@ extension EngineService {
     }
     return done
   }
-  /// Waits until the readers that restart with their writer are available.
+  /// Waits until no instance is restarting or failed, because a restart of the writer can also restart its readers.
   func awaitInstances() async throws {
     let deadline = ContinuousClock.now + Self.readerTimeout
     while let late = await cluster.status().instances.first(where: { ["changing", "failed"].contains($0.state) }) {

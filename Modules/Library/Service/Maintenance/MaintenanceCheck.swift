@@ -37,14 +37,16 @@ package struct MaintenanceCheck {
   }
   /// The reasons why the cluster would not keep working without a machine.
   package func obstacles(toStopping machine: FleetStatus.Machine) -> [String] {
-    // Release 0.2.0 does not report where its failover controllers run, so losing one is only a possibility. That is
-    // ignored, because neither commits nor planned failovers need a controller.
+    // Release 0.2.0 does not report where its failover controllers run, so it can be uncertain whether stopping the
+    // machine stops a controller. Such an uncertain loss is ignored, because neither commits nor planned failovers need
+    // a controller.
     let reasons = machine.loss.reasons.filter { $0.isCertain || $0.component != "controller" }.map(\.message)
     guard reasons.isEmpty else { return reasons }
     let isSecondary = global.map { $0.primary != $0.region } ?? false
     let hasWriter = status.instances.contains { $0.role == "writer" && ["available", "paused"].contains($0.state) }
     guard isSecondary || hasWriter, status.epoch == earlier.epoch else { return ["a failover is in progress"] }
-    // Under load every node lags a little. It has caught up if it has all that was durable at the first observation.
+    // Under load every node lags a little. A node counts as caught up if it has all records that were durable at the
+    // first observation.
     let progress = status.vdl - min(status.vdl, earlier.vdl)
     return status.nodes.filter {
       $0.isRunning && $0.segments > 0 && $0.lagRecords > progress && !machine.storageNodes.contains($0.identifier)

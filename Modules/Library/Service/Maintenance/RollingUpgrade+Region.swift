@@ -6,8 +6,8 @@ import BorealisSystem
 // Restarts a Region that runs in one process with the installed release.
 //
 // Regions share no etcd in which they could take a maintenance lock, so they upgrade in a fixed order: the primary
-// waits until every secondary runs the installed release. It then switches over, restarts and switches back, and so
-// never makes a Region the primary that is about to restart.
+// waits until every secondary runs the installed release. It then switches over, restarts and switches back. The Region
+// that takes over has already been upgraded, so it does not restart while it is the primary.
 extension RollingUpgrade {
   /// The file that records that this Region has switched over only for its restart.
   ///
@@ -34,8 +34,8 @@ extension RollingUpgrade {
     let obstacles = check.obstacles(toStoppingRegion: name)
     guard obstacles.isEmpty, let global = check.global else { return obstacles }
     let isPrimary = global.primary == name
-    // With a recovery point objective, commits need a secondary, so the secondaries restart in the order of their
-    // names.
+    // With a recovery point objective, commits wait unless a secondary is replicating, so the secondaries restart one
+    // at a time, in the order of their names.
     let predecessors = global.regions.filter {
       $0.name != global.primary && (isPrimary || global.recoveryPointMilliseconds != nil && $0.name < name)
     }

@@ -124,7 +124,8 @@ package struct RollingUpgrade {
   }
   /// Takes the lock and moves the writer away if this machine may stop, or else returns why it may not.
   ///
-  /// The lock is not held while waiting, because the machine that is waited for may need it.
+  /// If this machine must wait, a lock that this call has taken is released, because the wait may be for another
+  /// machine that needs the lock. `keepsLock` means that the lock was already held before the call, and must stay held.
   private func prepare(
     _ check: MaintenanceCheck, _ own: MaintenanceLock.Holder, _ lock: MaintenanceLock, keepsLock: Bool
   ) throws(ControlError) -> [String] {
@@ -137,12 +138,14 @@ package struct RollingUpgrade {
     guard found.isEmpty else { return found }
     if let holder = try lock.take(own), holder != own { return [holder.description] }
     do throws(ControlError) {
-      // Another machine may have been restarted between the observation and the lock.
+      // Observe again, because another machine may have been restarted after `check` was made and before the lock was
+      // taken.
       var current = try MaintenanceCheck(observing: directory)
       if try obstacles(current).isEmpty, current.runsWriter(try current.machine(nil)) {
         printToStderr("moving the writer to another machine")
         try request(.failover(to: nil))
-        // Giving up the lock while the failover settles would let the next machine move the writer back.
+        // The failover itself causes obstacles for a moment, so wait for them to end while holding the lock. Another
+        // machine could otherwise take the lock and move the writer back to this one.
         for _ in 0..<10 {
           current = try MaintenanceCheck(observing: directory)
           if try obstacles(current).isEmpty { break }

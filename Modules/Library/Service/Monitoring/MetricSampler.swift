@@ -15,7 +15,9 @@ package struct MetricSampler: Sendable {
   }
   private struct InstanceState {
     var rises = CounterRises<Counter>()
-    /// The instance's generation, which changes when it restarts, and when that was first seen; this gives its uptime.
+    /// The instance's generation, which changes when it restarts, and the time at which that generation was first seen.
+    ///
+    /// The uptime is measured from that time.
     var available: (generation: UInt64, since: ContinuousClock.Instant)?
     var seenAt = ContinuousClock.now
   }
@@ -142,7 +144,8 @@ package struct MetricSampler: Sendable {
   }
   /// Records the Parallel Query metrics as sums for the cluster.
   ///
-  /// The format of the history limits the number of metrics per instance, and that limit is reached.
+  /// They cannot be recorded for each instance, because the other metrics already reach the limit per instance that the
+  /// file format of `MetricHistory` allows.
   private mutating func sampleParallelQuery(_ reading: ClusterReading) {
     var (pages, bytes) = ([Double?](), [Double?]())
     for instance in reading.instances where !instance.isPaused {

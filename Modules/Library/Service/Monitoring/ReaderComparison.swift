@@ -149,7 +149,7 @@ package struct ReaderComparison {
     for statement in dialect.snapshot(table) {
       for session in [pair.writer, pair.reader] { try session.query(statement) }
     }
-    // This fails if the lock was lost with its session.
+    // This releases the lock. It throws if the session has ended, in which case the lock may have been lost too early.
     try lock.query("ROLLBACK")
   }
   private func isEqual(_ table: String, _ pair: Pair) throws -> Bool {
@@ -157,7 +157,7 @@ package struct ReaderComparison {
     return try pair.writer.digest(query) == pair.reader.digest(query)
   }
 
-  /// Connects to the writer and a reader, and waits for the reader to catch up; retries for a minute in case it
+  /// Connects to the writer and a reader, and waits for the reader to catch up; retries for a minute in case the reader
   /// restarts.
   private func currentPair(_ reader: Instance, _ database: String) throws -> Pair {
     let deadline = ContinuousClock.now + .seconds(60)

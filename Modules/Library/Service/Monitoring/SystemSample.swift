@@ -40,7 +40,7 @@ package final class SystemSampler: Sendable {
 
   package init() {}
 
-  /// Returns nil if the subject has had no sample in the last two minutes; blocks.
+  /// Returns the usage since the last call for `subject`, or nil if there was none in the last two minutes; blocks.
   package func sample(for subject: String, ofClusterIn directory: String) -> SystemSample? {
     readings.withLock { readings in
       readings = readings.filter { .now - $0.value.time < .seconds(120) }
@@ -111,8 +111,10 @@ package struct SystemReading: Sendable {
       processes: found.sorted { ($0.cpuPercent, $0.residentBytes) > ($1.cpuPercent, $1.residentBytes) })
   }
 
-  /// Returns the cluster's process and its descendants, each with the instance whose folder its server's arguments
-  /// name.
+  /// Returns the cluster's process and its descendants, each with the instance to which it belongs.
+  ///
+  /// A database server is recognized by the instance's folder in its command line, and its children belong to the same
+  /// instance.
   private func members(ofClusterIn directory: String) -> [(id: Int32, instance: String?)] {
     guard case .held(let root) = ClusterLease.state(of: directory), let file = try? ClusterFile.load(from: directory)
     else { return [] }

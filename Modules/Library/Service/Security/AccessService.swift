@@ -70,7 +70,8 @@ final class AccessService: Sendable {
     if known.names == names, SystemClock.now < known.until { return known.ranges }
     let found = names.map(NetworkRange.addresses(of:))
     // If a DNS lookup fails, the previous addresses stay, so that the readers on other machines are not locked out. The
-    // endpoints' addresses are included because local clients connect from them, and no interface may list them.
+    // endpoints' addresses are included because local clients connect from them, and they may be missing from the
+    // addresses of this machine's network interfaces.
     let endpoints = (engine.network?.addresses ?? []).compactMap(NetworkRange.init)
     let all = NetworkRange.ofThisMachine + endpoints + found.joined() + (found.contains([]) ? known.ranges : [])
     let ranges = Set(all).sorted { $0.description < $1.description }
@@ -83,7 +84,9 @@ final class AccessService: Sendable {
     let problem = keys.problem ?? engine.adapter.whyLoginsCannotBeChecked(engine)
     return problem.map { "all IAM tokens are refused, because \($0)" }
   }
-  /// Returns whether the overlap of a password rotation has to be cleaned up, as it may after a restore.
+  /// Returns whether, since the last call, a server has delegated the login of a role whose password overlap has ended.
+  ///
+  /// This can happen after a restore. The caller must then clean up the overlap.
   func takeStaleOverlap() -> Bool { state.withLock { exchange(&$0.hasStaleOverlap, with: false) } }
 
   // MARK: Logins

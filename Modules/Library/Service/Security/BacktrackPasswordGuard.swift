@@ -7,7 +7,8 @@ import BorealisSystem
 /// Keeps a backtrack from changing the password of the superuser or the master user.
 ///
 /// The current password hashes are stored with the secrets of all hosts before the volume is rewound. The next writer,
-/// wherever it starts, sets them before it admits a client, and the readers start from its data.
+/// on whichever host it starts, writes those hashes to the database before it admits a client. The readers get them
+/// with the writer's data.
 struct BacktrackPasswordGuard: Sendable {
   let definition: DefinitionService
   let engine: ServerEngine
@@ -16,8 +17,9 @@ struct BacktrackPasswordGuard: Sendable {
     definition.cluster.backtrackPreparation.current = { await prepare() }
     hooks.operations[SecurityOperation.keepLoginsName] = { arguments, _ in
       try DefinitionService.check(arguments, has: [])
-      // A marker file in the secrets holds the hashes. With an empty marker of its own, this host copies that file from
-      // the writer's host, and later also its removal.
+      // The writer's host has stored the hashes in a marker file among its secrets. A host that has a password but no
+      // marker of its own leaves out that file when it copies the secrets, so this host first creates an empty marker.
+      // The copy then fills the marker, and a later copy removes it once the writer has set the passwords.
       try await onThread(throwing: { try engine.engine.directories.keepLogins(nil, of: engine.cluster) })
       await definition.deployment.host?.copySecretsNow()
       return [:]

@@ -7,8 +7,8 @@ import BorealisSystem
 /// Checks and rotates the key that wraps the data keys of a running encrypted cluster.
 ///
 /// A rotation first saves the names of both keys in `cluster.json`, so that the next start can rewrap any data key that
-/// a crash has left under the old one. With storage machines, the roster names the current key, and every host switches
-/// to it.
+/// a crash has left under the old key. With storage machines, the roster names the current key, and every host switches
+/// to that key.
 actor KeyService {
   private let definition: DefinitionService
   private let keyring: Keyring
@@ -73,7 +73,7 @@ actor KeyService {
     }
     var behind = try await onThread(throwing: { try machines?.rotate(to: key) ?? [] })
     // The owners of holds, such as clones, read this backup and so need the new key. One cluster can appear both as
-    // "NAME" and as "the window of NAME", and is listed once.
+    // "NAME" and, for a hold that lasts for its retention period, as "the window of NAME". It is listed only once.
     let holds = Set(try await adopt(name).map { $0.trimmingPrefix("the window of ") }).sorted()
     applied = key
     let others = await definition.deployment.host?.performOnOtherHosts { _ in SecurityOperation.followKey } ?? []

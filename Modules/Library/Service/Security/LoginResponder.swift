@@ -43,8 +43,8 @@ struct BindRequest: Equatable {
 
 /// Answers the bind requests of a cluster's servers on a loopback port.
 ///
-/// The port is never closed, because another process could then listen on it and approve any login. The servers exit
-/// together with this process.
+/// The port is never closed, because another process could then listen on it and approve any login. The database
+/// servers exit together with this process, so none of them uses the port after it has become free.
 final class LoginResponder: Sendable {
   /// Returns the reason for refusing a login, or nil to accept it; it may block.
   typealias Check = @Sendable (BindRequest) -> String?

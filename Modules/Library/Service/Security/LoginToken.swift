@@ -33,8 +33,8 @@ struct LoginToken {
 
   /// Checks everything but the token's host and port; `now` is in seconds since 1970.
   ///
-  /// An expired token is accepted only if `isStillInUse` returns true. The connection proxy needs that to open server
-  /// connections for a client that has logged in earlier.
+  /// An expired token is accepted only if `isStillInUse` returns true. The connection proxy needs this exception,
+  /// because it opens new server connections with the token with which a client logged in earlier.
   func verify(for user: String, keys: [String: AccessKeys.Key], now: Int, isStillInUse: () -> Bool = { false })
     throws(Refusal)
   {

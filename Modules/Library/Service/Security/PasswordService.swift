@@ -12,7 +12,10 @@ struct PasswordRotation: Codable, Equatable, Sendable {
   var overlapSeconds = 0
   /// The time between two rotations, or nil if there is no schedule.
   var intervalSeconds: Int?
-  /// The time of the last rotation, and the end of its overlap unless that is over, in nanoseconds since 1970.
+  /// The time of the last rotation, in nanoseconds since 1970.
+  ///
+  /// `overlapEnds` is the time at which its password overlap ends, in the same unit, or nil once the overlap has been
+  /// ended.
   var rotatedAt: UInt64 = 0
   var overlapEnds: UInt64?
 
@@ -25,7 +28,7 @@ struct PasswordRotation: Codable, Equatable, Sendable {
     case rotate
     /// Makes the stored password the only one.
     case endOverlap
-    /// Sets the stored password in the database again, because the two may differ after a failover.
+    /// Sets the stored password in the database again, because the database may have another one after a failover.
     case reapply
   }
   func step(now: UInt64, hasPending: Bool, isNewWriter: Bool) -> Step? {
@@ -70,7 +73,8 @@ actor PasswordService {
   }
   /// Returns the stored password, or nil if there is none; blocks.
   ///
-  /// A read error is thrown, because skipping the password would leave the previous one valid in MySQL and MariaDB.
+  /// A read error is thrown instead of being treated as a missing password. In MySQL and MariaDB, an overlap is ended
+  /// by setting the stored password again, so skipping that step would leave the previous password valid.
   static func storedPassword(in secrets: ServerSecrets) throws -> String? {
     let name = ServerSecrets.passwordName
     return try secrets.text(name).flatMap { ServerSecrets.password(in: [name: $0]) }
@@ -89,8 +93,9 @@ actor PasswordService {
 
   /// Waits for the writer, and throws unless it runs in this process and the servers support the requested overlap.
   private func checkWriter(overlap: Int) async throws {
-    // This resumes a paused cluster, and waits for a failover to end.
-    // It is repeated for each pooled connection that the server has ended, as it does in a blue/green switch.
+    // The query resumes a paused cluster, and waits for a failover to end. It is retried after a lost connection,
+    // because the server may have closed all pooled connections, as in a blue/green switch, and each attempt uses up
+    // one of them.
     for attemptsLeft in (0...16).reversed() {
       do throws(SQLError) {
         _ = try await cluster.writer.rows("select 1")

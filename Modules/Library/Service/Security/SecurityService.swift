@@ -202,7 +202,7 @@ final class SecurityService: Sendable {
   /// Applies new rules to the running servers, or restores the former ones and throws; blocks.
   func tryAccess(_ file: ClusterFile, replacing old: ClusterFile) throws {
     do { try access?.update(file, machines: machineNames) } catch {
-      // The periodic update reports it if the former rules cannot be restored.
+      // If the former rules cannot be restored, the periodic `updateAccess` retries and reports the failure.
       try? access?.update(old, machines: machineNames)
       throw error
     }

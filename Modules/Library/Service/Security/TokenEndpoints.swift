@@ -28,7 +28,8 @@ struct TokenEndpoints: Equatable, Sendable {
 }
 
 extension TokenEndpoints {
-  /// Collects the addresses; `machines` are the names of all machines, and `servers` the addresses of the local ones.
+  /// Collects the addresses; `machines` are the names of all machines, and `servers` the addresses of the database
+  /// servers on this machine.
   init(
     _ file: ClusterFile, _ definition: ClusterDefinition?, _ engine: ServerEngine, machines: [String],
     servers: [EngineAddress]
@@ -41,9 +42,9 @@ extension TokenEndpoints {
       let names = engine.engine.serverNames(of: engine.cluster).filter { $0.hasSuffix(ManagedNetwork.nameSuffix) }
       groups = [Group(hosts: names, ports: [network.port] + [file.proxy?.port].compactMap(\.self))]
       guard network.service == nil else {
-        // An API service on several machines accepts the proxy's clients itself, on port 5432. The names in the
-        // servers' certificates include the proxy's addresses, and the machines' names, which all clusters share, are
-        // removed.
+        // An API service on several machines accepts the proxy's clients itself, on port 5432. The valid hosts are
+        // taken from the servers' certificates, which include the proxy's addresses. The machines' names are left out,
+        // because all clusters share them.
         let own = engine.engine.serverNames(of: engine.cluster).filter { !file.knownServerNames.contains($0) }
         groups = [Group(hosts: own.filter { !machines.contains($0) }, ports: [network.port, 5432])]
         return
