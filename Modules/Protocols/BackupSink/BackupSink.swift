@@ -46,7 +46,9 @@ extension BackupSink {
 
 /// A sink on a disk whose free space, unlike a `capacity`, also depends on other files.
 package protocol DiskBackupSink: BackupSink {
-  /// The number of bytes that can still be written, which is negative below the reserve, or nil if it is unknown.
+  /// The number of bytes that can still be written, or nil if it is unknown.
+  ///
+  /// It is the disk's free space minus the space that the sink must leave free for other files, so it can be negative.
   func freeBytes() async -> Int64?
 }
 

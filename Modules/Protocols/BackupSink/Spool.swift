@@ -6,7 +6,8 @@ import Synchronization
 /// separate object so that the forwarding task does not keep the sink alive.
 ///
 /// Each object in `near` has a marker object there, which preserves the order across restarts. The marker's name is the
-/// sequence number, and its content is the object's name. It is written before the object and deleted after it.
+/// sequence number, and its content is the object's name. The marker is written before its object, and deleted after
+/// its object.
 final class Spool: Sendable {
   private static let markerPrefix = "zz.spool/"
   static func isMarker(_ name: String) -> Bool { name.hasPrefix(markerPrefix) }
@@ -31,7 +32,9 @@ final class Spool: Sendable {
     var isStopped = false
     var failure: BackupSinkError?
     var conflict: BackupSinkError?
-    /// A warning for each of the first 16 conflicts, for callers that never use `drain`.
+    /// A warning for each of the first 16 conflicts, in which `far` already had other contents under an object's name.
+    ///
+    /// Only `drain` throws a conflict as an error, so callers that never use it need these warnings.
     var warnings: [String] = []
 
     mutating func add(_ entry: Entry) {
@@ -84,8 +87,8 @@ final class Spool: Sendable {
         try await near.write(name, bytes)
         state.withLock { $0.add(entry) }
       } catch {
-        // The failed write may have taken effect, and any readable object must reach `far`. It is therefore queued
-        // unless it is known to be absent.
+        // The failed write may have taken effect, and any readable object must reach `far`. The object is therefore
+        // queued unless it is known to be absent.
         if let found = try? await near.list(name, after: nil, limit: 1), found.first?.name != name {
           // If the marker remains, the next process removes it.
           try? await near.delete(Self.marker(number))

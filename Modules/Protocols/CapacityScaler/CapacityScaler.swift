@@ -36,8 +36,9 @@ public protocol CapacityScaler: Sendable {
 
 /// Decides the number of readers.
 ///
-/// The cluster calls the scaler once a second. It adds the missing readers, and removes only readers that it added
-/// itself. Install one with `ReaderScaling(MyScaler())`, and test it with `ReaderScalerConformance`.
+/// The cluster calls the scaler once a second. The cluster then adds the missing readers or removes the excess ones,
+/// but it removes only readers that it has added for the scaler. Install one with `ReaderScaling(MyScaler())`, and test
+/// it with `ReaderScalerConformance`.
 ///
 /// ## Contract
 ///

@@ -7,7 +7,9 @@ import BorealisSystem
 /// caches share the rest in proportion to the sizes of their instances.
 package struct CacheBudget: Sendable {
   package static let own = Guarded(CacheBudget(memoryBytes: SystemInfo.memoryBytes))
-  /// The smallest page cache, which is one unit of its allocation, and the smallest buffer pool of a server, in bytes.
+  /// The minimum sizes of a page cache and of a server's buffer pool, in bytes.
+  ///
+  /// A page cache allocates its memory in units of `pagesMin`, so it cannot be smaller.
   package static let (pagesMin, buffersMin): (UInt64, UInt64) = (32 << 20, 16 << 20)
 
   /// The memory for all caches; the remainder is for the storage nodes, connections and queries.

@@ -1,9 +1,10 @@
 /// Identifies one attempt to commit a transaction, so that its outcome can be determined after a failover.
 ///
 /// A client has one row in the SQLite table `borealis_commits`, and each transaction stores its attempt number there.
-/// `resolve` stores that number too, so an attempt that reaches the writer after its outcome was queried cannot commit.
+/// Storing the number (a *claim*) succeeds only if the row has a lower one. `resolve` stores the number too, so an
+/// attempt that reaches the writer after its outcome was queried cannot commit.
 package struct CommitTicket: Hashable, Sendable {
-  /// Without rowids, the table does not disturb `last_insert_rowid()`.
+  /// The statement that creates the table, which has no rowids so that its inserts do not change `last_insert_rowid()`.
   private static let createTable = """
     CREATE TABLE IF NOT EXISTS main.borealis_commits \
     (client INTEGER PRIMARY KEY, attempt INTEGER NOT NULL, committed INTEGER NOT NULL, used INTEGER NOT NULL) \
@@ -15,11 +16,13 @@ package struct CommitTicket: Hashable, Sendable {
     insert + " DO UPDATE SET attempt = $2, committed = 1, used = excluded.used WHERE attempt < $2"
   private static let fence =
     insert + " DO UPDATE SET committed = committed AND attempt = $2, attempt = max(attempt, $2) RETURNING committed"
-  /// A row is kept for a day, which is much longer than any client asks for an outcome.
+  /// The statement that deletes the rows that were unused for a day, long after their clients have stopped asking for
+  /// an outcome.
   private static let expire = "DELETE FROM main.borealis_commits WHERE used < strftime('%s') - 86400"
   /// The ticket that a tentative transaction claims on its snapshot, where the claim is never committed.
   ///
-  /// The writer makes a claim before it replays the statements, so this gives both connections the same initial state.
+  /// The writer claims a ticket before it replays the transaction's statements. Making a claim on the snapshot too lets
+  /// the statements start from the same connection state in both runs.
   package static let tentative = CommitTicket(client: 0, attempt: 2)
 
   let client: Int64

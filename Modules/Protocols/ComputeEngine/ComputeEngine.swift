@@ -161,7 +161,7 @@ public protocol EngineInstance: AnyObject, Sendable {
   func hasOtherClients() async -> Bool
   /// Opens a connection for use in this process.
   func connect() async throws(SQLError) -> any SQLConnection
-  /// Does work that would delay the next writer, before a planned failover and while clients keep running.
+  /// Prepares a planned failover while clients keep running, by doing work that would otherwise delay the next writer.
   ///
   /// The method must return even if the work fails, in which case the next writer takes longer to start.
   func prepareHandover() async
@@ -226,7 +226,8 @@ public struct EngineStatistics: Hashable, Sendable {
   public var dataBytes: UInt64?
   /// Bytes of `dataBytes` that are free, to be used again.
   public var freeDataBytes: UInt64?
-  /// What Parallel Query has saved, or nil if the storage nodes filter no pages for this engine.
+  /// The counters of the data that Parallel Query has filtered out, or nil if the storage nodes filter no pages for
+  /// this engine.
   public var parallelQuery: ParallelQueryCounts?
   /// Creates statistics with all counters at zero.
   public init() {}

@@ -7,7 +7,7 @@ package struct ActiveSession: Hashable, Sendable {
   package var waitType: String
   package var waitEvent: String
   package var statement: String
-  /// These four are empty if the engine does not know them.
+  /// The session's user, database, application and client, each of which is empty if the engine does not know it.
   package var (user, database, application, client) = ("", "", "", "")
 
   package init(waitType: String, waitEvent: String, statement: String) {

@@ -21,6 +21,8 @@ package protocol InstanceConnection: SQLConnection {
   /// The connection's own state.
   var state: ConnectionState<Thread> { get }
   /// Whether the connection holds on to its thread after `close`, so that each further `close` interrupts it again.
+  ///
+  /// SQLite needs the repetition, because it ignores an interrupt that arrives before a statement has started.
   static var keepsClosedThread: Bool { get }
 
   /// Waits until the instance's attachment is usable and returns it, or returns nil if the instance has stopped.
@@ -41,7 +43,7 @@ package protocol InstanceConnection: SQLConnection {
 package final class ConnectionState<Thread: Sendable>: Sendable {
   fileprivate struct Values: Sendable {
     var thread: Thread?
-    /// The generation of the attachment on which the thread was made.
+    /// Identifies the attachment on which the thread was made, and counts the instance's role changes up to then.
     var generation: AttachmentGeneration?
     var isInTransaction = false
     var isLost = false
@@ -120,7 +122,9 @@ extension InstanceConnection {
     if isClosed { throw lost("the connection is closed") }
     return new
   }
-  /// Returns the `current` thread for a query after `begin`, or calls `settle` with a failure and throws.
+  /// Returns the `current` thread for a query for which `begin` has been called.
+  ///
+  /// If that fails, it calls `settle` to register the query as failed, and throws.
   package func currentForQuery(wasIn: Bool) async throws(SQLError) -> Thread {
     do throws(SQLError) { return try await current() } catch {
       settle(wasIn: wasIn, isIn: false, isQuery: true, failed: true)

@@ -16,7 +16,7 @@ extension EngineAttachment {
   package var keepsTransactions: Bool { false }
 }
 
-/// Counts the attachments of an instance, and the changes of its role among them.
+/// Counts the attachments of an instance, and how many of them have changed the instance's role.
 package struct AttachmentGeneration: Equatable, Sendable {
   private let attachments: UInt64
   /// The number of role changes so far; a connection that was opened at a lower number is no longer usable.
@@ -58,7 +58,9 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
       self.bounds = bounds
       self.own = own
     }
-    /// Replaces the bounds if `capacity` is outside them, which indicates a change of the instance class.
+    /// Sets both the minimum and the maximum to `capacity` if it is outside the current bounds.
+    ///
+    /// Such a capacity means that the instance class has been changed.
     package mutating func resize(to capacity: InstanceCapacity) {
       if !bounds.contains(capacity) { bounds = capacity...capacity }
     }

@@ -3,8 +3,8 @@ import Synchronization
 
 /// Propagates the cancellation of a task to its job on a connection's thread.
 ///
-/// A queued job never starts. A running job is interrupted repeatedly until it ends, because an interrupt between two
-/// statements of a transaction has no effect.
+/// If the job is still queued when its task is cancelled, it never starts. A running job is interrupted repeatedly
+/// until it ends, because an interrupt between two statements of a transaction has no effect.
 package final class Interruption: Sendable {
   private enum Phase: Sendable { case waiting, running, over }
   private struct State: Sendable {

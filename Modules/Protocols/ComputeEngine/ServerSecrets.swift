@@ -26,8 +26,9 @@ package struct ServerSecrets: Sendable {
   private static let confidential = [passwordName, pendingName, "cluster-password", "ca.key"]
   /// The names of all secret files; any other name that another machine sends is ignored.
   ///
-  /// They are read in this order and written in reverse. Neither a concurrent read nor a crash can therefore yield a
-  /// new password without the marker which says that the database does not have it yet.
+  /// They are read in this order and written in reverse. The marker `unsetMark`, which says that the database may not
+  /// have the stored password yet, is thus written before the password and read after it. Neither a concurrent read nor
+  /// a crash can therefore yield a new password without that marker.
   private static let names = [
     passwordName, "cluster-password", "ca.key", "ca.crt", "databases", pendingName, rotationName, unknownMark,
     unsetMark,

@@ -43,7 +43,8 @@ package enum StatementKind: Hashable {
   }
   /// Returns whether a text may commit in PostgreSQL or SQLite, including with SQLite's `RELEASE`.
   ///
-  /// Inside a transaction, several statements count only if they contain a keyword that could end it.
+  /// Inside a transaction, a text of several statements may commit only if it contains a keyword that could end the
+  /// transaction.
   package static func mayCommit(_ sql: String, isInTransaction: Bool) -> Bool {
     let kind = StatementKind(sql)
     guard isInTransaction else { return kind.mayCommit(isInTransaction: false) }
@@ -75,7 +76,7 @@ package enum TransactionBoundary: Sendable {
 
   /// Returns nil for any other statement, including variants such as `ROLLBACK TO` and `AND CHAIN`.
   package init?(_ sql: String) {
-    // These statements are short, whereas others can have hundreds of megabytes.
+    // A transaction boundary is short, so the length check avoids splitting a text of hundreds of megabytes.
     guard sql.utf8.count <= 4096,
       ["commit", "end", "rollback", "abort", "begin", "start"].contains(StatementKind.firstWord(of: sql))
     else { return nil }

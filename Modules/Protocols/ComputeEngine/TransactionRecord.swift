@@ -101,7 +101,7 @@ extension TransactionRecord.Outcome {
         : .changes(try session.execute(sql, parameters: parameters))
     } catch { self = .failure(error) }
   }
-  /// Returns the number of changed rows or the result rows, with the other one empty, or throws the statement's error.
+  /// Returns the statement's result, or throws its error; `changes` is 0 for a query, and `rows` is empty otherwise.
   package func get() throws(SQLError) -> (changes: Int, rows: [SQLRow]) {
     switch self {
     case .changes(let count): (count, [])

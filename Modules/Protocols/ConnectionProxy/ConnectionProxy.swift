@@ -65,7 +65,7 @@ public struct ProxyStart: Sendable {
   ///
   /// `revoke` is called when the connection must be closed, because its instance has failed or changed its role.
   package var lease: @Sendable (_ revoke: @escaping @Sendable () -> Void) -> ServerLease? = { _ in nil }
-  /// Returns whether another client would leave the cluster enough file descriptors.
+  /// Returns whether the cluster would still have enough free file descriptors after the pool accepts another client.
   package var hasFreeFiles: @Sendable () -> Bool = { true }
 
   package init(

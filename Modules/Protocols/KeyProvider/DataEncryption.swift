@@ -40,7 +40,8 @@ package enum EncryptedFormat {
   package static let nodeMagic = Array("BLENCKEY".utf8)
   /// The folder of an encrypted sink that holds its wrapped data keys.
   package static let keyFolder = "zz.keys/"
-  /// The bytes that follow the header of an encrypted file with the commits that a failover between Regions lost.
+  /// The bytes that follow the header of an encrypted file in which a storage node has saved acknowledged commits that
+  /// a recovery voided.
   package static let lostCommitsMagic = Array("BLENCLOG".utf8)
 }
 

@@ -28,7 +28,7 @@ public struct KeyProviderError: Error, Hashable, Sendable, CustomStringConvertib
   public enum Code: String, Hashable, Sendable {
     /// The key service cannot be reached; the same call may succeed later.
     case unavailable
-    /// The key is disabled, or this process may not use it; a running cluster stops if that lasts.
+    /// The key is disabled, or this process may not use it; a running cluster stops if the error persists.
     case denied
     /// The key does not exist.
     case notFound

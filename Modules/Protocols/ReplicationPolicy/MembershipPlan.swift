@@ -143,7 +143,7 @@ extension GroupConfiguration {
 
   /// Returns the next configuration, in which the pending rule is in force and only its members remain.
   ///
-  /// The caller must ensure that every new member, and thus a write quorum of the pending rule, has all records up to
+  /// The caller must ensure that every new member and a write quorum of the pending rule have all records up to
   /// `hydrationTarget`. P18 §4.1 switches to the new rule in one membership epoch. Here the writer first goes through a
   /// handover epoch, in which both rules apply, so that a recovery after a crash during the switch still knows both the
   /// old and the new members.

@@ -172,7 +172,8 @@ extension ReplicationPolicy {
     let both = oldWrites.and(newWrites)
     // A recovery with the old rule must find earlier writes and the proposal of the transition.
     try requireOverlap(reads: oldReads, writes: oldWrites, step + ", begun")
-    // It must also find the writes during the transition, and its commit or revert.
+    // That recovery must also find the writes made during the transition, and the configuration that commits or reverts
+    // the transition.
     try requireOverlap(reads: oldReads, writes: both, step + ", in progress")
     try requireOverlap(writes: oldWrites, both, step + ", in progress")
     // After the commit, the new quorums must cover later writes, hydrated data and the writes of the transition.

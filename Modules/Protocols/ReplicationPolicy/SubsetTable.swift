@@ -37,7 +37,8 @@ struct SubsetTable {
         let smaller = theirs.subtracting(MemberSet(member: member))
         if smaller != theirs, other.contains(smaller) { theirs = smaller }
       }
-      // The sets are visited in ascending order, so the first match is minimal.
+      // `mine` is minimal too: each of its subsets has a lower raw value, and would have matched earlier if it were a
+      // quorum.
       return (mine, theirs)
     }
     return nil

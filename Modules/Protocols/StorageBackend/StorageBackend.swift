@@ -99,8 +99,9 @@ public protocol StorageBackend: Sendable {
 
   /// Returns the reason why reopening the storage would not find the data, or nil if it would.
   ///
-  /// An open file outlives its name, so a node whose files were deleted would otherwise continue until its process
-  /// ends. The node calls this about once a second, on a thread that may block. The default returns nil.
+  /// A deleted file remains usable while it is open. Without this check, a node whose files were deleted would keep
+  /// acknowledging records that disappear when its process ends. The node calls this about once a second, on a thread
+  /// that may block. The default returns nil.
   func findLoss() -> StorageBackendError?
   /// The number of bytes that can still be written, or nil if it is unknown.
   ///
@@ -121,7 +122,8 @@ public protocol StorageBackend: Sendable {
   /// It may be called on any thread. After false, the node performs the job with the mandatory calls. The default
   /// returns false.
   func begin(_ job: StorageJob, for lane: any LogLane) -> Bool
-  /// The object through which a waiting thread can drive the queue of `begin`; the default is nil.
+  /// The object that lets a thread that waits for a commit perform the jobs that `begin` has queued; the default is
+  /// nil.
   ///
   /// Backends that share a queue return the same object.
   var leadership: (any FlushLeadership)? { get }

@@ -26,7 +26,7 @@ public enum StorageLane: UInt8, Sendable, Hashable, CaseIterable {
 public struct StorageJob: Sendable, Hashable {
   /// A number that the node increments for each job.
   public var id: UInt64
-  /// Which lane it occupies until completed.
+  /// The lane that the job occupies until it has completed.
   public var lane: StorageLane
   /// What to do, in order.
   public var operations: [StorageOperation]

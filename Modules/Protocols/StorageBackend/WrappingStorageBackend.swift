@@ -34,7 +34,10 @@ extension WrappingStorageBackend {
   public func truncate(_ file: StorageFile, to size: ByteCount) throws(StorageBackendError) {
     try base.truncate(file, to: size)
   }
-  /// Forwards to `base`, so queued jobs bypass the wrapper; return false to see every write and sync.
+  /// Forwards to `base`.
+  ///
+  /// If it is true, `base` can perform jobs of the log lane itself, without calling the wrapper's `write` and `sync`. A
+  /// wrapper that must see every write and sync has to return false.
   public var queuesLogJobs: Bool { base.queuesLogJobs }
   /// Forwards to `base`.
   public func begin(_ job: StorageJob, for lane: any LogLane) -> Bool { base.begin(job, for: lane) }

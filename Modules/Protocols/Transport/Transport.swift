@@ -32,13 +32,13 @@ extension MessageReceiver {
 /// 4. Messages to a peer that is not registered are dropped and counted.
 /// 5. `send` may be called from any thread, including from inside a delivery.
 public protocol Transport: Sendable {
-  /// Delivers later messages for `peer` to `receiver`; replaces an earlier one.
+  /// Delivers later messages for `peer` to `receiver`; replaces any earlier receiver of that peer.
   func register(_ peer: PeerID, _ receiver: any MessageReceiver)
   /// Ends delivery to `peer`.
   func unregister(_ peer: PeerID)
   /// Sends encoded bytes. The array is shared, not copied.
   func send(_ bytes: [UInt8], to peer: PeerID)
-  /// Sends several messages, in order, as `send` does each.
+  /// Sends several messages in order, each with the same guarantees as `send(_:to:)`.
   func send(_ messages: [Outgoing])
   /// The counters of the messages sent so far.
   var statistics: TransportStatistics { get }

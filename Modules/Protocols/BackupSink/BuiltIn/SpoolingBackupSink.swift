@@ -20,7 +20,8 @@ public final class SpoolingBackupSink: BackupSink {
 
   /// The capacity of `far`, which is the final destination.
   public var capacity: UInt64? { spool.far.capacity }
-  /// The warnings of `far`, and warnings about objects that were discarded because `far` had other contents.
+  /// The warnings of `far`, and warnings about objects that were discarded because `far` already had different contents
+  /// under the same name.
   public var warnings: [String] { spool.far.warnings + spool.warnings }
   /// The bytes that `far` does not have yet, including those of an earlier process once `near` has been listed.
   public var backlogBytes: UInt64 { spool.backlogBytes }
@@ -36,7 +37,8 @@ public final class SpoolingBackupSink: BackupSink {
   /// Reads from `near`, or else from `far`.
   public func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
     try Self.check(name)
-    // Objects move from near to far, so one that moves meanwhile is found by asking in this order.
+    // An object is deleted from `near` only once `far` has it. Reading `near` first therefore finds the object even if
+    // it is forwarded between the two reads.
     do { return try await spool.near.read(name, range) } catch {
       guard error.code == .notFound else { throw error }
       return try await spool.far.read(name, range)

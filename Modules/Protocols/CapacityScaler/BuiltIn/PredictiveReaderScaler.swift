@@ -1,7 +1,7 @@
 import BorealisClusterModel
 public import BorealisCore
 
-/// Adds readers before their daily load arrives.
+/// Adds readers ahead of load that recurs at the same time every day.
 ///
 /// `ClusterLoad.history` predicts the peak load within the next `lead` from earlier days. The scaler keeps at least
 /// enough readers that their mean load at that peak would not exceed the target, which is a CPU utilization or a number

@@ -41,7 +41,8 @@ public struct PredictiveScaler: CapacityScaler, Hashable {
       let sharers = instance.role == .writer ? 1 : max(1, cluster.readers.count)
       load.processorsUsed = max(load.processorsUsed, expected.processors / Double(sharers))
       load.memoryWanted = max(load.memoryWanted, ByteCount(UInt64(expected.memoryBytes)))
-      // An idle server uses a little CPU. If that counted as expected clients, the cluster would never pause again.
+      // Expected clients prevent a pause. Less than 0.1 processors does not count as clients, because even an idle
+      // server uses a little CPU, and the cluster would then never pause again.
       if expected.connections >= 0.5 || expected.processors >= 0.1 { load.idleNanoseconds = 0 }
     }
     return reactive.capacity(for: load, in: cluster, now: now)

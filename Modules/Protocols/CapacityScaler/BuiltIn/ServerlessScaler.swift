@@ -3,8 +3,9 @@ public import BorealisCore
 
 /// An instance that grows immediately with its load, shrinks gradually and can pause, like Aurora Serverless v2.
 ///
-/// The *demand* is the capacity that the load would fill, by CPU or by memory. An instance can use more CPU than its
-/// capacity, so a single measurement shows the whole demand.
+/// The *demand* is the capacity that the load would fill, by CPU or by memory. An instance may use more CPU than its
+/// current capacity provides, so the measured use is not cut off at that capacity, and one measurement shows how far it
+/// must grow.
 ///
 /// - When the demand exceeds 90 % of the capacity, the instance grows until the demand is 70 %.
 /// - After a minute in which four fifths of the capacity would have sufficed, it shrinks by an eighth every 15 s.

@@ -5,8 +5,8 @@ public import BorealisCore
 ///
 /// Readers are added, several at once, when the load has been above the target for a fifth of `scaleOutCooldown`. One
 /// is removed when the others would have stayed below 90 % of the target for three times `scaleInCooldown`. After each
-/// change in their number, the next change waits at least for its cooldown. In a cluster without readers, the writer's
-/// load is used.
+/// change in the number of readers, an addition waits at least `scaleOutCooldown`, and a removal at least
+/// `scaleInCooldown`. In a cluster without readers, the writer's load is used.
 ///
 /// Source: Aurora user guide, "Amazon Aurora Auto Scaling with Aurora Replicas".
 public struct TargetTrackingScaler: ReaderScaler, Hashable {

@@ -19,8 +19,8 @@ public struct FullAndTailPolicy: ReplicationPolicy {
   public func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule {
     let full = active.filter(members) { $0.kind == .full }
     var write = [Threshold(4, of: active)]
-    // Write quorums must overlap. The full segments overlap every set of four out of six only if there are three or
-    // more.
+    // Write quorums must overlap. A quorum of four out of six omits two segments, so it is certain to include a full
+    // segment only if at least three are full.
     if full.count >= 3 { write.append(Threshold(full.count, of: full)) }
     return QuorumRule(write: [write], read: [[Threshold(3, of: active), Threshold(1, of: full)]])
   }
@@ -38,8 +38,9 @@ public struct FullAndTailPolicy: ReplicationPolicy {
 extension ReplicationPolicy where Self == FullAndTailPolicy {
   /// Three full and three tail copies.
   public static var fullAndTail: FullAndTailPolicy { FullAndTailPolicy() }
-  /// The default of clusters, which is `fullAndTail` except that a volume that was created with `aurora` keeps
-  /// `aurora`.
+  /// The default policy of a cluster.
+  ///
+  /// It is the same as `fullAndTail`, except that an existing volume that was created with `aurora` keeps that policy.
   public static var standard: FullAndTailPolicy {
     var policy = FullAndTailPolicy()
     policy.isStandard = true

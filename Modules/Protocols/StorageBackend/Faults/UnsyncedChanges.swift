@@ -8,7 +8,9 @@ import BorealisSystem
 /// the previous contents and continues with the next older change.
 struct UnsyncedChanges {
   static let sectorSize: UInt64 = 512
-  /// The granularity at which a crash keeps or undoes a release, like the block size of a file system.
+  /// The granularity at which a crash keeps or undoes a release of disk space (a punched hole).
+  ///
+  /// It corresponds to the block size of a file system.
   static let releaseUnit: UInt64 = 4096
   /// The size in bytes above which `arena` is freed after a sync.
   private static let keptCapacity = 1 << 20

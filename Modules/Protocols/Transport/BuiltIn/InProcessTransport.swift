@@ -74,7 +74,7 @@ public final class InProcessTransport: Transport {
     return try body()
   }
 
-  /// The maximum nesting of deliveries on one thread, beyond which messages wait until the innermost one returns.
+  /// The maximum nesting of deliveries on one thread, beyond which messages wait until the innermost delivery returns.
   ///
   /// Deliveries nest when a receiver replies from within `receive`. Each level keeps its message in memory, which can
   /// be 1 MiB during hydration.
