@@ -19,7 +19,8 @@ enum LaboratoryLauncher {
       return
     }
     let path = SystemInfo.sibling(named: "borealis-lab")
-    // The signal mask survives exec, and the threads of the concurrency runtime block most signals.
+    // Unblock all signals. The threads of Swift's concurrency runtime block most of them, and the new program would
+    // inherit this thread's signal mask.
     var noSignals = sigset_t()
     sigemptyset(&noSignals)
     pthread_sigmask(SIG_SETMASK, &noSignals, nil)

@@ -158,7 +158,8 @@ extension MountOptions {
   ///
   /// PostgreSQL exits if it cannot fill a new 16 MiB WAL segment, and SQLite's WAL needs 4 MiB until its checkpoint.
   private static let logSegment = ByteCount.mebibytes(16)
-  /// The maximum reserve, which leaves space for the storage nodes' logs until they are coalesced.
+  /// The upper limit of the reserve, which is the free space that is kept for the storage nodes' logs until they are
+  /// coalesced.
   private static let reserveMax = ByteCount.gibibytes(1)
   /// The reserve is at most the total space divided by this number.
   private static let reserveDivisor: UInt64 = 16

@@ -18,8 +18,8 @@
   /// A link with a random code that logs one browser tab in to the console, once and within ten minutes.
   ///
   /// Each link is a file in the folder `console-links` of the cluster or service, so creating one needs write access
-  /// there. The file is an HTML redirect to the link. Opening it keeps the code out of the browser's command line,
-  /// which other users can see.
+  /// there. The file is an HTML redirect to the link. Opening the file instead of the link keeps the code out of the
+  /// browser's command line, which other users can see.
   package struct LoginLink: Sendable {
     private static let lifetimeSeconds = 600
     private static let marker = "#code="

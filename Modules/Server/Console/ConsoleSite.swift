@@ -45,8 +45,9 @@
       return await onThread { LoginLink.redeem(code, in: directory) }
     }
 
-    /// Answers a request; `hasRedeemedLink` means that the agent that has forwarded it has already verified its login
-    /// link.
+    /// Answers a request.
+    ///
+    /// `hasRedeemedLink` means that an agent has forwarded the request, and has already verified the login link in it.
     package func respond(to request: HTTPRequest, hasRedeemedLink: Bool = false) async -> HTTPResponse {
       var response = await route(request, hasRedeemedLink)
       response.add(headers: [

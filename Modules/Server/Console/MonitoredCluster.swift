@@ -50,7 +50,7 @@
       fetchFiles = { service.fetchFiles(of: record, unlessWithin: $0) }
     }
 
-    /// Whether it is a problem if the cluster does not respond.
+    /// Whether the cluster is expected to be running, so that a missing response indicates a problem.
     var isMeantToRun: Bool {
       state.map {
         !isPaused && !$0.instances.isEmpty

@@ -33,8 +33,8 @@ public final class LifecycleService: Sendable {
     public var storage: String?
     /// The keys that can encrypt clusters, such as `file:/etc/borealis.key`, by the names that requests use.
     ///
-    /// The entry `defaultKey` is required if there is any, and also encrypts the catalog. If the key of a name changes,
-    /// the clusters that use it are rotated to the new one.
+    /// The entry `defaultKey` is required unless the dictionary is empty, and its key also encrypts the catalog. If the
+    /// key of a name changes, the clusters that use it are rotated to the new one.
     public var keys: [String: String] = [:]
     /// Keys that are only used for reading, such as the former default key.
     public var otherKeys: [String] = []
@@ -48,8 +48,8 @@ public final class LifecycleService: Sendable {
     public var storageLimit: ByteCount?
     /// The configuration folder that `borealis join` has written, for a service on several machines.
     ///
-    /// The machine's agent (`borealis serve`) must be running. The process that opens the `LifecycleService` becomes
-    /// the leader until it closes it. If that is your own program, no process serves the RDS API meanwhile.
+    /// The machine's agent (`borealis serve`) must be running. The process that opens the `LifecycleService` is the
+    /// leader until it calls `close()`. If that process is your own program, no process serves the RDS API meanwhile.
     public var machine: String?
     /// The time after which the copies of a machine that does not respond are rebuilt on another one of its zone.
     public var replaceAfter = Duration.seconds(600)
@@ -99,7 +99,7 @@ public final class LifecycleService: Sendable {
     } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
   }
 
-  /// The machines and the clusters that lack a copy of their volume, or nil if the service has one machine.
+  /// The state of all machines, and a list of the clusters that lack a copy of their volume; nil on one machine.
   package var status: ServiceStatus? { supervisor.driver?.status(of: catalog) }
   /// Answers the HTTP requests that the machines forward, and calls `onLoss` when this process stops being the leader.
   package func serveMachines(

@@ -8,7 +8,7 @@
     private static let kind = "scalable-target"
 
     let cluster: ClusterRecord
-    /// The registration as AWS's structure of this name, plus `Tags` and `Policy`, or `.null` for an unregistered
+    /// The registration as AWS's `ScalableTarget` structure, plus `Tags` and `Policy`, or `.null` for an unregistered
     /// cluster.
     var settings: AWSValue
 

@@ -29,7 +29,9 @@
 
   /// Runs the calls of the Data API; every method blocks.
   private struct DataAPI: Sendable {
-    /// The timeout of a call, which lets it end before SDKs give up after 60 seconds and repeat it.
+    /// The timeout of a call.
+    ///
+    /// It is shorter than the 60 seconds after which the AWS SDKs give up and send the request again.
     private static let callMilliseconds: UInt64 = 45_000
     private static let start = "START TRANSACTION"
 

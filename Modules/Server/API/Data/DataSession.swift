@@ -57,7 +57,8 @@
     /// Runs `body` on a thread, and waits for it until a deadline of the monotonic clock; blocks.
     ///
     /// At the deadline, the statement is canceled unless `continues` is set. `release` is called when `body` has ended.
-    /// After a cancellation, `isUsable` is false, because the cancel request might still hit the next statement.
+    /// After a cancellation, its argument `isUsable` is false, because the cancel request might still hit the next
+    /// statement.
     func perform(
       until deadline: UInt64, continues: Bool, _ body: @escaping @Sendable (DataSession) throws -> AWSValue,
       release: @escaping @Sendable (_ isUsable: Bool) -> Void

@@ -61,8 +61,8 @@
       }
     }
     func path(of instance: InstanceRecord, in cluster: ClusterRecord) -> String {
-      // On several machines, the leader deletes its copies of the instances' folders at a failover, so the file is
-      // outside.
+      // In a service on several machines, the instances' folders here are only copies that the leader fetches from the
+      // hosts, and deletes at a failover. The file is therefore kept directly in the cluster's directory.
       guard service.options.machine == nil else { return "\(service.directory(of: cluster))/os-metrics-\(instance.id)" }
       return service.folder(of: instance, in: cluster) + "/os-metrics"
     }

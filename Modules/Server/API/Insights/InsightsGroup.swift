@@ -56,8 +56,8 @@
       if let name = wanted?.first(where: { !group.dimensions.map(\.name).contains($0) }) { throw unknown(name) }
       guard (1...25).contains(limit) else { throw .insights("Limit must be from 1 to 25.") }
       let dimensions = group.dimensions.filter { wanted?.contains($0.name) ?? true }
-      // The values are joined by line breaks. They can be split again, because only the last one can contain a line
-      // break.
+      // A group's key consists of its dimensions' values, joined by line breaks. The key can be split again, because
+      // only a statement can contain a line break, and the statement is always the last dimension.
       let groups = profile.groups { session in dimensions.map { $0.value(session) }.joined(separator: "\n") }
       return groups.prefix(limit).map { found in
         let values = found.key.utf8.split(

@@ -28,8 +28,8 @@
         },
         clusterOperation("DeleteDBCluster", name + deletion) { try await deleteCluster($0) },
         clusterOperation("StartDBCluster", name) { try await service.startCluster(namedCluster($0)) },
-        // After this request, Ansible waits for the status `available`, which RDS keeps for a while. The delay imitates
-        // that.
+        // RDS still reports the status `available` for a while after this request, and Ansible waits until it sees that
+        // status. The stop is therefore delayed here too.
         clusterOperation("StopDBCluster", name) { try await service.stopCluster(namedCluster($0), after: .seconds(3)) },
         clusterOperation("FailoverDBCluster", name + ["TargetDBInstanceIdentifier"]) { request in
           let (cluster, member) = (try namedCluster(request), "TargetDBInstanceIdentifier")

@@ -3,7 +3,9 @@
   import BorealisLifecycle
 
   extension APIContext {
-    /// The operations of RDS's DB security groups, which a cluster can list in `VpcSecurityGroupIds` like EC2's groups.
+    /// The operations on RDS's DB security groups.
+    ///
+    /// A cluster can list these groups in `VpcSecurityGroupIds`, in the same way as EC2 security groups.
     var securityGroupOperations: [AWSOperation] {
       let name = "DBSecurityGroupName"
       func operation(

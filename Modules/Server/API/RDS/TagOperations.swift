@@ -73,7 +73,9 @@
       catalog[subnetGroup: name, region]["Tags"].textMembers = annotations.tags
     }
 
-    /// Returns the annotations, which are empty for default groups and for readers that auto scaling has added.
+    /// Returns the resource's tags and stored API settings.
+    ///
+    /// Default parameter groups, the default subnet group and readers that auto scaling has added have none.
     func annotations(in service: LifecycleService) throws -> Annotations {
       var (catalog, found) = (service.catalog, Annotations())
       switch kind {

@@ -90,8 +90,8 @@
       var last = 0
       return try read(from: nil, lines: 10_000).text.split(separator: "\n").compactMap { line in
         if let time = LogTail.time(atStartOf: String(line.prefix(40).trimmingPrefix("# Time: "))) {
-          // Times are limited to that of the last write. One from a logged statement or in another time zone could
-          // otherwise move all later lines into the future.
+          // No time may exceed that of the file's last write. Otherwise, a timestamp that is part of a logged
+          // statement, or that is in another time zone, could move all later lines into the future.
           last = max(last, min(Int((time * 1000).rounded()), lastWrittenSeconds * 1000 + 999) - 1)
         }
         guard last > 0 else { return nil }

@@ -87,8 +87,8 @@
       try? secret.move(Secret.pending, to: nil)
       return secret
     }
-    /// Requests that the secret's current password is set in the database again, because a backtrack may have undone
-    /// it.
+    /// Requests that the secret's current password is set in the database again, because a backtrack may have restored
+    /// an older password.
     mutating func reapplyMasterSecret(of cluster: ClusterRecord, after backtrack: String?) {
       guard var secret = managedSecret(of: cluster), let password = secret.version(labeled: Secret.current)?.password
       else { return }

@@ -37,7 +37,9 @@
     var expires: UInt64?
     /// The rotation schedule of a master secret.
     var schedule: Schedule?
-    /// The ID of the last backtrack after which the password was set in the database again, in case it had been undone.
+    /// The ID of the last backtrack after which this secret's password was set in the database again.
+    ///
+    /// Setting it again is necessary because a backtrack can undo a change of the password.
     var lastBacktrack: String?
 
     init(region: String, name: String) {

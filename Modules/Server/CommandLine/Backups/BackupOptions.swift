@@ -71,8 +71,9 @@ struct SourceOptions: ParsableArguments {
   @OptionGroup var moved: MovedSourceOptions
   @OptionGroup var keys: SourceKeyOptions
 
-  /// Returns the options with `key`, the key of a new copy, as a further source key, so that `--key` can serve for
-  /// both.
+  /// Returns these options with `key` added to the keys that are tried on the source backup.
+  ///
+  /// `key` is the `--key` of the new copy. If the source has the same key, the user then needs to name it only once.
   func trying(_ key: String?) -> SourceOptions {
     var options = self
     if let key, key != "none" { options.keys.sourceKey.insert(key, at: 0) }

@@ -171,7 +171,7 @@ private struct NewCluster {
   /// Creates the cluster directory, and prints how to continue.
   ///
   /// `derived` has the original's settings. If it is nil, the cluster takes only the database server's settings from
-  /// the backup, and otherwise has the defaults.
+  /// the backup, and all other settings have their defaults.
   func create(
     _ derived: ClusterFile?, _ options: NewClusterOptions, _ backup: BackupOptions, isCopied: Bool,
     isReplacement: Bool = false

@@ -129,8 +129,8 @@ struct DetachCommand: ParsableCommand {
     }
     let progress = ByteProgress("copied")
     var (backup, problem): (BackupStatus?, String?)
-    // A writer that has just started does not report its origin yet, so `inherits` must confirm that the copy is
-    // complete.
+    // The status normally lacks an origin only when the copy is complete. A writer that has just started reports none
+    // either, so `inherits` must confirm the completion.
     repeat {
       Thread.sleep(forTimeInterval: 0.2)
       try client.ask(ControlRequest(.status)) { if case .status(let status) = $0 { backup = status.backup } }

@@ -111,7 +111,8 @@ enum ClientInput {
     guard pipe(&ends) == 0 else {
       throw ControlError("cannot create a pipe for the client: \(String(cString: strerror(errno)))")
     }
-    // If a child inherited both ends of the pipe, it would not notice that the other child has exited.
+    // The feed and the client must each inherit only their own end of the pipe, or neither would notice that the other
+    // has exited.
     for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
     let feed = try ForegroundProcess(SystemInfo.executable, arguments, output: ends[1])
     dup2(ends[0], STDIN_FILENO)

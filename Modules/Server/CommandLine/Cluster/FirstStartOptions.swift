@@ -99,7 +99,8 @@ struct FirstStartOptions: ParsableArguments {
     guard readers >= 0 else { throw ControlError("--readers must be from 0 to 15, not \(readers)") }
     var file = ClusterFile(identifier: name ?? "demo", readers: readers, size: size ?? InstanceClass.localSmall.name)
     file.storage = try address()?.text ?? known?.storage
-    // Keep the default policy of earlier releases if one of them has begun to create the cluster.
+    // Earlier releases used `aurora` by default. If an incomplete first start has chosen it, it remains the default
+    // here.
     if known?.replication == AuroraPolicy().name { file.replication = AuroraPolicy().name }
     file.replication =
       replication ?? (file.storage == nil ? file.replication : zonePools == nil ? "single" : "majority")

@@ -80,7 +80,8 @@ struct PSQL: DatabaseClient {
           + "connect over TCP instead: \(target.line)"
       )
     }
-    // The user's settings for other servers could redirect the connection, or demand an authentication that it lacks.
+    // The user's settings for other servers could redirect the connection, or require an authentication method that the
+    // socket does not use.
     for name in ["PGHOSTADDR", "PGSERVICE", "PGCHANNELBINDING", "PGREQUIREAUTH", "PGREQUIREPEER"] { unsetenv(name) }
     // The appended host and port override those of the endpoint.
     return "\(endpointTarget) host=\(ConnectionTarget.quoted(folder)) port=\(port)"

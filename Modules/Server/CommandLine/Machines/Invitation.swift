@@ -146,8 +146,9 @@ struct Invitation: Codable, Equatable {
     let defaults: KeyValuePairs = [
       "ETCD_DATA_DIR": data, "ETCD_HEARTBEAT_INTERVAL": "50", "ETCD_ELECTION_TIMEOUT": "500", "ETCD_PRE_VOTE": "true",
       "ETCD_AUTO_COMPACTION_RETENTION": "1",
-      // A machine with several addresses may connect from one that its certificate does not list. The certificate is
-      // still verified, and its holder has full access through the client port in any case.
+      // A machine with several addresses may connect from one that its certificate does not list, so etcd must not
+      // compare the two. That is safe: the certificate is still verified, and its holder has full access through the
+      // client port in any case.
       "ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION": "true",
     ]
     for (name, value) in defaults where file[name] == nil { file[name] = value }

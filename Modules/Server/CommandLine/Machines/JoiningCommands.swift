@@ -100,8 +100,8 @@ struct CertsCommand: ParsableCommand {
       _ = try described(given, after: nil)
       if !Files.exists(directory) { try Files.makeDirectory(directory, mode: 0o700) }
     }
-    // Two concurrent commands would lose each other's entries in `certificates.json`. On a file system that cannot lock
-    // a directory, the command runs without the lock.
+    // The directory is locked, because two concurrent commands would otherwise lose each other's entries in
+    // `certificates.json`. On a file system that cannot lock a directory, the command runs without the lock.
     let lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     defer { Files.closeLocked(lock) }
     flock(lock, LOCK_EX)

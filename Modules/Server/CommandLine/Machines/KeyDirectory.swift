@@ -132,7 +132,8 @@ struct KeyDirectory {
 
   /// Writes a holder's file with the current authorities and revocation lists.
   ///
-  /// It keeps the key and the certificate, unless `renewing` is set or they are revoked or of another authority.
+  /// The holder keeps its key and certificate, unless `renewing` is set, the certificate is revoked, or the certificate
+  /// was not signed by the current authority.
   mutating func publish(_ name: String, as role: Role, renewing: Bool) throws {
     var invitation = role == .machine ? record.cluster : nil
     invitation?.machine = name
@@ -146,8 +147,8 @@ struct KeyDirectory {
       defer { unlink(fresh) }
       switch role {
       case .machine:
-        // If etcd listens on all addresses, its built-in HTTP proxy connects to it at 127.0.0.1, which must be
-        // certified too.
+        // If etcd listens on all addresses, its built-in HTTP proxy connects to etcd at 127.0.0.1, so the certificate
+        // must name that address too.
         let addresses = [invitation?.own.address, "127.0.0.1"].compactMap(\.self).map { TCPAddress(host: $0, port: 0) }
         try authority.makeBundle(for: .node, named: name, at: fresh, addresses: addresses)
       case .host: try authority.makeBundle(for: .host, named: name, at: fresh)

@@ -32,8 +32,9 @@ struct LocalEtcdMember {
 
     /// Makes this machine a member in place of the one on `former`, which may be this machine itself.
     ///
-    /// A member that works is kept. Any other is removed and added again, as etcd requires after a loss of data, so
-    /// the call can be repeated after an interruption at any point.
+    /// A member that works is kept. A member that does not work is removed and added again, as etcd requires after a
+    /// loss of data. That also replaces a partly created member, so the call can be repeated after an interruption at
+    /// any point.
     ///
     /// - Returns: Whether a member was created.
     func establish(replacing former: String, among endpoints: [String]) throws -> Bool {

@@ -52,10 +52,10 @@ struct MachineSetup {
     return value
   }
 
-  /// Writes the keys and the options of a machine's file, and restarts etcd if it must trust other certificates.
+  /// Installs the keys and the options from an invitation, and restarts etcd if it must trust other certificates.
   ///
   /// - Parameters:
-  ///   - path: The machine's file.
+  ///   - path: The file with this machine's invitation.
   ///   - checksPeers: Whether to refuse a bundle with which this machine would lose its connections to the others.
   func install(_ path: String, checksPeers: Bool) throws {
     let (invitation, text) = try Invitation.read(path)
@@ -83,7 +83,8 @@ struct MachineSetup {
       printToStderr("warning: a certificate in \(path) \(warning); see `borealis certs --help`")
     }
 
-    // The need to restart etcd is recorded in a file, so that the next run still does it if this one is interrupted.
+    // The need to restart etcd is recorded in a file, so that the next run still restarts etcd if this run is
+    // interrupted.
     let (authorities, restartMark) = (certificates.dropFirst().map(\.text).joined(), folder + "/restart-etcd")
     let isTrustChanged =
       Files.text(of: folder + "/authority.crt") != authorities || Files.text(of: folder + "/revoked.crl") != lists.first
@@ -111,7 +112,7 @@ struct MachineSetup {
     unlink(restartMark)
   }
 
-  /// Refuses an outdated invitation that lacks revocations that the installed bundle has.
+  /// Refuses an outdated invitation, which would make certificates valid that the installed bundle has revoked.
   private func checkRevocations(of path: String, _ new: String, against old: String) throws(ControlError) {
     let known = Certificate.all(in: old).dropFirst()
     guard Certificate.revokedCount(in: old) > Certificate.revokedCount(in: new),

@@ -85,7 +85,7 @@ struct MaintenanceCommand: ParsableCommand {
         machine: machine.name, until: SystemClock.wallClock + min(reservation, .days(365)).wholeMilliseconds * 1_000_000
       )
       holder = try lock.take(wanted)
-      // Another machine may have gone down between the observation and the lock.
+      // Check again, because another machine may have gone down after `check` was made and before the lock was taken.
       if holder == wanted {
         let current = try MaintenanceCheck(observing: directory)
         obstacles = current.obstacles(toStopping: try current.machine(machine.address))

@@ -61,7 +61,8 @@
 
     /// Starts an HTTP server for the metrics alone.
     ///
-    /// On the loopback interface, it refuses other names in the `Host` header, which prevents DNS rebinding.
+    /// On the loopback interface, the server refuses a request whose `Host` header does not name that interface, which
+    /// prevents DNS rebinding.
     package func listen(on address: String, port: UInt16) async throws(ControlError) -> HTTPServer {
       let isLoopback = HTTPServer.isLoopback(address) == true
       do {

@@ -91,7 +91,8 @@
       guard cluster.isMeantToRun else { return }
       let (seen, findings) = await cluster.check()
       add(.up, seen != nil, labels)
-      // If the cluster has not responded, rules without findings were never checked, so they must not be reported as 0.
+      // If the cluster has not responded, most rules of the health check could not be evaluated. Rules without findings
+      // are then omitted, because a count of 0 would claim that they have passed.
       for rule in HealthCheck.rules where seen != nil || findings.contains(where: { $0.reason == rule.reason }) {
         let count = findings.count { $0.reason == rule.reason }
         add(.findings, count, labels + ["reason": rule.reason, "severity": rule.severity.rawValue])

@@ -1,4 +1,4 @@
-/// A blue/green deployment, in which a copy of a cluster follows it and can take over its names and addresses.
+/// A blue/green deployment, in which a copy follows the original cluster and can take over its names and addresses.
 ///
 /// Blue is the original cluster and green is the copy. Production is the one that serves the clients.
 package struct BlueGreenRecord: Codable, Equatable, Sendable {

@@ -31,7 +31,7 @@ struct EndpointNames {
   }
   private func name(_ identifier: String, _ kindInRDS: String, _ kind: String?) -> String {
     guard let template else { return "\(identifier.lowercased()).\(kindInRDS)\(domain)" }
-    // An identifier never has two consecutive hyphens, so these names cannot collide.
+    // The parts are joined with two hyphens, which no identifier contains, so different endpoints get different names.
     let parts = region == NameTemplate.defaultRegion ? [identifier, kind] : [identifier, kind ?? "rw", region]
     return template.name(parts.compactMap(\.self).joined(separator: "--").lowercased())
   }

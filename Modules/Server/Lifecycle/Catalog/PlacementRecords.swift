@@ -77,7 +77,7 @@ struct ClusterPlacement: Codable, Equatable, Sendable {
 
   /// The identifier of the backup's history.
   var history: String?
-  /// The last LSN of a stopped volume whose backup is complete, or 0 if it has never run.
+  /// The last LSN of a stopped cluster's volume if its backup is complete, or 0 if the cluster has never run.
   ///
   /// It is nil whenever the backup may lack commits.
   var end: UInt64? = 0

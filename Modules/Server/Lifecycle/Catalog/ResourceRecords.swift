@@ -11,9 +11,12 @@ public struct SnapshotRecord: Codable, Equatable, Sendable {
   public let region: String
   /// The name that users have given the snapshot.
   public let identifier: String
-  /// The point in time that the snapshot captures, which is the time of the request or, for a copy, of its original.
+  /// The point in time that the snapshot captures.
+  ///
+  /// It is the time at which the snapshot was requested. A copy of a snapshot has the time of the original.
   public let created: UInt64
-  /// The cluster as it was at the time of the request, without its instances, endpoints, backtracks and commands.
+  /// The cluster as it was at the time of the request, without its instances, endpoints, backtracks and pending
+  /// operations.
   public internal(set) var source: ClusterRecord
   /// The progress.
   public internal(set) var status = Status.creating

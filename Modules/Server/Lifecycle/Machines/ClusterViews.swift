@@ -164,7 +164,9 @@ final class ClusterViews: Sendable {
       view.mirroredAt = .now
     }
   }
-  /// Overwrites a file in place, because the read positions of `LogFile` include the inode.
+  /// Overwrites a file in place, so that it keeps its inode.
+  ///
+  /// `LogFile` treats a file with another inode as a new log, and would read it again from the beginning.
   private static func overwrite(_ path: String, with bytes: [UInt8]) {
     // Errors are ignored, because they only leave a copy of a log or of metrics outdated.
     try? Files.makeDirectory(Files.parent(of: path), mode: 0o700)

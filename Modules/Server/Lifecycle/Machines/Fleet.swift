@@ -130,7 +130,8 @@ final class Fleet: Sendable {
       files["catalog.json"] =
         catalog ?? old?.files["catalog.json"] ?? Files.text(of: directory + "/catalog.json", bytesMax: 1 << 30)
       guard files != old?.files else { return }
-      // The version in etcd is above that of `old` if its replica was lost and the catalog came from the backup.
+      // The new version must also exceed the version that etcd names. That can be above the version of `old`, if the
+      // replica that etcd names was lost and the catalog came from the backup.
       let last = max(old?.version ?? "", namedVersion ?? "")
       let number = (UInt64(last.prefix(16), radix: 16) ?? 0) + 1
       let new = ServiceReplica(version: "\(hexadecimal(number, digits: 16))-\(randomName())", files: files)

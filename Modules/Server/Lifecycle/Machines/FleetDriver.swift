@@ -134,7 +134,7 @@ struct FleetDriver: Sendable {
     let version = "\(replica.version) \(catalog.revision ?? 0)"
     if fleet.state.withLock({ exchange(&$0.orderedVersion, with: version) }) != version {
       var authority: [String: String] = [:]
-      // A host that lacks these files reports that it cannot start.
+      // A read error is ignored here, because a host that lacks these files reports that it cannot start.
       for name in ["ca.key", "ca.crt"] {
         authority[name] = try? SecretFolder(fleet.directory).text(of: "\(fleet.directory)/authority/\(name)")
       }

@@ -60,7 +60,8 @@ final class LeaderLease: Sendable {
       let text = try read()
       guard expired ?? text == text else { break }
       let old = text.isEmpty ? nil : try StoredJSON.decode(text, at: "the key \(key) of etcd") as Record
-      // The term numbers the leaders and must increase even if etcd was reset, so the machines' terms count too.
+      // The term numbers the leaders and must increase even if etcd was reset, so the new term also exceeds every term
+      // that a machine reports.
       let terms = reports.recent().map(\.report.term) + [old?.term ?? 0]
       let record = Record(term: (terms.max() ?? 0) + 1, after: old)
       let new = StoredJSON.encode(record)

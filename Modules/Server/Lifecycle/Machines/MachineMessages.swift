@@ -50,7 +50,7 @@ struct MachineOrders: Codable, Equatable, Sendable {
   var routes: [Route] = []
   /// The random label that marks this service's lines in the machine's hosts file.
   var nameLabel: String?
-  /// An address and its DNS name for each endpoint.
+  /// For each endpoint, a pair of its address and its DNS name.
   var names: [[String]] = []
   /// The texts of the files that clients need on every machine, such as `credentials`, by name.
   var files: [String: String] = [:]
@@ -158,7 +158,7 @@ enum MachineRequest: Codable, Sendable {
   case control(host: String, line: String)
   case describe(host: String)
   case sample(host: String)
-  /// Asks for the logs and metrics of a host whose sizes or times differ from `known`.
+  /// Asks for those log and metrics files of a host whose sizes or modification times differ from `known`.
   case files(host: String, known: [String: String])
   // Any machine accepts these requests, and forwards them to the leader.
   case http(Data)

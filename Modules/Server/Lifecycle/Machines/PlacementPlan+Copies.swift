@@ -11,8 +11,8 @@ extension PlacementPlan {
   mutating func placeCopies(of cluster: ClusterRecord, _ placement: inout ClusterPlacement, departing: [String]) {
     guard !placement.isLost, !placement.isNew else { return }
     for (index, old) in placement.machines.enumerated() where departing.contains(old) {
-      // A machine is replaced only while the volume's other two respond: they approve the new roster and supply the
-      // data.
+      // A machine is replaced only while the volume's other two machines respond, because they approve the new roster
+      // and supply the data.
       guard placement.machines.allSatisfy({ $0 == old || view.report(of: $0) != nil }),
         let new = catalog.emptiestMachine(inZone: catalog.machine(old)?.zone, view, without: placement)
       else { continue }

@@ -32,8 +32,8 @@ extension PlacementPlan {
     // The writer keeps running until another instance can take over from it.
     let hasSuccessor = staying.contains { view.report(of: $0)?.ports?.hasInstance == true }
     placement.hosts = placement.hosts.filter { staying.contains($0) || $0 == writer && !hasSuccessor }
-    // A removed host may fail over when it stops, and must not choose a host that is still starting. New hosts are
-    // therefore added only after the removed ones have exited.
+    // A removed host that runs the writer hands it over to another host when it stops, and must not choose a host that
+    // is still starting. New hosts are therefore added only after the removed ones have exited.
     guard !hasSuccessor || !hasFormerHost(cluster, besides: placement.hosts) else { return }
     // No host is added during a failover either, because its start would slow down the promotion.
     let isPromoting = writer == nil && staying.contains { view.report(of: $0)?.ports != nil }
@@ -61,7 +61,8 @@ extension PlacementPlan {
       view.report(of: machine.name)?.isStopping != true
     else { return false }
     guard !isWriter else { return true }
-    // A reader leaves a machine that it shares with another instance, once an unused zone has been up for a minute.
+    // A reader leaves a machine that it shares with another instance, once another machine has been up for a minute in
+    // a zone in which the cluster has no host.
     guard placement.hosts.count(where: { $0.machine == host.machine }) > 1,
       placement.hosts.last(where: { $0.machine == host.machine && view.report(of: $0)?.ports?.writer == nil }) == host
     else { return true }
@@ -87,7 +88,8 @@ extension PlacementPlan {
     let requested = hosts.first.flatMap(cluster(of:))?.instances.count { $0.zone == zone } ?? 1
     func rank(_ machine: MachineRecord) -> (Int, Int, Double, String) {
       let shared = hosts.count { $0.machine == machine.name }
-      // The zone wins over an unshared machine if users have requested that zone for several instances.
+      // If users have requested the same zone for several instances, a machine in that zone is preferred even though it
+      // already runs another of those instances.
       let isRequested = machine.zone == zone && shared < requested
       let load = Double(running[machine.name, default: 0] + 1) / Double(max(1, machine.memory))
       return (isRequested ? 0 : 1, shared, load, machine.name)

@@ -42,7 +42,8 @@ struct FleetView: Sendable {
 
 /// Decides where instances and volumes are placed, and which clusters pause or start for a repair, without any I/O.
 ///
-/// Taking a live machine for lost costs availability but no data, because the volume epoch fences a replaced writer.
+/// Wrongly treating a running machine as lost costs availability but no data, because the volume epoch fences a
+/// replaced writer.
 struct PlacementPlan {
   struct Event: Equatable {
     /// The resource ID of the cluster, or nil for an event of the service.
@@ -90,7 +91,8 @@ struct PlacementPlan {
 
   /// Returns whether a machine's copies of volumes and its etcd member must move to another machine now.
   ///
-  /// On a machine that is being removed, the instances move first, so that these moves do not delay their failovers.
+  /// On a machine that is being removed, the instances move first, so that moving the copies and the etcd member does
+  /// not delay the failovers of those instances.
   private func isDeparting(_ machine: MachineRecord) -> Bool {
     machine.state == .removing && view.report(of: machine.name)?.hosts.contains(where: \.isRunning) != true
       || machine.state != .removed && view.machines[machine.name]?.silence ?? .zero >= replaceAfter
@@ -164,8 +166,8 @@ struct PlacementPlan {
     if placement.isPaused {
       guard isUsed || !canPause else { return }
       placement.isPaused = false
-      // End the maintenance of the paused cluster, because its scrub runs at full speed and would slow the clients
-      // down.
+      // The paused cluster may have been started for a repair or a scrub. End that maintenance, because such a scrub
+      // runs at full speed and would slow the clients down.
       placement.maintenance = nil
       guard canPause, !placement.isLost else { return }
       if placement.activity == .stopped { placement.begin() }

@@ -19,7 +19,8 @@ extension StepRunner {
     case .start: try startHosts(views)
     case .stop, .kill: try stopHosts(driver)
     case .setSettings where !plan.hasOtherAccess:
-      // The reader scaler is passed unchanged, because each host receives it with its machine's orders.
+      // This operation leaves the reader scaler as it is, because each host receives a new one with its machine's
+      // orders.
       try process.perform(
         ManagedOperation.settings(
           readerScaling: plan.seen.file?.readerScaling, backupDays: record.backupRetentionDays,
@@ -94,8 +95,8 @@ extension StepRunner {
       _ = try? ControlClient(directory: directory).ask(ControlRequest(.archive), within: 30)
     }
     let status = plan.seen.status == nil ? nil : ClusterObservation(process: process.observe()).status
-    // Once the gateways know of the pause, they make new clients wait. Earlier clients show in `isUsed`, which prevents
-    // the stop.
+    // Wait until the gateways know of the pause, because from then on they make new clients wait. A client that has
+    // connected earlier makes `isUsed` true, in which case the cluster is not stopped.
     if target.isPaused, !waitUntil(seconds: 10, { driver.areOrdersInEffect }) { return }
     let isUsed = driver.fleet.reports.recent().contains { $0.report.used.contains(record.network) }
     try supervisor.change { catalog in
@@ -108,7 +109,8 @@ extension StepRunner {
         placement.restorable = first...max(first, last)
       }
       current.placement = placement
-      // Without this mark, an unresponsive cluster would be started again at once, only to complete its backup.
+      // A cluster that does not stop gracefully is normally started again at once, so that it archives its last
+      // commits. `cannotStart` prevents that for a cluster that is being stopped because it is unresponsive.
       if case .unresponsive = plan.seen.process { current.cannotStart = true }
       _ = try catalog.store(current)
     }

@@ -20,7 +20,8 @@ struct BackupMaintenance {
         failures[snapshot.id] = "\(error)"
       }
     }
-    // The latest deletions come first, so that a clone that has outlived its source releases its hold on that backup.
+    // The most recently deleted clusters come first. If a clone was deleted after its source, removing the clone's
+    // backup thus releases its hold on the source's backup before that backup is considered for removal.
     for backup in catalog.retainedBackups.reversed() {
       do { try remove(backup, supervisor.store.current) } catch { failures[backup.cluster] = "\(error)" }
     }

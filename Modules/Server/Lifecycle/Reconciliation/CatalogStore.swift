@@ -7,7 +7,7 @@ import Foundation
 ///
 /// One file holds all resources, so that a request that changes several of them is atomic.
 final class CatalogStore: Sendable {
-  /// The size beyond which the file cannot grow by a request, because each change rewrites all of it.
+  /// The size in bytes beyond which a request cannot enlarge the file, because each change rewrites the whole file.
   private static let bytesMax = 32 << 20
 
   let backup: CatalogBackup
@@ -63,8 +63,8 @@ final class CatalogStore: Sendable {
   {
     let folder = SecretFolder(layout.path)
     var local: Catalog?
-    // `prepare` encrypts the directory with the given key. For a new directory, that waits until the key has decrypted
-    // the backup, so that a wrong key leaves nothing behind.
+    // `prepare` encrypts the directory's files with the key in `options`. If there is no catalog yet, it is called only
+    // after that key has decrypted the catalog's backup, so that no file is encrypted with a wrong key.
     if Files.exists(path) {
       try layout.prepare(options)
       guard let text = try folder.text(of: path, bytesMax: 1 << 30) else {
@@ -93,8 +93,9 @@ final class CatalogStore: Sendable {
 
   /// Applies `body` to the catalog, and returns when the result is durable; blocks.
   ///
-  /// The result is also in the backup destination, unless that is failing. With `isLimited`, a catalog above `bytesMax`
-  /// may grow by only 64 bytes, which is enough to mark a resource for deletion.
+  /// The changed catalog is also copied to the backup destination, unless that destination is failing. With
+  /// `isLimited`, a catalog above `bytesMax` may grow by only 64 bytes, which is enough to mark a resource for
+  /// deletion.
   func change<Value>(isLimited: Bool = false, _ body: (inout Catalog) throws -> Value) throws -> Value {
     try isOpen.withLock { isOpen in
       guard isOpen else { throw LifecycleError(.unavailable, nil, "The service has stopped, so nothing was changed.") }

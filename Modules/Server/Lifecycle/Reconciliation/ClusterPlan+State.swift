@@ -112,7 +112,8 @@ extension ClusterPlan {
     guard let first = target.record.firstAvailable, let earliest = backup?.earliest ?? seen.storedWindow?.lowerBound,
       let latest = backup?.latest ?? seen.storedWindow?.upperBound
     else { return nil }
-    // The start of the retention period advances, so a margin of ten minutes gives clients time to use the result.
+    // The oldest restorable time keeps advancing. The reported start is at least ten minutes inside the retention
+    // period, so that it is still restorable when a client requests it.
     let period = (Duration.days(target.record.backupRetentionDays) - .seconds(600)).nanoseconds
     let (second, millisecond): (UInt64, UInt64) = (1_000_000_000, 1_000_000)
     let start = (max(first, earliest, latest - min(latest, period)) + second - 1) / second * second

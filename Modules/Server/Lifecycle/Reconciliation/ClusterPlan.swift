@@ -101,7 +101,8 @@ struct ClusterPlan {
     if target.staysUp || isMaintained { return true }
     guard record.failure == nil else { return false }
     if record.isRecovering == true, record.deletion == nil { return true }
-    // A restored cluster has no backup until it has run once, so it must start for a snapshot or a copy of it.
+    // A restored cluster has no backup until it has run once, so it must start before it can be the source of a
+    // snapshot, a clone or a restore.
     let isRead = !dependencies.snapshots.isEmpty || dependencies.hasPendingCopies
     return isRead && record.phase != .created && record.origin != nil
   }
@@ -178,7 +179,8 @@ struct ClusterPlan {
         return record.placement == nil ? .addInstance(instance) : nil
       }
       guard !isModified(instance) else {
-        // A server takes its memory settings when it starts.
+        // A server reads its memory settings only when it starts, so a new size needs a reboot, unless both the old and
+        // the new size are serverless ranges.
         let size = target.size(of: instance)
         let isRange = [size, found.size].allSatisfy { $0.hasPrefix("serverless") }
         return .modifyInstance(instance, needsReboot: size != found.size && !isRange)

@@ -31,7 +31,8 @@ struct ClusterTarget: Equatable, Sendable {
     if record.stopTime ?? 0 > SystemClock.wallClock { record.isStopped = false }
     self.record = record
     (key, deployment) = (record.keyName.flatMap { catalog.keys?[$0] }, catalog.deployment(of: record))
-    // Blue must admit green's replication connection. That is local, so its source address is blue's writer address.
+    // Blue must admit green's replication connection. The connection stays within this machine, so its source address
+    // equals its destination, which is blue's writer address.
     let standby = deployment?.blue == record.id ? [record.writerAddress + "/32"] : []
     service = catalog.storedMachines.map { machines in
       .init(
@@ -53,7 +54,8 @@ struct ClusterTarget: Equatable, Sendable {
     sourceKeys = record.keyName != nil && (record.origin != nil || service != nil) ? catalog.allKeys : []
     let global = record.replication == nil ? nil : catalog.globalCluster(of: record)
     isReplicating = global?.members.count ?? 0 > 1 && record.failure == nil
-    // A copy must not act on behalf of its source, for example by consuming its subscriptions.
+    // A restore or a clone must not act on behalf of its source, for example by consuming the changes of the source's
+    // logical replication subscriptions. `copyParameters` disables such actions.
     let isCopy = record.origin != nil && record.continuesSource != true
     let defaults = !isCopy ? [:] : (try? EngineKind.named(record.engine))?.copyParameters ?? [:]
     let isSecondary = global.map { $0.members.first != record.id } ?? false

@@ -36,7 +36,7 @@ final class ClusterWorker: Sendable {
   private let supervisor: Supervisor
   private let process: ClusterProcess
   private let state: Guarded<State>
-  /// Held during an observation, so that an older one is never stored last.
+  /// Held during an observation, so that an older observation never overwrites a newer one.
   private let observing = Guarded(())
   private let signal = ThreadSignal()
 
@@ -99,8 +99,9 @@ final class ClusterWorker: Sendable {
   private func performStep(of plan: ClusterPlan) -> Bool {
     let steps = plan.steps
     let step = state.withLock { state in
-      // Failures are forgotten once their step is no longer planned. The exception is a killed cluster that starts only
-      // to clean up: its plan omits the start because of the failures, and would include it again without them.
+      // Failures are forgotten once their step is no longer planned. The exception is a killed cluster that is started
+      // only to remove its stale mounts and archive its last commits. Its plan gives up that start after repeated
+      // failures, so forgetting those failures would make the attempts begin again.
       let isStartKept = plan.seen.wasKilled && !plan.target.staysUp
       state.failures = state.failures.filter { subject, _ in
         steps.contains { $0.subject == subject } || subject == .start && isStartKept

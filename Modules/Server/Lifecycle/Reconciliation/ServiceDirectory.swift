@@ -36,7 +36,8 @@ final class ServiceDirectory: Sendable {
         } ?? absolute + "/backups"
       path = absolute
       try ClusterDirectory.prepare(absolute)
-      // A replaced leader on this machine takes a few seconds to exit.
+      // Wait longer in a service on several machines, where a replaced leader holds the lock for a few seconds as it
+      // exits.
       lock = Guarded(try Self.lock(absolute, file: "serve.lock", seconds: options.machine == nil ? 2 : 10))
     } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
   }
@@ -95,7 +96,10 @@ final class ServiceDirectory: Sendable {
     }
     return lock
   }
-  /// Creates the folders and the certificate authority, unless they exist or `files` has their texts by path.
+  /// Creates the folders and the certificate authority, unless they exist.
+  ///
+  /// `files` has the contents of files to restore, by relative path. If it includes an authority, no new one is
+  /// created.
   func prepare(_ options: LifecycleService.Options, restoring files: [String: String] = [:]) throws {
     let folder = SecretFolder(path)
     try Self.protect(folder, options)
@@ -111,7 +115,8 @@ final class ServiceDirectory: Sendable {
       try Files.write(text, to: authority, mode: 0o644)
     }
   }
-  /// Checks all keys, and encrypts the catalog and the key of the certificate authority with the default one.
+  /// Checks the user's keys, and uses the default key to encrypt the catalog and the certificate authority's private
+  /// key.
   private static func protect(_ folder: SecretFolder, _ options: LifecycleService.Options) throws {
     guard let key = options.keys[LifecycleService.Options.defaultKey] else {
       guard folder.isEncrypted else { return }
@@ -230,7 +235,8 @@ final class ServiceDirectory: Sendable {
   /// Returns the first three bytes of a network that no cluster has, and in which `port` is free.
   func allocateNetwork(port: UInt16, in catalog: Catalog) throws(LifecycleError) -> String {
     let taken = Set(catalog.clusters.map(\.network) + catalog.proxies.map(\.network) + ["127.0.0"])
-    // A random start keeps the clients of a deleted cluster from reaching the next one that is created.
+    // The search starts at a random network, so that a new cluster is unlikely to get the addresses of a cluster that
+    // was just deleted, whose clients may still try to connect.
     let start = UInt32.random(in: 0..<pool.count)
     let unused = (0..<pool.count).lazy.map { [pool] index in
       let address = pool.first + ((start + index) % pool.count) * 256

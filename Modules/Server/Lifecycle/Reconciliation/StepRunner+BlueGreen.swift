@@ -2,10 +2,11 @@ import Borealis
 import BorealisService
 import BorealisSystem
 
-// The reconciliation steps of a blue/green deployment. Blue's worker publishes and switches over, and green's worker
-// subscribes and completes the switchover. They coordinate only through the deployment's phase in the catalog.
+// The reconciliation steps of a blue/green deployment. The blue cluster's worker creates the publications for logical
+// replication, and later performs the switchover. The green cluster's worker creates the subscriptions, and later marks
+// the switchover as complete. They coordinate only through the deployment's phase in the catalog.
 extension StepRunner {
-  /// The advice about commands in error messages, each with its replacement for users of the API.
+  /// The phrases in error messages that recommend a `borealis` command, each with its replacement for users of the API.
   private static let advice = [
     ("run `borealis blue-green finish`, and create a new deployment", "delete the deployment, and create a new one"),
     ("set it with `borealis parameters`, and run `borealis patch`", "set it in the parameter group, and reboot"),

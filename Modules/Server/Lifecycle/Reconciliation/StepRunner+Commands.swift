@@ -136,7 +136,8 @@ extension StepRunner {
   private func awaitCommits(of primary: ClusterRecord) throws {
     let (began, source) = (ContinuousClock.now, ClusterProcess(directory: supervisor.layout.directory(of: primary.id)))
     while !supervisor.isStopped, process.exists, .now - began < .seconds(600) {
-      // A lag below the time waited shows that all earlier commits have arrived. The lag may be up to 500 ms old.
+      // If the replication lag is shorter than the time since this wait began, all commits from before the wait have
+      // arrived. The reported lag may have been measured up to 500 ms ago, so that time is subtracted.
       let waited = (ContinuousClock.now - began) / .milliseconds(1) - 500
       if case .running(let status) = source.observe() {
         let own = status.regions?.first { $0.name == record.region && $0.state == "following" }

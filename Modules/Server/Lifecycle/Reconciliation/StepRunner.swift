@@ -160,7 +160,8 @@ struct StepRunner {
           overlapSeconds: isFirst ? nil : record.pendingOverlapSeconds))
     }
     // Opening the backup for `.latest` waits until the new password is archived, so that no restore to a later time
-    // lacks it. An error is ignored: the cluster reports a stalled backup, which must not make it unavailable.
+    // lacks the password. An error is ignored, because a stalled backup must not make the cluster unavailable, and the
+    // cluster reports that problem itself.
     _ = try? BackupSource(directory, named: nil, for: .latest)
     try update { current in
       if isFirst { (current.phase, current.firstAvailable) = (.created, SystemClock.wallClock) }

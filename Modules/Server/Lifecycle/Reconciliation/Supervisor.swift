@@ -12,7 +12,9 @@ final class Supervisor: Sendable {
   let options: LifecycleService.Options
   let store: CatalogStore
   let log: EventLog
-  /// The local stand-ins for the directories of clusters that run on several machines, or nil on one machine.
+  /// The local directories that represent clusters on several machines, or nil in a service on one machine.
+  ///
+  /// Each has a cluster file, and a control socket that forwards requests to one of the cluster's hosts.
   let views: ClusterViews?
   var driver: FleetDriver? { store.fleet.map { FleetDriver(fleet: $0, supervisor: self) } }
   private let state = Guarded(State())
@@ -36,7 +38,10 @@ final class Supervisor: Sendable {
     let workers = state.withLock { Array($0.workers.values) }
     _ = await onThread { waitUntil(seconds: 5) { workers.allSatisfy { $0.observation != nil } } }
   }
-  /// Ends the workers and releases the directory; a long step is not waited for, because it can be repeated.
+  /// Ends the workers, and unlocks the service's directory.
+  ///
+  /// The call waits only for a limited time for the workers' current steps, because the next service can repeat an
+  /// interrupted step. On one machine, the directory stays locked if a thread is still running after that time.
   func stop(withClusters: Bool) async {
     let workers = state.withLock { state in
       state.isStopped = true

@@ -42,7 +42,8 @@ struct CatalogArchive: Sendable {
     let name = prefix + hexadecimal(SystemClock.wallClock, digits: 16)
     try call { sink in
       try await sink.write(name, bytes)
-      // A failed deletion is harmless, because only the newest object is read. Some destinations forbid deletions.
+      // A failed deletion is ignored, because some destinations forbid deletions, and only the newest object is ever
+      // read.
       for other in old.suffix(3) where other != name { try? await sink.delete(other) }
     }
   }

@@ -110,7 +110,8 @@ extension CatalogBackup {
       (identity.id, identity.generation) = (copy.service.id, copy.service.generation + 1)
     }
     let (own, stored) = (local?.revision ?? 0, copy?.revision ?? 0)
-    // An earlier release writes the catalog without a revision. Such a catalog is current, although it appears older.
+    // An earlier release writes the catalog without a revision. After a downgrade to such a release, the local catalog
+    // is therefore current, although its revision counts as 0 and so is below that of the backup.
     let wasDowngraded = known != nil && local.map { $0.revision == nil && layout.unlistedClusters($0).isEmpty } == true
     let newer = try local == nil || stored > own && !wasDowngraded ? copy?.contents(keyring) : nil
     if known == nil { try identity.save(in: layout.path) }
@@ -176,7 +177,8 @@ extension CatalogBackup {
         "\(archive.place.address) is a copy of \(copy.location); a service can be rebuilt only from the original "
           + "location, so move the backups there")
     }
-    // An unreadable file may be on the failed disk. If that service still runs, the checks below find it.
+    // An error in reading the old `service.json` is ignored, because its disk may have failed. If the old service still
+    // runs, the checks below find it.
     if (try? ServiceIdentity.load(from: copy.directory))?.id == copy.service.id { throw refusal("which still exists") }
     guard copy.machine != CatalogCopy.localMachine else {
       let files = "/proc/\(copy.process)/fd/"

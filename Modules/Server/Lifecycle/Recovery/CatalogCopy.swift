@@ -9,7 +9,8 @@ struct ServiceIdentity: Codable, Equatable, Sendable {
   var id = String(UInt64.random(in: 1 << 60...UInt64.max), radix: 16)
   /// The number of times that the service was rebuilt from its backup.
   ///
-  /// A directory with a lower generation than the backup has been replaced, and must change nothing.
+  /// If a directory's generation is lower than that in the backup, a rebuilt service has replaced it. The service in
+  /// the old directory must then change nothing.
   var generation: UInt32 = 0
 
   private static func path(in directory: String) -> String { directory + "/service.json" }
@@ -118,7 +119,8 @@ extension CatalogCopy.Contents {
         + "It gets a random one, so set the password again"
     }
     var restored = catalog
-    // The new password is unknown, so a random one is set. Otherwise the password that it replaces would stay valid.
+    // The requested password is unknown, so a random one is set. Otherwise the old password, which the user wanted to
+    // replace, would stay valid.
     restored.replacePendingPasswords { _ in UUID().uuidString }
     return (restored, warnings)
   }

@@ -26,7 +26,8 @@ struct ClusterBackup: Sendable {
     try supervisor.views?.update(reference.cluster)
     let source = try BackupSource(supervisor.layout.directory(of: reference.cluster), named: nil, for: point)
     do { return (source, try source.resolve(point)) } catch {
-      // A restored or cloned cluster does not change before its first start, so an earlier time means its first commit.
+      // A restored or cloned cluster does not change before its first start, so a time before that start selects the
+      // cluster's first commit.
       guard case .time(let time) = point, let record = supervisor.store.current.cluster(id: reference.cluster),
         record.startingPoint != nil, let first = record.firstAvailable, time < first
       else { throw error }

@@ -69,7 +69,8 @@ extension LifecycleService {
   package func deleteDeployment(_ deployment: BlueGreenRecord, deletingGreen: Bool) async throws(LifecycleError) {
     try await submit { [self] catalog in
       let deployment = try catalog.deployment(id: deployment.id)
-      // A switchover cannot complete if a cluster is down, and its deployment would then block that cluster's deletion.
+      // A switchover cannot complete while one of the clusters is down. The deployment may then be deleted even during
+      // the switchover, because a cluster cannot be deleted while it is part of a deployment.
       let isStuck = [deployment.blue, deployment.green].contains { supervisor.observation(of: $0)?.isDown == true }
       guard deployment.phase != .switching && deployment.phase != .moving || isStuck else {
         throw deployment.stateError("is switching over. Wait until that has ended.")
@@ -153,7 +154,8 @@ extension LifecycleService {
         id: Catalog.newID(for: identifier), identifier: identifier, created: green.created, host: old.host,
         instanceClass: instanceClass ?? old.instanceClass, promotionTier: old.promotionTier, zone: old.zone,
         parameterGroup: old.parameterGroup, annotations: old.annotations)
-      // Green must not be smaller than the cluster that it replaces.
+      // An instance that keeps its class takes its memory limit from its original, because green must not be smaller
+      // than the cluster that it replaces.
       let isAlike = new.instanceClass == old.instanceClass
       new.memoryLimit = try memoryLimit(of: new, in: green, catalog: catalog, like: isAlike ? old : nil)
       green.instances.append(new)

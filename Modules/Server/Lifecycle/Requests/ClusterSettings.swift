@@ -45,8 +45,9 @@ public struct ClusterSettings: Sendable {
   /// For how long the previous master password stays valid after a change, in seconds.
   package var passwordOverlapSeconds: Int?
   package var timing = ChangeTiming.immediate
-  /// A further edit of the catalog by the API module, which receives the changed cluster and is stored atomically with
-  /// it.
+  /// A further edit of the catalog, which the API module supplies.
+  ///
+  /// The closure receives the changed cluster, and both changes are stored atomically.
   package var edit: (@Sendable (inout Catalog, ClusterRecord) throws -> Void)?
 
   /// Creates settings.
@@ -117,7 +118,8 @@ public struct ClusterSettings: Sendable {
     guard isRunning, cluster.commands.isEmpty else {
       throw cluster.stateError("must be available and have an instance to be upgraded.")
     }
-    // The groups of the new version may have parameters that the current one lacks, so they wait for the upgrade.
+    // The new version's parameter groups may have parameters that the current version lacks. They are therefore only
+    // validated here, on a copy of the record, and are assigned by the upgrade.
     var upgraded = cluster
     upgraded.engineVersion = change.version
     change.clusterGroup = change.clusterGroup ?? cluster.parameterGroup
@@ -185,7 +187,7 @@ extension ClusterRecord {
   /// Gives the cluster and its instances the parameter groups that a change names.
   ///
   /// Unless `checkingCurrent` is set, the cluster's current group is not validated again, because an earlier release
-  /// may have accepted a group that this one would refuse.
+  /// may have accepted a group that this release would refuse.
   mutating func setGroups(of change: VersionChange, in catalog: Catalog, checkingCurrent: Bool = false)
     throws(LifecycleError)
   {

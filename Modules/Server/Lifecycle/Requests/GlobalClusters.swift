@@ -164,7 +164,8 @@ extension LifecycleService {
 
   /// Changes the settings of a global cluster that are not nil.
   ///
-  /// A new engine version must be served by the installed server, and is recorded for the members as well.
+  /// A new engine version must have the same major version as the old one, and a server for it must be installed. The
+  /// version is recorded for the members as well.
   @discardableResult
   public func modifyGlobalCluster(
     _ identifier: String, newIdentifier: String? = nil, hasDeletionProtection: Bool? = nil, engineVersion: String? = nil

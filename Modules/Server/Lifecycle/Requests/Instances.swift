@@ -183,8 +183,9 @@ extension LifecycleService {
 
   /// Validates the class of an instance, and returns its memory limit in MiB, or nil if it gets all the class's memory.
   ///
-  /// All instances share the service's memory budget. An instance gets as much as `model`, or as the others of its
-  /// class in the cluster. The first of a class gets at most a quarter of the unused budget, so that more of them fit.
+  /// All instances share the service's memory budget. An instance gets as much memory as the instance `model`, if that
+  /// is given, or else as much as the other instances of its class in the cluster. The first instance of a class gets a
+  /// quarter of the unused budget at most, or 256 MiB if that is more, so that further instances still fit.
   func memoryLimit(
     of instance: InstanceRecord, in cluster: ClusterRecord, catalog: Catalog, like model: InstanceRecord? = nil
   )

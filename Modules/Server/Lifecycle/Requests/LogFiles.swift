@@ -54,8 +54,8 @@ public struct LogFile: Equatable, Sendable {
   ///     The marker of a file that has since been replaced selects the first lines of the new file.
   ///   - lines: The maximum number of lines.
   public func read(from marker: String?, lines: Int) throws(LifecycleError) -> Portion {
-    // Links are not followed, because the database server could point one in its log folder to a file that it cannot
-    // read.
+    // Symbolic links are not followed. The database server could otherwise replace its log with a link, and so expose a
+    // file that only this process may read.
     let descriptor = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
     defer { if descriptor >= 0 { close(descriptor) } }
     var status = stat()

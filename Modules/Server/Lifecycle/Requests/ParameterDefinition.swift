@@ -8,7 +8,8 @@ import BorealisSystem
 public struct ParameterDefinition: Equatable, Sendable {
   /// The name in lower case.
   public let name: String
-  /// The value that applies unless a group sets one, or nil if it is unknown or depends on the instance's size.
+  /// The value that applies unless a parameter group sets one, or nil if it is unknown or depends on the instance's
+  /// size.
   public var defaultValue: String?
   /// Whether Borealis overrides the server's built-in default.
   public var isPreset = false

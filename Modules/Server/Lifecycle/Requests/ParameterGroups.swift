@@ -11,6 +11,8 @@ extension ParameterGroupRecord {
 
 extension Catalog {
   /// Returns the parameter groups of a Region, including the default group of each family; may block.
+  ///
+  /// A family is an engine together with its major version, such as `aurora-postgresql15`.
   public func parameterGroups(_ kind: ParameterGroupRecord.Kind, in region: String) -> [ParameterGroupRecord] {
     let defaults = InstalledEngine.all.map { engine in
       ParameterGroupRecord(

@@ -34,8 +34,9 @@ package struct ProxyRecord: Codable, Equatable, Sendable {
 
   package var address: String { network + ".1" }
   package var readerAddress: String { network + ".2" }
-  /// The settings on several machines, where the gateways listen on the proxy's addresses and a host uses any free
-  /// ports.
+  /// The settings with which a host runs the proxy in a service on several machines.
+  ///
+  /// The gateways listen on the proxy's addresses there, so the host uses any free ports.
   var hostSettings: ProxySettings {
     var all = effectiveSettings
     all.host = nil
@@ -60,7 +61,7 @@ extension Catalog {
     get { storedProxies ?? [] }
     set { storedProxies = newValue.isEmpty ? nil : newValue }
   }
-  /// Changes a proxy, and refuses a result with which its target could not run it.
+  /// Changes a proxy, and throws if the changed proxy is invalid or its target cluster could not run it.
   @discardableResult
   package mutating func update(proxy id: String, _ change: (inout ProxyRecord) throws -> Void) throws -> ProxyRecord {
     guard let index = proxies.firstIndex(where: { $0.id == id }) else {

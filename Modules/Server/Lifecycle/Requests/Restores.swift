@@ -13,7 +13,7 @@ extension LifecycleService {
     try await submit { [self] catalog in
       let snapshot = try catalog.available(snapshot)
       // An empty snapshot is restored as a new database, which needs a master password. Earlier releases took empty
-      // snapshots of secondary clusters, which have none.
+      // snapshots of secondary clusters, which have no master password of their own.
       guard !snapshot.isEmpty || snapshot.source.pendingPassword != nil else {
         throw LifecycleError(
           .invalidState, .snapshot,
@@ -87,7 +87,8 @@ extension LifecycleService {
     (cluster.masterUsername, cluster.pendingPassword) = (source.masterUsername, source.pendingPassword)
     (cluster.databaseName, cluster.backupRetentionDays) = (source.databaseName, source.backupRetentionDays)
     (cluster.origin, cluster.keyName) = (origin, source.keyName)
-    // Commits that follow the request must not be included, however late the directory is created.
+    // The new cluster's directory is created later. `.latest` is replaced with the time of this request, so that the
+    // commits made in between are not included.
     if origin?.point == .latest { cluster.origin?.point = .time(cluster.created) }
     try settings.apply(to: &cluster, in: catalog)
     return try catalog.store(cluster, then: settings.edit)

@@ -105,7 +105,8 @@ extension Catalog {
   public func clusters(using group: SecurityGroupRecord) -> [ClusterRecord] {
     clusters.filter { $0.region == group.region && $0.effectiveSecurityGroups.contains(group.name) }
   }
-  /// Returns the allow-list of a cluster, or nil if only this machine can reach it in any case.
+  /// Returns the allow-list of a cluster, or nil if the cluster needs none because it listens only on loopback
+  /// addresses.
   func allowedNetworks(of cluster: ClusterRecord) -> [String]? {
     guard !cluster.isOnLoopback else { return nil }
     let groups = securityGroups(in: cluster.region).filter { cluster.effectiveSecurityGroups.contains($0.name) }

@@ -55,7 +55,7 @@ extension LifecycleService {
 
   /// Returns the cluster whose backup receives the latest commits of the database of `cluster`; blocks.
   ///
-  /// That is the cluster itself, or its primary if it is a secondary cluster, which may lag.
+  /// That is the cluster itself, unless it is a secondary cluster. A secondary may lag, so its primary is returned.
   func ownerOfLatestBackup(of cluster: ClusterRecord, in catalog: Catalog) throws(LifecycleError) -> ClusterRecord {
     try cluster.checkHasNotFailed()
     if let global = catalog.globalCluster(of: cluster), catalog.promotion(in: global) != nil {
@@ -95,7 +95,7 @@ extension Catalog {
     return current
   }
 
-  /// The current time in whole microseconds, which the API reports without rounding.
+  /// The current time in nanoseconds since 1970, cut to whole microseconds so that the API reports it without rounding.
   static var requestTime: UInt64 { SystemClock.wallClock / 1000 * 1000 }
 
   fileprivate func index(of snapshot: SnapshotRecord) throws(LifecycleError) -> Int {

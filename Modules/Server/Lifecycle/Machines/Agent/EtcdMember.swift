@@ -68,7 +68,8 @@
         }
         if known.process != nil { failures += 1 }
         do {
-          // etcd keeps exiting if its data is damaged or its member was replaced, so it then joins again without data.
+          // etcd keeps exiting if its data is damaged or its member was replaced. After three such exits, the data is
+          // discarded, and this machine joins as a new member.
           try start(discardingData: failures >= 3, known.machines)
           startedAt = .now
           if failures >= 3 { note("the etcd member keeps exiting: \(known.lastLine.suffix(300))") }
@@ -92,8 +93,8 @@
           endpoint != ownEndpoint && !inZone.contains { address($0, MachineIdentity.Port.etcd) == endpoint }
         }
         let others = try EtcdMembership(endpoints: endpoints, bundle: reports.bundle)
-        // The data is deleted only if the other members respond. Otherwise a founder starts with its configured member
-        // list, as it must when the etcd cluster is first created.
+        // The data is deleted only if the other members respond. If they do not, a founder starts with its configured
+        // member list, as it must when the etcd cluster is first created.
         if let members = try? others.members() {
           Files.removeAll(data)
           settings += try join(others, members, replacing: inZone)

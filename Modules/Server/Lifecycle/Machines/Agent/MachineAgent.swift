@@ -244,7 +244,7 @@
           _ = state.leaderProcess?.signal(SIGKILL)
           do { state.leaderProcess = try ChildProcess(program, failing: SystemError.self) } catch { log("\(error)") }
         }
-        // The process needs time to take the lease.
+        // The new process gets ten more seconds to take the lease before this loop replaces it.
         seen.since = .now + .seconds(10)
       }
     }

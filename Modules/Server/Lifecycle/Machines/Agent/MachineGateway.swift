@@ -84,8 +84,9 @@
     /// them.
     func disconnectFromLostMachines() {
       let received = reports.all.values
-      // If this process was suspended, all reports are old, including its own. A missing report therefore counts only
-      // if some machine has been reporting for the whole timeout.
+      // If this process was suspended, all reports are old, including this machine's own, although no machine has
+      // failed. Machines therefore count as lost only if reports of some machine have kept arriving for all of
+      // `disconnectTimeout`.
       guard received.contains(where: { $0.silence < Self.routingTimeout && .now - $0.since > Self.disconnectTimeout })
       else {
         return

@@ -8,8 +8,9 @@
 
   /// Starts, updates and stops the host processes of one machine, as the leader's orders say.
   ///
-  /// Each host has a directory in `hosts`, and a thread while it runs or is being stopped. An order with a `file` means
-  /// that the host must run, and one without means that it must stop. A host without an order is deleted.
+  /// Each host has a directory in `hosts`, and a thread while it runs or is being stopped. An order with a `file`, the
+  /// host's `cluster.json`, means that the host must run, and one without means that it must stop. A host without an
+  /// order is deleted.
   final class MachineHosts: Sendable {
     private struct State: Sendable {
       var orders: [String: MachineOrders.Host] = [:]
@@ -134,8 +135,8 @@
       let (process, directory) = (process(order.name), process(order.name).directory)
       try ClusterDirectory.prepare(directory)
       try process.whileAbsent {
-        // Only the flag for an incomplete first start is kept from the old `cluster.json`, so a damaged one is
-        // replaced.
+        // Only the flag for an incomplete first start is kept from the old `cluster.json`, so the file can be replaced
+        // even if it is damaged.
         file.isBegun = (try? ClusterFile.load(from: directory)).map(\.isBegun) ?? true
         file.bundle = machines.bundle
         for path in [HostPorts.path(in: directory), BackupState.path(in: directory)] { unlink(path) }
@@ -145,7 +146,7 @@
         try network.save(in: directory)
         try file.save(in: directory)
       }
-      // Many starts at once would delay the heartbeats of the running hosts.
+      // The number of concurrent starts is limited, because their load would delay the heartbeats of the running hosts.
       _ = waitUntil(seconds: 600) {
         state.withLock { state in
           let mayStart = state.starts.values.count { .now - $0 < .seconds(3) } < max(2, SystemInfo.processors)

@@ -149,7 +149,8 @@
         security: .mutualTLS(bundle: reports.bundle),
         keyProvider: Self.keyProvider)
     }
-    /// Adds this machine to a volume's roster with new storage nodes, which replace its old ones if its disk was lost.
+    /// Adds this machine to a volume's roster with new storage nodes, which replace the machine's old nodes if its disk
+    /// was lost.
     private func join(_ editor: FleetEditor, at listening: String, in path: String) throws {
       if editor.machines.contains(where: { $0.address == listening && !$0.isRemoved }) {
         return try editor.replace(listening, in: path)
