@@ -53,10 +53,11 @@ package struct ArchiveCollection: Sendable {
   /// - Parameters:
   ///   - listed: All objects of the history, including those that are announced for deletion.
   ///   - runs: The archiver runs of this volume. Objects that a copy of the cluster has written are not deleted.
-  ///   - underWay: The name prefixes of the parts of base backups that were being written during the listing.
+  ///   - inProgress: The name prefixes of the parts of base backups that were being written during the listing.
   ///   - number: A number that makes the names of this collection's announcements unique.
   ///   - unusable: Listed objects that a restore cannot use. They never make an older object obsolete, and stay until
-  ///     they expire, because an operator may still repair them, for example by restoring them from an archive class.
+  ///     they expire, because an operator may still repair them, for example by restoring them from an archive storage
+  ///     class of S3.
   package init(
     of listed: ArchiveMap, upTo head: ArchivePosition, keeping kept: Kept, runs: [UInt32], inProgress: [String],
     number: UInt64, unusable: Set<String> = []
@@ -144,7 +145,8 @@ package struct ArchiveCollection: Sendable {
     steps += pins.filter { $0.pin.expires < now }.map { .delete($0.name) }
     let pinned = pins.filter { $0.pin.expires >= now }.map(\.pin.position)
     // A pinned position may be in a log file that was stored after the listing, even by a fenced writer's archiver.
-    // That file continues the last listed position of its run, so everything that restores that position is kept too.
+    // Restoring from that file needs the log before it, so the objects that restore the last listed position of the
+    // same run are kept too.
     for position in Set(pinned + pinned.compactMap(all.endOfRun(before:))) {
       if let withUnusable, let plan = withUnusable.plan(to: position) {
         obsolete.subtract(withUnusable.names(of: plan))

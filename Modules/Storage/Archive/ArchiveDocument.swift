@@ -139,7 +139,9 @@ package struct VolumeLineage: ArchiveDocument {
 /// Records, in a volume that inherits pages, the backup and the commit from which it inherits them.
 package struct VolumeOrigin: ArchiveDocument, Hashable {
   package static let kind: UInt16 = 6
-  /// The backup destination, or an empty string for the volume's own, which may move with the cluster directory.
+  /// The backup destination, or an empty string for the volume's own destination.
+  ///
+  /// The address of the volume's own destination is not stored, because it may change when the cluster directory moves.
   package var address: String
   package var history: UInt64
   package var commit: ArchivedCommit

@@ -115,7 +115,8 @@ package struct ArchiveMap: Sendable {
   package func names(of plan: Plan) -> [String] { names(of: plan.base) + plan.steps.map(\.layer.name) }
   /// Returns the objects of a base backup.
   ///
-  /// An incremental base backup whose list has not been read may need any part, so all parts are included.
+  /// An incremental base backup reuses parts of earlier base backups. If its part list has not been read, it is unknown
+  /// which parts it reuses, so the parts of all base backups are included.
   package func names(of base: ArchiveBase) -> [String] {
     guard base.isIncremental else { return [base.name] + names(in: base.partPrefix) }
     guard let list = lists[base.name] else { return [base.name] + names(in: "pages/") }
@@ -152,13 +153,13 @@ extension ArchiveMap {
   package func needed(upTo head: ArchivePosition, since start: UInt64, budget: UInt64) -> Set<String> {
     var (needed, bytes, isRestorable): (Set<String>, UInt64, Bool) = ([], 0, false)
     for (number, stretch) in stretches(upTo: head).enumerated() {
-      // The first base backup of the newest stretch may still be in progress.
+      // The newest stretch keeps its log even without a base backup, because its first one may still be in progress.
       if stretch.bases.isEmpty, number == 0 { needed.formUnion(stretch.steps.map(\.layer.name)) }
       if isRestorable, stretch.steps.allSatisfy({ $0.layer.lastTime < start }) { continue }
       var steps = stretch.steps[...]
       for base in stretch.bases.reversed() {
-        // The log file that contains the end of a base backup provides its commit time, so it is needed even if no
-        // record has to be applied.
+        // The log file that contains the end of a base backup has the time of the commit at that end, so the file is
+        // needed even if no record has to be applied.
         let begin = plantedBug == .collectLogOfBase ? base.end : base.begin
         let first = partitionPoint(steps.count) { steps[$0].upTo > begin || steps[$0].upTo >= base.end }
         let more = names(of: base) + steps[first...].map(\.layer.name)
@@ -190,7 +191,8 @@ extension ArchiveMap {
   /// Returns consecutive small log files of a run that should be joined into one, or an empty array.
   ///
   /// The joined file is at least twice as large as its largest input, so each byte is rewritten only a few times. Its
-  /// commits lie at most `span` nanoseconds apart, because its oldest data expires only with its newest.
+  /// commits lie at most `span` nanoseconds apart, because the file cannot be deleted until its newest commit has left
+  /// the retention period.
   ///
   /// `sizes` has the uncompressed sizes of log files, which take precedence over their stored sizes.
   package func joinable(in run: UInt32, span: UInt64 = .max, sizes: [String: Int] = [:]) -> [LogLayer] {

@@ -12,8 +12,8 @@ package enum VerifierBug: CaseIterable, Sendable {
 ///
 /// This is a pure state machine. Its driver reports its own writes and deletions, which may overlap with a listing, and
 /// runs one verification at a time: `beginListing`, the listing itself, `learn` for each of `unknownBases`, and
-/// `verify`. A time is shown as restorable only if the latest listing contains everything that it needs (invariant I20
-/// in Modules/Storage/Protocol.md).
+/// `verify`. A time is shown as restorable only if the latest listing contains every object that a restore to that time
+/// needs (invariant I20 in Modules/Storage/Protocol.md).
 package struct ArchiveVerifier: Sendable {
   /// The result of one verification.
   package struct Report: Sendable {
@@ -101,8 +101,8 @@ package struct ArchiveVerifier: Sendable {
     }
     expected = usable.sizes.filter { $0.key.hasPrefix("log/") || $0.key.hasPrefix("base/") }
 
-    // A base backup also needs the log file that contains its end, because restore targets are looked up in the commit
-    // tables of log files.
+    // A base backup also needs the log file that contains its end, because only log files list the commits among which
+    // the target of a restore is looked up.
     let stretches = usable.stretches(upTo: head)
     let plan = stretches.first?.bases.isEmpty == false ? head.flatMap(usable.plan) : nil
     return Report(
@@ -126,7 +126,7 @@ extension ArchiveMap.Stretch {
   fileprivate func window(head: ArchivePosition?, since start: UInt64) -> ClosedRange<UInt64>? {
     // The first commit of a volume has no timestamp, so it cannot be the target of a restore by time.
     guard let base = bases.first, let last = steps.last, last.layer.lastTime > 0 else { return nil }
-    // The commit at the head stays the current state, however old it is.
+    // The commit at the head is still the volume's current state, so it stays restorable even if it precedes `start`.
     let isHead = ArchivePosition(last.upTo, run: last.layer.through.run) == head
     let end = isHead ? max(start, last.layer.lastTime) : last.layer.lastTime
     guard end >= start else { return nil }

@@ -14,7 +14,7 @@ package struct DurableLog: Sendable {
   private static let pullAfter: UInt64 = 50_000_000
   /// The numbers of retry rounds without progress after which records count as lost.
   ///
-  /// The lower one applies once a node has replied that it has already discarded the records.
+  /// The lower number applies once a node has replied that it has already discarded the records.
   private static let (refusedRounds, unansweredRounds) = (40, 1200)
   /// The minimum number of requests before records count as lost, so that each of six members has been asked.
   private static let requestsMin = 7
@@ -91,7 +91,8 @@ package struct DurableLog: Sendable {
       return
     }
     if stalledAt != reached {
-      // The reply time is measured only if one request was sent, because a reply cannot be matched to one of several.
+      // The reply time is measured only if one request was sent, because a reply does not show which of several
+      // requests it answers.
       if requests == 1 { waitRounds = min(Self.waitRoundsMax, max(waitRounds - 1, 2 * (rounds - requestRound) + 1)) }
       // The first pull is delayed, because the writer's batches normally arrive without one. After a pull has made
       // progress, the next one follows immediately.

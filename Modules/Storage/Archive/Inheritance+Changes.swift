@@ -20,7 +20,8 @@ extension Inheritance {
     try transaction.forEach { page, _, bytes throws(VolumeError) in
       if plantedBug == .discardFallsThrough, bytes == nil { return }
       guard try maps.own(page, read), let bytes, plantedBug != .deltaOnInheritedPage else { return }
-      // Any version on the nodes is discarded first, so the page's LSN advances even if its bytes stay the same.
+      // Any version on the nodes is discarded first, so that the page gets a log record and a new LSN even if the write
+      // leaves the nodes' bytes unchanged.
       whole.discard(page)
       if bytes.count < pageSize, let image = try inherited(page) { whole.write(page, at: 0, image) }
     }
@@ -45,7 +46,9 @@ extension Inheritance {
       return n[0] == generation ? PageID(object: ObjectID(n[1]), index: n[2]) : PageID(object: ObjectID(1), index: 0)
     }
   }
-  /// Whether the cursor was stored, which is also how a clone records that a user has asked it to copy its pages.
+  /// Returns whether the cursor of the background copy has been stored.
+  ///
+  /// A clone also stores the cursor to record that a user has asked it to copy its inherited pages.
   package func hasCursor(_ read: RawRead) throws(VolumeError) -> Bool {
     try Self.whole(Self.cursorPage, size: pageSize, read).bytes.withUnsafeBytes {
       UInt64(littleEndian: $0.loadUnaligned(as: UInt64.self)) == generation

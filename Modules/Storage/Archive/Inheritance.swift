@@ -5,9 +5,9 @@ import BorealisVolume
 ///
 /// The state is stored in ordinary pages, so the volume protocol needs no special case for it. A header page identifies
 /// the source. Each object has an ownership bitmap (`map`) with one bit per page, which is set by the mini-transaction
-/// that first changes the page. A bitmap page is valid only if it has the header's generation, so a single commit that
-/// writes a header with a new generation makes a volume inherit every page. Modules/Storage/Formats-Archive.md
-/// specifies the format.
+/// that first changes the page. The header page and each bitmap page store a number, the *generation*. A bitmap page
+/// whose generation differs from the header's counts as all zeros, so a single commit that writes a header with a new
+/// generation makes a volume inherit every page. Modules/Storage/Formats-Archive.md specifies the format.
 package struct Inheritance: Sendable {
   /// Reads a page from the nodes without regard to inheritance, and returns the LSN of its last change.
   package typealias RawRead = (PageID, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
@@ -109,8 +109,9 @@ package struct Inheritance: Sendable {
     throws(VolumeError) -> Source
   {
     if try isOwn(page, scratch: scratch, read) { return .own }
-    // Writes no longer set bits once the inheritance has ended. A clear bit therefore counts only if the header, which
-    // is read after it, is still unchanged.
+    // The inheritance ends with a change of the header page when all pages have been copied, and later writes set no
+    // bits. A clear bit therefore proves that the page is inherited only if the header, which is read after the bit, is
+    // still unchanged.
     let lsn = try read(Self.headerPage, scratch)
     return lsn == since ? .inherited : .ended(lsn)
   }

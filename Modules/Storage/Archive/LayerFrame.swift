@@ -8,12 +8,12 @@ package struct LayerFrame: Sendable {
   /// The maximum uncompressed size of a layer's changes; a frame table that exceeds it counts as corrupt.
   private static let contentsMax = 1 << 28
 
-  /// The byte range in the uncompressed changes, to which the index refers.
+  /// The byte range in the uncompressed changes, which is what the offsets in the layer's index refer to.
   package let contents: Range<Int>
   /// The byte range in the object; a frame that compression did not shorten is stored uncompressed.
   package let stored: Range<Int>
 
-  /// Returns the changes in the bytes of `stored`.
+  /// Returns the frame's uncompressed changes, given the bytes that the object has in the range `stored`.
   package func decompress(_ bytes: ArraySlice<UInt8>) throws(DecodeError) -> [UInt8] {
     guard stored.count != contents.count else { return Array(bytes) }
     guard let library = Zstandard.installed else { throw DecodeError(.unsupportedVersion, "layer.frame") }

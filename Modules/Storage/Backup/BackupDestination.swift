@@ -63,7 +63,7 @@ extension BackupDestination {
   func forward() async throws(BackupError) {
     do { try await spool?.forward() } catch { throw BackupError(error, in: address) }
   }
-  /// Returns the same destination with writes buffered in a spool in `near`.
+  /// Returns the same destination with a spool, which buffers writes in the local sink `near`.
   ///
   /// The spool needs exclusive use of `near`.
   public func spooled(in near: any BackupSink) -> BackupDestination {

@@ -43,7 +43,8 @@ extension BackupHistory {
   /// Releases the hold that a pin at `position` has in its source backup.
   ///
   /// It throws a transient failure, so that the caller keeps its pin and the release can be repeated. A source that is
-  /// unreachable, damaged or read-only keeps its hold, because it must not prevent the deletion of the pin for ever.
+  /// unreachable, damaged or read-only keeps its hold, and no error is thrown, because the pin could otherwise never be
+  /// deleted.
   private func releaseInherited(_ name: String, at position: ArchivePosition, _ places: KnownPlaces)
     async throws(BackupError)
   {

@@ -162,7 +162,7 @@ struct Timeline {
   }
 }
 
-/// Rounds a time up to a millisecond, so that the start of a window lies within it as it is displayed.
+/// Rounds a time up to a millisecond, so that the displayed start of a window is itself restorable.
 private func roundedUp(_ time: UInt64) -> UInt64 { time + 999_999 - (time + 999_999) % 1_000_000 }
 
 extension PointInTime {

@@ -41,10 +41,12 @@ extension BackupHistory {
     for name in try await unspooled.sizes(Self.sourceFolder).keys.sorted() { try await unspooled.delete(name) }
   }
 
-  /// Returns the other backup and commit from which the oldest state in `map` or in a snapshot or hold inherits pages.
+  /// Returns the origin in another history from which this history's oldest restorable state inherits pages.
+  ///
+  /// The states that snapshots and holds keep count as restorable.
   ///
   /// A volume inherits from another backup only from its creation until its pages are copied. If the oldest state
-  /// inherits nothing from one, neither does any later state.
+  /// inherits nothing from another backup, neither does any later state.
   func oldestOrigin(in map: ArchiveMap) async throws(BackupError) -> VolumeOrigin? {
     var positions = map.stretches(upTo: map.head).compactMap(\.bases.first).map { ArchivePosition($0.end, run: $0.run) }
     for folder in [ArchiveName.snapshots, ArchiveName.holds] {

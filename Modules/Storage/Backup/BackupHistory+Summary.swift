@@ -25,7 +25,7 @@ public struct BackupSummary: Hashable, Sendable, Codable {
     public let point: RestorePoint
     /// Whether some commits of this backup cannot be restored without the source.
     public let isNeeded: Bool
-    /// Whether that includes the latest commit.
+    /// Whether the latest commit cannot be restored without the source.
     public let isNeededForLatest: Bool
   }
   /// The history's identifier.
@@ -104,7 +104,8 @@ extension BackupHistory {
     }
     let stretches = map.stretches(upTo: head)
     for (newer, older) in zip(stretches, stretches.dropFirst()) {
-      // The expired log that follows an old snapshot or hold does not count as a gap.
+      // An old snapshot or hold keeps only the log up to its commit. The log after it expires normally, which is not
+      // reported as a gap.
       guard let end = older.steps.last, let begin = newer.steps.first,
         !positions.contains(where: { end.layer.after.lsn < $0.1.lsn && $0.1.lsn <= end.upTo })
       else { continue }

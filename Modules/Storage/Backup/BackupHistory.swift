@@ -166,8 +166,8 @@ public struct BackupHistory: Sendable {
 
   /// Lists the objects that a restore can use: those neither in an archive storage class nor announced for deletion.
   package func map() async throws(BackupError) -> ArchiveMap {
-    // Garbage collection's announcements of deletions are read first. If one is already gone, its objects were deleted
-    // before the listing below.
+    // Garbage collection's announcements of deletions are read first. An announcement is removed only after the objects
+    // that it names, so the listing below cannot contain the objects of an announcement that is already gone.
     var announced: [String] = []
     for name in try await sizes(ArchiveName.trash).keys {
       announced += try await (document(name) as TrashList?)?.names ?? []

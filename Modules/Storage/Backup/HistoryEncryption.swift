@@ -13,7 +13,8 @@ final class HistoryEncryption: Sendable {
   let keys: any DataEncryption
   /// The encrypting sink of each known history, or nil for a history in plaintext.
   ///
-  /// A history has separate entries for access with and without the spool, because they wrap different sinks.
+  /// A history has separate entries for access with and without the spool, because each kind of access encrypts into a
+  /// different underlying sink.
   private let sinks = Guarded<[String: (any KeyedBackupSink)?]>([:])
 
   init(_ keys: any DataEncryption) { self.keys = keys }
@@ -37,7 +38,8 @@ final class HistoryEncryption: Sendable {
       isEncrypted = true
     }
     let sink = isEncrypted ?? (keys.keyName != nil) ? keys.wrap(folder) : nil
-    // An assumption about a damaged manifest is not cached, because the history's archiver repairs the manifest.
+    // If the manifest is damaged and no data key was found, the result is only a guess. It is not cached, so that a
+    // later call reads the manifest after the history's archiver has repaired it.
     guard isEncrypted != nil || isMissing else { return sink }
     return sinks.withLock { sinks in
       if let known = sinks[entry] { return known }

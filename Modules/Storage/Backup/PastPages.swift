@@ -36,7 +36,7 @@ final class PastPages: Sendable {
   let pageSize: Int
   private let layers: Guarded<Layers>
   private let chunks = Guarded(ClockCache<Chunk, [UInt8]>(capacity: 512))
-  /// Decompressed frames, by their position in the object.
+  /// The decompressed contents of frames, the units in which a layer is compressed, by their position in the object.
   private let frames = Guarded(ClockCache<Chunk, [UInt8]>(capacity: 128))
   private let baseIndexes = Guarded(ClockCache<String, LayerIndex>(capacity: 256))
 
@@ -52,8 +52,8 @@ final class PastPages: Sendable {
   private static func plan(_ history: BackupHistory, _ position: ArchivePosition, tries: Int = 4)
     async throws(BackupError) -> Layers
   {
-    // Objects that are announced for deletion are kept if the collector sees the hold in time, so a failed search for
-    // the objects is repeated after the collection.
+    // The search skips objects that a backup collection has announced for deletion. The collection keeps them if it
+    // sees the caller's hold in time, so a failed search is repeated after the collection has ended.
     var found = try await history.wholePlan(to: position)
     if found == nil, try await history.waitForCollection() { found = try await history.wholePlan(to: position) }
     guard let (plan, list) = found else {
@@ -115,7 +115,7 @@ final class PastPages: Sendable {
     }
   }
 
-  /// Returns the present pages among the next `count` from `first` up to `last`, and the page at which to continue.
+  /// Returns the images of the next `count` pages in `first...last`, except absent ones, and the page to continue at.
   ///
   /// It reads one object after the other, whereas `page` would visit several log files for each page.
   func images(from first: PageID, through last: PageID, count: Int) throws(BackupError) -> (
@@ -185,7 +185,7 @@ final class PastPages: Sendable {
     if let known = frames.withLock({ $0.find(key) }), known.count == frame.contents.count { return known[wanted] }
     let stored = try bytes(frame.stored, of: source)
     let changes = try history.decoding(source.name) { () throws(DecodeError) in try frame.decompress(stored) }
-    // A frame is much larger only if a single page has very many changes.
+    // Unusually large frames are not cached. They occur only if a single page has very many changes.
     if changes.count <= 4 * Self.chunkBytes { frames.withLock { $0.insert(changes, for: key, isReferenced: false) } }
     return changes[wanted]
   }

@@ -35,7 +35,8 @@ package final class PastVolume: InheritedPages {
     ancestor = (inheritance, origin, try await PastVolume(source, at: origin.position, places))
   }
 
-  /// Lists each backup from which this state reads, and describes the first one that lacks objects or cannot be listed.
+  /// Checks every backup from which this volume reads, and describes the first one whose objects are incomplete or
+  /// cannot be listed.
   func findProblem() async -> String? {
     let backup = "backup \(own.history.identifier) in \(own.history.place.address)"
     do throws(BackupError) {

@@ -25,21 +25,25 @@ struct FileSystemCore: Sendable {
   var closedInodes: [InodeNumber] = []
   /// The number of closed inodes above which their timestamps are written.
   private var closedLimit = FileSystemCore.closedMax
-  /// An upper bound on the LSN of the last change of every inode that is not in memory, for which its sync must wait.
+  /// An upper bound on the LSN of the last change of every inode that is not in memory.
+  ///
+  /// A sync of such an inode waits until this LSN is durable.
   var lastEvicted = LSN.zero
   var lastCommit = LSN.zero
   private var nextInode: UInt64
   private var nextObject: UInt64
   private var staged: [FileAttributes] = []
   private var erased: [InodeNumber] = []
-  /// The files whose timestamps this operation sets outright; other inodes keep in-memory timestamps that are later.
+  /// The files whose timestamps this operation sets explicitly, even to an earlier time.
+  ///
+  /// Any other staged inode keeps its in-memory timestamps if they are later than the staged ones.
   var retimed: [InodeNumber] = []
   /// Whether the deletion queue may contain objects to free.
   var hasQueuedDeletions = true
   /// The objects in the deletion queue that must not be freed yet.
   ///
-  /// This is not persistent, so all of them are freed after a crash, which also ends the commits and reads that needed
-  /// them.
+  /// This table exists only in memory, so the objects are freed after a crash. That is safe, because the crash also
+  /// ends the large commits and the reads that needed them.
   var held: [UInt64: ObjectHold] = [:]
   /// The objects that `finish` must add to `held` because readers may need them, and those that it must remove.
   private var (replaced, dequeued): ([UInt64], [UInt64]) = ([], [])
@@ -226,8 +230,10 @@ struct FileSystemCore: Sendable {
     return lsn
   }
 
-  /// Notifies the page space if a file has shrunk; truncation needs an open file, so checking inodes in `live`
-  /// suffices.
+  /// Notifies the page space if a file has shrunk, so that an overlay keeps the truncated pages hidden.
+  ///
+  /// It is called only for inodes in `live`. That suffices, because only an open file can be truncated, and every open
+  /// file is in `live`.
   private func noteCut(_ old: FileAttributes, _ new: FileAttributes) {
     guard old.object != 0, new.object != old.object || new.size < old.size else { return }
     let page = UInt64(tree.pageSize)

@@ -69,7 +69,7 @@ public struct MountOptions: Sendable {
   /// The size below which a file may grow regardless of free space.
   ///
   /// For an engine that preallocates log segments, set this to the segment size, because the engine exits if it cannot
-  /// write one.
+  /// create a log segment.
   public var growingFreely = ByteCount.mebibytes(1)
   /// Returns whether new symbolic links are currently refused with `EPERM`, and must not block.
   ///

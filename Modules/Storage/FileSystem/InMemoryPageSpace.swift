@@ -134,7 +134,7 @@ public final class InMemoryPageSpace: WritablePageSpace {
 }
 
 extension InMemoryPageSpace {
-  /// The pages that each mini-transaction after `lsn` wrote or discarded, one for each record.
+  /// Returns, for each mini-transaction after `lsn`, the page of each of its writes and discards.
   public func changes(after lsn: LSN) -> [[PageID]] {
     state.withLock { state in state.history.dropFirst(Int(clamping: lsn.value)).map { $0.map(\.page) } }
   }

@@ -19,12 +19,14 @@ final class LiveInode: Sendable {
     var last = LSN.zero
     /// A sequence lock counter, which is odd while pages that concurrent reads may need are being removed.
     var cuts: UInt64 = 0
-    /// The number of ordinary writes and size changes begun, by which an `EngineLease` detects changes by other
-    /// callers.
+    /// The number of ordinary writes and size changes that have begun.
+    ///
+    /// An engine's background work compares this number (through an `EngineLease`) to detect that another caller has
+    /// changed the file.
     var byteChanges: UInt64 = 0
   }
   let inode: InodeNumber
-  /// Serializes changes of the file, and holds a mini-transaction whose memory they reuse.
+  /// The lock that serializes changes of the file; its value is a mini-transaction whose memory each change reuses.
   let order: Mutex<MiniTransaction>
   let state: Mutex<State>
   /// The queue to which the inode is added when it has unwritten timestamps.

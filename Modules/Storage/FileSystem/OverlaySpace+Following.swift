@@ -4,9 +4,10 @@ import Synchronization
 
 // The operations with which `ViewFollower` and `ViewPreserver` move an overlay's base to newer read points.
 //
-// The *base* is the read point that supplies each page that the overlay lacks. Replacing it would expose the writer's
-// later changes, so only the *followed* objects remain visible in it, each up to a fixed size. Other pages of the base
-// are *hidden* and read as zeros. A page whose old contents are still needed must first be copied into the overlay.
+// The *base* is the read point that supplies each page that the overlay lacks. A newer base also contains the writer's
+// later changes, which the view must not see in every object. Only the objects that are passed to `follow`, the
+// *followed* objects, therefore remain visible in the base, each up to a fixed size. Other pages of the base are
+// *hidden* and read as zeros. A page whose old contents are still needed must first be copied into the overlay.
 extension OverlaySpace {
   /// Records that a file was truncated to `end` pages.
   ///
@@ -93,7 +94,7 @@ extension OverlaySpace {
   }
   /// Associates an object that was created in the overlay with its counterpart in the base, which has another number.
   ///
-  /// A page of the counterpart becomes visible only when the overlay's version is dropped.
+  /// A page of the counterpart becomes visible only when `drop` removes the overlay's version of that page.
   func follow(_ object: ObjectID, as there: ObjectID) {
     serialLock.withLock { _ in
       state.withLock { state in

@@ -62,7 +62,8 @@ public final class OverlaySpace: WritablePageSpace {
     var followed: [ObjectID: Followed]?
     /// The smallest size in pages to which each object was truncated while `followed` was nil.
     ///
-    /// It limits `Followed.end` later, so that truncated pages do not reappear from a newer base.
+    /// When `followed` is set, this size limits the object's `Followed.end`, so that truncated pages do not reappear
+    /// from a newer base.
     var cuts: [ObjectID: UInt64] = [:]
     var next: UInt64 = 1 << 63
     var statistics = Statistics()

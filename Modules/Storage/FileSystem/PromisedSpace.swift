@@ -12,14 +12,15 @@ package final class PromisedSpace: Sendable {
   /// The length of a period in seconds; the zeros of a new page are counted for one to two periods.
   ///
   /// After that, the page is assumed to be coalesced and included in the measured disk usage. The nodes do not report
-  /// this, but a reader's read point normally delays coalescing by at most 30 seconds.
+  /// when they coalesce a page, but a reader's read point normally delays coalescing by at most 30 seconds.
   private static let coalescingSeconds: UInt64 = 60
   /// The minimum length in bytes of a run of zeros that is counted, because records save little on shorter runs.
   private static let run = 16
-  /// A removed file's zeros stay in the total until they age out if they amount to at least this many bytes.
+  /// The number of zero bytes from which a removed file's zeros remain counted until their periods have ended.
   ///
-  /// The nodes coalesce a file's records before they process its removal, so it still needs the space briefly. Smaller
-  /// files are subtracted at once, or thousands of short-lived temporary tables would make the disk appear full.
+  /// The nodes coalesce a file's records before they process its removal, so the removed file still needs the space
+  /// briefly. Smaller files are subtracted at once, or thousands of short-lived temporary tables would make the disk
+  /// appear full.
   private static let fewZeros: UInt64 = 1 << 20
 
   /// Bytes of zeros in the pages that were first written in the current period, and in the one before.

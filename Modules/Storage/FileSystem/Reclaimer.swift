@@ -52,8 +52,8 @@ final class Reclaimer: Sendable {
 extension VolumeFileSystem {
   /// Frees the pages of all files that have been deleted so far.
   ///
-  /// Call it with `FileSystemOptions.Reclaiming.byHand`, or to wait for the background work. Each object is freed in
-  /// its own mini-transactions, and the next mount continues after a crash.
+  /// Call it if the file system is mounted with `FileSystemOptions.Reclaiming.byHand`, or to wait for the background
+  /// work. Each object is freed in its own mini-transactions, and the next mount continues after a crash.
   public func reclaim() throws(FileSystemError) {
     guard let target else { throw FileSystemError(.readOnly, operation: "reclaim") }
     _ = endGracePeriods()

@@ -18,9 +18,10 @@ public struct ScratchFiles: Sendable {
       self.isIncluded = isIncluded
     }
   }
-  /// A local directory on the disk that stores the contents.
+  /// The local directory in which the contents of the scratch files are stored.
   ///
-  /// They are kept in one unlinked file, which the operating system removes however the process ends.
+  /// The contents are kept in one unlinked file, which the operating system removes when the process ends, even after a
+  /// crash.
   public var directory: String
   /// The maximum total size, counted in blocks of 4 KiB, beyond which writes fail with `ENOSPC`.
   ///

@@ -3,9 +3,10 @@ package import BorealisVolume
 
 /// The pages of a file that a large commit wrote to a separate object, until they are merged into the file's object.
 ///
-/// That separate object is the *shadow*. It begins with a map of runs, sorted by their position in the file, and the
-/// pages follow. The map is immutable: a later commit to one of these pages overwrites it in the shadow, and only
-/// `live` shrinks as pages are merged. Modules/Storage/Formats-FileSystem.md specifies the format.
+/// That separate object is the *shadow*. It begins with a map that lists runs of consecutive pages, sorted by their
+/// position in the file. The pages themselves follow the map. The map never changes. A later commit to one of these
+/// pages overwrites the page in the shadow, and merging pages only shrinks the range `live`.
+/// Modules/Storage/Formats-FileSystem.md specifies the format.
 struct ShadowPages: Hashable, Sendable {
   /// Pages that are consecutive both in the file and in the shadow.
   struct Run: Equatable {

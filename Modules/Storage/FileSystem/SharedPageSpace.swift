@@ -14,7 +14,9 @@ extension Volume: SharedPageSpace {
 }
 
 extension VolumeFileSystem {
-  /// Returns the disk space that a local storage node reserves because its compressed pages grow when they are changed.
+  /// A function that returns the free disk space that a local storage node sets aside for its compressed pages.
+  ///
+  /// Those pages can need more space when they are changed.
   package var reservedBytes: @Sendable () -> UInt64 {
     guard let volume = target as? Volume else { return { 0 } }
     return volume.access.reservedBytes
@@ -23,9 +25,9 @@ extension VolumeFileSystem {
 
 /// The period for which pages that a commit has replaced are kept for readers at earlier read points.
 ///
-/// A large commit can write so much log that storage stops keeping old page versions for the open read points. Their
-/// readers can still read pages that have not changed. The commit writes its pages to a new object, so these readers
-/// can continue until the old pages are overwritten or freed.
+/// A large commit can write so much log that storage stops keeping old page versions for the open read points. A reader
+/// at such a read point can then read only the pages that have not changed since. The commit writes its pages to a new
+/// object, so these readers can continue until the old pages are overwritten or freed.
 package struct ReaderGrace: Sendable {
   /// The maximum length in nanoseconds, so that an abandoned transaction cannot retain the space indefinitely.
   static let duration: Int64 = 600_000_000_000

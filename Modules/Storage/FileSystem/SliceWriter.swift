@@ -4,8 +4,9 @@ import Synchronization
 
 /// Sends the pages of a large commit in bounded mini-transactions (slices), between which other commits can proceed.
 ///
-/// A commit is durable only when the whole log before it is. To limit the delay of concurrent commits, only one small
-/// slice is in flight while there are any. Otherwise, several large slices are in flight.
+/// A commit is durable only when the whole log before it is. Slices in flight therefore delay concurrent commits. While
+/// other transactions are committing, only one small slice is in flight at a time. Otherwise, several large slices are
+/// in flight.
 struct SliceWriter {
   private static let (bytesAlone, slicesAlone) = (1 << 20, 4)
   private static let bytesShared = 128 << 10
@@ -13,7 +14,7 @@ struct SliceWriter {
   private static let slicesShared = 256
   /// The disk space that must stay free, so that the nodes can still coalesce and free pages.
   ///
-  /// For a smaller commit, four times its size suffices.
+  /// If four times the size of the commit is less than this value, only that much must stay free.
   private static let reserveMax: UInt64 = 256 << 20
   /// The number of bytes that are written between two checks of the free disk space.
   private static let checkIntervalBytes: UInt64 = 2 << 20

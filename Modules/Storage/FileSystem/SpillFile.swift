@@ -85,8 +85,8 @@ package final class SpillFile: Sendable {
       places.usedBytes -= UInt64(pageSize)
       if places.free[extent].isEmpty { places.partial.insert(extent, at: 0) }
       places.free[extent].append(offset)
-      // Keep the extent that is being filled even if it is empty, so that a small overlay does not punch a hole for
-      // every page.
+      // Keep the extent that is being filled even if it is empty. Otherwise an overlay that repeatedly adds and
+      // releases a single page would punch a hole at every release.
       guard places.free[extent].count == Self.extentBytes / pageSize, places.partial.last != extent else {
         return false
       }

@@ -2,8 +2,9 @@ import Synchronization
 
 /// A FIFO queue of the inodes whose timestamps are newer in memory than on the volume.
 ///
-/// An operation that writes the timestamps of one inode includes some others from this queue. Callers add each inode at
-/// most once. The queue has its own lock, because writes of file data add to it without holding the file system's lock.
+/// An operation that writes the timestamps of one inode also writes those of some inodes from this queue. Callers add
+/// each inode at most once. The queue has its own lock, because writes of file data add to it without holding the file
+/// system's lock.
 final class TimestampQueue: Sendable {
   private struct State: Sendable {
     var inodes: [InodeNumber] = []

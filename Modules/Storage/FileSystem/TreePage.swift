@@ -169,7 +169,9 @@ struct TreePage: Sendable, Equatable {
     count -= 1
     if start == heapStart { heapStart = start + size } else { garbage += size }
   }
-  /// Empties the first key of a branch, because the first subtree may receive keys below its former bound.
+  /// Replaces the first key of a branch with an empty one, which sorts before all keys.
+  ///
+  /// The first subtree has no lower bound, so it may receive keys below the one that its cell had before.
   mutating func clearFirstKey() {
     let value = Array(value(0))
     remove(at: 0)
@@ -256,7 +258,7 @@ struct TreePage: Sendable, Equatable {
       cells += cellSize(start)
       places.append(UInt32(start) << 16 | UInt32(cellSize(start)))
     }
-    // Removing one of two overlapping cells would corrupt the other.
+    // Cells must not overlap, because removing one of two overlapping cells would corrupt the other.
     places.sort()
     for i in places.indices.dropFirst() where places[i - 1] >> 16 + places[i - 1] & 0xFFFF > places[i] >> 16 {
       throw DecodeError(.invalidField, "tree.cell", offset: Int(places[i] >> 16))

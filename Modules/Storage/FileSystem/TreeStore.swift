@@ -23,7 +23,7 @@ struct TreeStore: Sendable {
   let isStill: Bool
   let pageSize: Int
   var cache: TreePageCache
-  /// The committed superblock.
+  /// The committed superblock, which is page 0 and locates the root and the free pages.
   private(set) var superblock: Superblock
   /// The superblock with the changes of the current operation.
   var edited: Superblock
@@ -163,8 +163,8 @@ struct TreeStore: Sendable {
   }
   /// Commits the current operation as one mini-transaction, or rolls it back on failure.
   ///
-  /// It does not wait for durability; a later sync sends it together with all earlier changes. Under backpressure, it
-  /// throws `.wouldBlock` and leaves the mini-transaction in `refused`.
+  /// It does not wait for durability; a later sync sends the mini-transaction to the storage nodes together with all
+  /// earlier changes. Under backpressure, it throws `.wouldBlock` and leaves the mini-transaction in `refused`.
   mutating func commit(_ target: any WritablePageSpace) throws(FileSystemError) -> LSN {
     ensure(
       edited.pageCount >= superblock.pageCount && edited.inodesReserved >= superblock.inodesReserved

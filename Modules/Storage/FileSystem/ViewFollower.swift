@@ -6,9 +6,9 @@ import Synchronization
 ///
 /// The view's read point is its *base*, and its private pages are those in the overlay. This type is for a server that
 /// replays the writer's WAL into a view of the writer's files, so that each replayed page matches what the writer has
-/// written or will write. The files for which that holds are *followed*. All other files are copied into the overlay
-/// before the view leaves its first read point, so that a new base never changes them. Files that the writer and the
-/// replay both create later can be added with `follow`.
+/// written or will write. The files whose pages match in this way are *followed*: the view reads their unchanged pages
+/// from each new base. All other files are copied into the overlay before the view leaves its first read point, so that
+/// a new base never changes them. Files that the writer and the replay both create later can be added with `follow`.
 ///
 /// ## Contract
 /// The caller may pass a new base to `advance` once its replay has passed everything that the writer had logged when

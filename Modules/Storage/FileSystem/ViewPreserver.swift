@@ -3,10 +3,11 @@ import BorealisVolume
 
 /// Moves a copy-on-write view to newer read points without changing a byte of what the view shows.
 ///
-/// This is for a server that follows the writer by logical replication, so that the writer's later pages cannot be
-/// mixed with its own. The view's read point (its *base*) holds back garbage collection and eventually expires, so it
-/// must advance. The old version of each page that the writer has changed is therefore copied into the overlay before
-/// the view moves on. Pages that neither side changes stay shared.
+/// This is for a server that follows the writer by logical replication. Such a server makes each change in its own
+/// pages, which therefore differ from the writer's later pages and cannot be mixed with them. The view's read point
+/// (its *base*) holds back garbage collection and eventually expires, so it must advance. The old version of each page
+/// that the writer has changed is therefore copied into the overlay before the view moves on. Pages that neither side
+/// changes stay shared.
 ///
 /// One thread calls it, and the view may be used meanwhile.
 package final class ViewPreserver: @unchecked Sendable {

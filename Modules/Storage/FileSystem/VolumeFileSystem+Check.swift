@@ -34,8 +34,8 @@ extension VolumeFileSystem {
         guard error.code == .corrupt else { throw error }
         check.report.problems.append("\(error)")
       }
-      // The check used a copy of the tree. Store it back, because `query` detects concurrent changes by the pages that
-      // the tree has recorded as read.
+      // The check used a copy of the tree. Store the copy back, because it has recorded which pages were read. `query`
+      // repeats the check if any of those pages has changed in the meantime.
       core.tree = check.tree
       return check.report
     }

@@ -65,8 +65,8 @@ extension VolumeFileSystem {
   private static func available(_ size: UInt64, at offset: UInt64, _ count: Int) -> Int {
     offset >= size ? 0 : Int(min(UInt64(count), size - offset))
   }
-  /// Reads from a reader instance, whose pages change concurrently, and retries if the file shrank or changed objects
-  /// during the read.
+  /// Reads from a reader instance, whose pages change concurrently, and retries if the file shrank or its data moved to
+  /// another object during the read.
   private func readMoving(
     _ inode: InodeNumber, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
   ) throws(FileSystemError) -> Int {
@@ -198,7 +198,8 @@ extension VolumeFileSystem {
         return try live.order.withLock { transaction throws(VolumeError) -> LSN? in
           let (size, object) = live.state.withLock { ($0.attributes.size, $0.attributes.object) }
           guard object != 0, stage(&transaction, object, size) else { return nil }
-          // The memory is reused for the next write, but only up to a limit, because each open file has its own.
+          // The mini-transaction's buffer is kept for the next write, but only up to 128 KiB, because each open file
+          // has such a buffer.
           defer { transaction.removeAll(keepingAtMost: 128 << 10) }
           do throws(VolumeError) {
             let lsn = try target.tryCommit(transaction, isAwaited: false)

@@ -58,7 +58,9 @@ extension VolumeFileSystem {
       return true
     }
   }
-  /// Redirects the changes of pages that have shadow pages to those, because the merge would otherwise overwrite them.
+  /// Redirects each change of a page that has a shadow page to that shadow page.
+  ///
+  /// A change in the file's main object would be overwritten when the shadow pages are merged into the file.
   private func redirected(_ write: EngineWrite) throws(FileSystemError) -> EngineWrite {
     let layout = write.file.live.attributes.layout
     guard write.prepared == nil, layout.shadow != nil, let mainObject = layout.object,

@@ -58,11 +58,11 @@ package enum LargeCommitBug: String, CaseIterable, Sendable {
 
 // Atomic commits of any size, by shadow paging (Plugins/ComputeEngine/SQLite.md).
 //
-// 1. One mini-transaction marks everything that will be written as garbage: a new object, and pages beyond the file's
-// end. Anything that a crash leaves behind is therefore freed. 2. The pages are written in many small mini-transactions
-// (slices), to locations that are not visible to reads. 3. `commit` changes the inode and removes the garbage marks, in
-// one mini-transaction. 4. `settleStep` merges the shadow pages into the file's main object and frees what is left
-// over.
+// 1. One mini-transaction marks as garbage everything that will be written: a new object, and pages beyond the file's
+//    end. Anything that a crash leaves behind is therefore freed.
+// 2. The pages are written in many small mini-transactions (slices), to locations that are not visible to reads.
+// 3. `commit` changes the inode and removes the garbage marks, in one mini-transaction.
+// 4. `settleStep` merges the shadow pages into the file's main object and frees what is left over.
 //
 // The caller must prevent other changes to the file from step 1 through step 3.
 extension VolumeFileSystem {

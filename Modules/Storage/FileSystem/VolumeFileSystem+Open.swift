@@ -9,7 +9,8 @@ extension VolumeFileSystem {
   /// - Throws: `.notFound`.
   public func open(_ inode: InodeNumber) throws(FileSystemError) -> OpenFile {
     let live = try query("open") { core throws(FileSystemError) in
-      // If the space can change concurrently, the inode is not cached, and every call reads its attributes again.
+      // On a reader, the pages change with the writer's commits (`isStill` is false). There, the inode is not cached,
+      // and every call reads its attributes again.
       guard core.tree.isStill else {
         return LiveInode(try core.attributes(inode), pageSize: self.pageSize, waiting: core.waiting)
       }

@@ -2,8 +2,9 @@ package import BorealisCore
 import BorealisVolume
 import Synchronization
 
-/// A token that stays valid until a file is changed by `write`, `truncate` or a similar call instead of an engine's
-/// commit.
+/// A token that becomes invalid when `write`, `truncate` or a similar call changes a file.
+///
+/// An engine's commits to the file leave the token valid.
 ///
 /// An engine's background work on a database file, such as freeing unused pages, can continue after the last connection
 /// to that database has closed, after which any caller may change the file. The work uses the lease to detect that its

@@ -31,7 +31,9 @@ public final class VolumeFileSystem: Sendable {
   let core: Mutex<FileSystemCore>
   /// The highest LSN of a write that changed only data pages, and so bypassed `core` and its `lastCommit`.
   let lastDirect = Atomic<UInt64>(0)
-  /// The LSN of the last `commit` by an engine, which a large commit watches in order to slow down for concurrent ones.
+  /// The LSN of the last `commit` by an engine.
+  ///
+  /// A large commit watches this value, and slows down when a change shows that other transactions are committing.
   let lastEngineCommit = Atomic<UInt64>(0)
   /// The mini-transaction that the test defect `LargeCommitBug.mapReadTooEarly` delays.
   let lateSlices = Mutex<MiniTransaction?>(nil)
@@ -218,7 +220,7 @@ public final class VolumeFileSystem: Sendable {
           let result = try body(&core)
           if try core.tree.isSnapshotConsistent() { return result }
         } catch {
-          // The error may result from reading pages of two different states.
+          // The error may result from reading pages of two different states, in which case the query is retried.
           guard error.code != .volume else { throw error }
           if try core.tree.isSnapshotConsistent() { throw error }
         }

@@ -13,7 +13,7 @@ package struct DigestList: Hashable, Sendable {
     package init(first: PageID, digests: [UInt64] = []) { (self.first, self.digests) = (first, digests) }
     var end: PageID { PageID(object: first.object, index: first.index + UInt64(digests.count)) }
   }
-  /// The first page that is replicated between Regions, and the page after the last one.
+  /// The inclusive start and the exclusive end of the range of pages that are replicated between Regions.
   static let (firstPage, endOfPages) = (
     PageID(object: ObjectID(1), index: 0), PageID(object: Inheritance.firstReserved, index: 0)
   )

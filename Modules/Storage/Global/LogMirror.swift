@@ -5,8 +5,9 @@ import BorealisWire
 /// Appends the primary Region's records to a secondary's log, with the same LSNs and commit boundaries.
 ///
 /// Each volume also has local data: its catalog, its backup state and its `RegionState`. A secondary writes those
-/// records in LSN gaps, which the primary leaves before the first record of an extent and on request. One `MirrorMark`
-/// opens a gap and another closes it.
+/// records in LSN gaps, which the primary leaves before the first record of an extent and on request. The `MirrorMark`
+/// is a page of the secondary that states how many LSNs a recovery must void. One write to that page opens a gap, and
+/// another closes it.
 ///
 /// Invariant I24: outside an open gap, the records that are issued depend only on the primary's log and on the volume's
 /// durable records. After a crash they are therefore identical to any that some nodes have already stored.
@@ -112,8 +113,8 @@ struct LogMirror {
       transaction.records.append(record)
     }
     if transaction.records.last?.lsn != commit.lsn {
-      // The primary's consistency point was a record that is not replicated, so an update of the time in the
-      // `MirrorMark` takes its LSN.
+      // The primary's consistency point was a record that is not replicated, but the commit must end at the same LSN
+      // here. A record that only updates the time in the `MirrorMark` page therefore takes that LSN.
       transaction.records.append(MirrorMark.record(at: commit.lsn, time: commit.time, into: &transaction.contents))
     } else if let first = transaction.records.first?.lsn, first > volume.lastRecord.advanced(by: 1), commit.time > 0 {
       let record = MirrorMark.record(at: LSN(first.value - 1), time: commit.time, into: &transaction.contents)
@@ -148,7 +149,8 @@ struct LogMirror {
         try volume.mirror(MirrorMark(ownRecords: 0, lsn: volume.nextLSN, commit: position).transaction)
       else { return false }
       // Until the closing mark is durable, a recovery may void records of the gap. No record of the primary may be
-      // issued before then, because its back-links would differ when it is issued again.
+      // issued before then, because after such a recovery the same record would be issued again with different
+      // back-links, which violates I24.
       try volume.flush()
       isInGap = false
     }

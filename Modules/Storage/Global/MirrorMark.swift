@@ -6,10 +6,10 @@ import BorealisWire
 ///
 /// To mirror is to store the primary Region's records under their original LSNs.
 ///
-/// Recovery of an ordinary volume voids all LSNs that may have been issued. A mirroring volume must keep them, because
-/// the primary resends its records with the same LSNs. This is safe because the resent records are identical to those
-/// that were in flight. The volume writes records of its own only in an LSN gap, and so few at a time that voiding them
-/// does not reach the end of the gap. `Modules/Storage/Formats-Archive.md` specifies the format.
+/// Recovery of an ordinary volume voids all LSNs that may have been issued. A mirroring volume must leave those LSNs
+/// usable, because the primary resends its records with the same LSNs. This is safe because the resent records are
+/// identical to those that were in flight. The volume writes records of its own only in an LSN gap, and so few at a
+/// time that voiding them does not reach the end of the gap. `Modules/Storage/Formats-Archive.md` specifies the format.
 package struct MirrorMark: Hashable, Sendable {
   package static let page = PageID(object: ObjectID(.max - 3), index: 0)
   private static let magic: UInt64 = 0x524F_5252_494D_4252
@@ -22,7 +22,7 @@ package struct MirrorMark: Hashable, Sendable {
   package var lsn: LSN
   /// The commit of the primary that the pages matched when the mark was written.
   package var commit: LSN
-  /// The time of the last commit, or of one less than a second earlier, in nanoseconds since 1970.
+  /// The time of the last commit in nanoseconds since 1970, which may be up to a second too early.
   package var time: UInt64 = 0
 
   /// Reads the mark, and returns nil if the volume is not mirroring.
@@ -45,8 +45,9 @@ package struct MirrorMark: Hashable, Sendable {
   func position(at vdl: LSN) -> LSN { ownRecords > 0 || vdl == lsn ? commit : vdl }
   /// Returns the number of LSNs that a recovery continuing at `next` must void, or nil for all up to the LAL.
   package func lsnsToVoid(vdl: LSN, next: LSN, allocationLimit: UInt64) -> UInt64? {
-    // Such a distance means that an earlier recovery voided all LSNs up to the allocation limit. Its writer may have
-    // stopped mirroring and issued records of its own, which this recovery must void as usual.
+    // If `next` is more than the LAL above the VDL, an earlier recovery has voided the full LAL. The writer that
+    // followed that recovery may have stopped mirroring and issued records of its own, which this recovery must void as
+    // usual.
     next.value - vdl.value > allocationLimit ? nil : UInt64(ownRecords)
   }
 

@@ -27,7 +27,8 @@ package struct RegionMachine<Volume: RegionVolume> {
   package enum Interruption: Sendable {
     /// The primary's nodes no longer have the records that the secondary needs.
     case logIsGone
-    /// A mini-transaction is too large for the secondary's volume, or an LSN gap was exhausted.
+    /// A mini-transaction is too large for the secondary's volume, or the secondary's own records did not fit in an LSN
+    /// gap.
     case logDoesNotFit
   }
   package typealias Outgoing = (to: String, message: RegionMessage)
@@ -66,7 +67,7 @@ package struct RegionMachine<Volume: RegionVolume> {
   /// Whether this secondary is comparing its pages with the primary's, and the bytes received in this session.
   package var following: (isComparing: Bool, bytes: UInt64)? { follower.map { ($0.isComparing, $0.bytesReceived) } }
   package func secondary(_ name: String) -> Secondary { secondaries.first { $0.name == name }?.known ?? Secondary() }
-  /// The highest LSN that a secondary has.
+  /// The highest LSN that is known to be durable on any secondary.
   package var replicated: LSN { LSN(secondaries.compactMap(\.known.position?.lsn).max() ?? 0) }
   /// The recovery point objective in nanoseconds, or nil if none is set or commits have no secondary to wait for.
   package var bound: UInt64? {
@@ -122,7 +123,7 @@ package struct RegionMachine<Volume: RegionVolume> {
   }
   /// Makes a secondary begin a new session immediately, because the primary lost its sessions when it reopened.
   package mutating func restartSession() { follower?.endSession() }
-  /// Whether `step` should be called before further messages are given to it.
+  /// Whether a secondary has buffered so many changes that the driver should call `step` before the next `receive`.
   package var isFull: Bool { follower?.isFull == true }
 
   /// Sends or applies pending changes, and returns whether more work is waiting.
@@ -172,8 +173,9 @@ package struct RegionMachine<Volume: RegionVolume> {
         try save(state, afterGap: gap)
         isBusy = true
       } else if source.awaitsEndOfComparison, let state {
-        // The comparison treated the pages of freed extents as zeros, even if the freeing was not durable yet. This
-        // commit makes it durable, so that the LSN at which the comparison ends includes it.
+        // The comparison treated the pages of freed extents as zeros, even if the records that freed them were not
+        // durable yet. `save` waits for a commit, which makes all earlier records durable. The VDL at which the
+        // comparison ends therefore includes those records.
         if limits.plantedBug != .commitBeforeReleaseIsDurable { try save(state) }
         source.endComparison(at: volume.vdl)
       }
@@ -248,13 +250,14 @@ package struct RegionMachine<Volume: RegionVolume> {
 
   /// Adopts another Region's record if it is newer than the current one, or if there is none yet.
   ///
-  /// This demotes a primary, so its engines must have stopped. A secondary that is the target of a switchover becomes
-  /// the primary.
+  /// If this Region is the primary, adopting the record demotes it, so its engines must have stopped. A secondary that
+  /// is the target of a switchover becomes the primary.
   package mutating func adopt(_ record: GlobalRecord, wallClock: UInt64) throws(VolumeError) {
     guard let known = state?.record else { return try save(RegionState(name: name, record: record)) }
     guard record.supersedes(known), !isPrimary || record.term != known.term else { return }
     if mirror != nil, record.term == known.term {
-      // The record is saved in the next LSN gap. If the Region restarts before then, it receives the record again.
+      // A mirroring volume can write data of its own only in an LSN gap, so the `GlobalRecord` is saved in the next
+      // gap. If this Region restarts before then, it receives the `GlobalRecord` again.
       state?.record = record
       mirror?.hasUnsavedRecord = true
       return
@@ -262,8 +265,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     try stopMirroring()
     guard var new = state else { return }
     if new.isPrimary { new.position = GlobalPosition(new.record.term, lsn: volume.vdl, time: wallClock) }
-    // The successor saves the record and begins its term in one commit. If these were separate, a crash between them
-    // would leave a record that is no longer newer, and the term would never begin.
+    // The successor saves the record and begins its term in one commit. After a crash between two separate commits, the
+    // record would already be stored, so this method would ignore it as not newer, and the term would never begin.
     if record.primary == name, let position = new.position, let fork = record.fork, fork.isOrderly, fork.holds(position)
     {
       return try begin(record)
@@ -309,10 +312,11 @@ package struct RegionMachine<Volume: RegionVolume> {
     guard var new = state else { return }
     if limits.plantedBug == .promoteWithSpool { new.unapplied = 0 }
     try VolumeFollower.applySpool(&new, volume, limits)
-    // An unfinished comparison may have left data in the object that stages large changes.
+    // An unfinished comparison may have left data in the replication spool.
     try volume.release(RegionState.spool, within: 0..<UInt64.max)
-    // When the other Regions stop mirroring, their recoveries void up to one LAL of LSNs. Skipping twice the LAL starts
-    // the term above those, so that they can mirror it from its beginning.
+    // When the other Regions stop mirroring, their recoveries void up to one LAL of LSNs. They can mirror only records
+    // above the void LSNs. These four commits each skip half of the LAL (`stride`), so the term starts high enough for
+    // the other Regions to mirror it from its beginning.
     for _ in 0..<4 {
       try volume.commit(MirrorMark.clearing(pageSize: volume.pageSize), afterGap: volume.stride, isWhole: true)
     }

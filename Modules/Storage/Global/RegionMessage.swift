@@ -25,8 +25,9 @@ package struct RegionMessage: Hashable, Sendable {
     case reset(needsComparison: Bool)
     /// The secondary asks the primary to skip LSNs.
     ///
-    /// Nil requests an LSN gap for a secondary that mirrors the log. Any other secondary sends its own next LSN. The
-    /// primary then skips well beyond that LSN, because mirroring can begin only above it.
+    /// Nil requests an LSN gap for a secondary that mirrors the log. A secondary that does not mirror yet sends its own
+    /// next LSN. The primary then skips well beyond that LSN, because a volume's LSNs only increase, so the secondary
+    /// can mirror only records above it.
     case skipRequest(above: LSN?)
   }
   private static let version: UInt8 = 1
@@ -125,7 +126,7 @@ extension [UInt8] {
     appendInteger(term.generation)
     appendInteger(term.nonce)
   }
-  /// Encodes nil as generation 0.
+  /// Appends a position, and encodes nil as a term whose `generation` is 0.
   mutating func append(_ position: GlobalPosition?) {
     append(position?.term ?? Term(generation: 0, nonce: 0))
     appendInteger(position?.lsn ?? 0)

@@ -16,7 +16,10 @@ package struct RegionState: Hashable, Sendable {
   /// The Region's name.
   package var name: String
   package var record: GlobalRecord
-  /// The commit that a secondary's pages match (nil during the initial copy), or where a primary took over.
+  /// The Region's position in the history of the global database.
+  ///
+  /// For a secondary, it is the primary's commit that the pages match, or nil during the initial copy. For a primary,
+  /// it is the position at which the Region became the primary.
   package var position: GlobalPosition?
   /// The number of bytes in the staging object `spool` that must be applied before the pages match `position`.
   package var unapplied: UInt64 = 0

@@ -32,7 +32,9 @@ package protocol RegionVolume: AnyObject {
   ///   - gap: The minimum number of LSNs to skip before it, which must not exceed `stride`.
   ///   - isWhole: Whether the replicated pages are consistent afterward, so that a backup may restore this commit.
   func commit(_ transaction: borrowing MiniTransaction, afterGap gap: UInt64, isWhole: Bool) throws(VolumeError)
-  /// Leaves an LSN gap before the next record of every extent, because a secondary may not have allocated it yet.
+  /// Makes the primary leave an LSN gap before the next record of every extent.
+  ///
+  /// A secondary that has not allocated the extent yet needs those LSNs for the catalog records that allocate it.
   func resetGaps()
   /// Frees the extents that lie within these pages of an object, which then read as zeros.
   func release(_ object: ObjectID, within pages: Range<UInt64>) throws(VolumeError)
@@ -99,13 +101,17 @@ package struct ReplicationLimits: Sendable {
   package var (batchBytes, windowBytes) = (256 << 10, 8 << 20)
   /// The size of an LSN gap, and the maximum number of a secondary's own records that are in flight in it.
   ///
-  /// Each restart of the secondary within a gap consumes `gapRecords` of its LSNs.
+  /// If the secondary restarts while it writes in a gap, its recovery voids the LSNs that may have been in flight. Each
+  /// such restart therefore consumes `gapRecords` LSNs of the gap.
   package var (gap, gapRecords): (UInt64, Int) = (512, 32)
-  /// The maximum bytes of log per mini-transaction of a secondary that is not mirroring; larger changes are staged.
+  /// The maximum bytes of log per mini-transaction of a secondary that is not mirroring; larger changes are staged in
+  /// the replication spool.
   package var transactionBytes = 32 << 20
-  /// The number of pages per digest list, and the maximum number of lists that await comparison.
+  /// The number of page digests in each list of a page comparison, and the maximum number of lists that await
+  /// comparison.
   package var (listPages, lists) = (2048, UInt32(16))
-  /// The heartbeat interval, and the time without a message after which a session ends, in nanoseconds.
+  /// The heartbeat interval, and the time without a message after which the replication session between the primary and
+  /// a secondary ends, in nanoseconds.
   package var (heartbeat, sessionTimeout): (UInt64, UInt64) = (250_000_000, 5_000_000_000)
   package var plantedBug: GlobalBug?
 
@@ -132,11 +138,14 @@ package enum GlobalBug: String, CaseIterable, Sendable {
   case commitBeforeReleaseIsDurable
   /// `RecoveryGate` uses the age of the latest unreplicated commit instead of the earliest.
   case gateForgetsEarliest
-  /// A secondary opens a gap only if it has something to write, which is not repeatable after a crash.
+  /// A secondary writes the record that opens an LSN gap only if it has local records to write.
+  ///
+  /// After a crash it may decide differently, and so write different records for the same part of the primary's log.
   case openGapAtWill
   /// A recovery within an LSN gap voids nothing.
   case voidNothingInGap
-  /// Every recovery of a secondary voids the full range of LSNs.
+  /// Every recovery of a secondary voids all LSNs up to the allocation limit, although it still needs them for the
+  /// primary's records.
   case followerVoidsAboveVDL
   /// The recovery with which a secondary ends mirroring voids nothing.
   case promoteWithoutJump

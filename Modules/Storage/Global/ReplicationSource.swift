@@ -6,9 +6,10 @@ import BorealisWire
 /// The primary Region's side of one replication session, which sends the durable log to a secondary.
 ///
 /// If the secondary's position is not in the log, the session first compares page digests and sends the pages that
-/// differ. Those pages are read while commits continue, each no older than the log that was sent before it. The log is
-/// sent from the start of the comparison on. A commit is announced to the secondary only after the log has been sent up
-/// to the LSN at which the last page was read, because the pages are not consistent before that.
+/// differ. Commits continue meanwhile, and all log records since the start of the comparison are sent too. Each page
+/// that is sent includes at least the changes of the records that were sent before it. A commit is announced to the
+/// secondary only after the log has been sent up to the LSN at which the last page was read, because the pages are not
+/// consistent before that.
 struct ReplicationSource {
   /// The progress of the page comparison.
   private struct Comparison {
@@ -17,7 +18,9 @@ struct ReplicationSource {
     var (received, done): (UInt32, UInt32) = (0, 0)
   }
   let session: UInt64
-  /// A random number in each batch, because a duplicated request can start two instances for the same session.
+  /// A random number that is sent in each batch to identify this `ReplicationSource`.
+  ///
+  /// A duplicated request can start two sources for the same session, whose batches the secondary must not mix.
   private let identity: UInt64
   private let limits: ReplicationLimits
   private let log: any RegionLog
@@ -33,7 +36,9 @@ struct ReplicationSource {
   private var expected: LSN?
   /// Whether the secondary has requested an LSN gap.
   private var wantsGap = false
-  /// The next LSN of a secondary that assigns its own; it can mirror (keep the primary's LSNs) only above that.
+  /// The secondary's next LSN, if the secondary is assigning its own LSNs instead of mirroring.
+  ///
+  /// The secondary can begin to mirror only when the primary's LSNs are above this one.
   private var ownLSN: LSN?
   /// The sizes of the unacknowledged batches, oldest first.
   private var inFlight: [Int] = []
@@ -108,7 +113,8 @@ struct ReplicationSource {
     var (changes, isBusy) = ([UInt8](), false)
     let before = comparison?.done
     if !isWindowFull {
-      // The secondary can mirror the log from the first announced commit, so that is sent as early as possible.
+      // The secondary can mirror the log from the first announced commit, so that commit is announced as early as
+      // possible.
       appendCommit(to: &changes)
       appendLog(to: &changes, volume)
       isBusy = changes.count >= limits.batchBytes
@@ -181,7 +187,8 @@ struct ReplicationSource {
       (state.cursor, state.done) = (list.end, state.done + 1)
       return true
     }
-    // The range ends at the next span boundary of either side.
+    // A span is a range of consecutive pages that are in use. The compared range ends where the next span begins or
+    // ends, on the primary or on the secondary.
     let limit = PageID(object: first.object, index: first.index + UInt64(max(1, limits.batchBytes / volume.pageSize)))
     let end = [own?.first, own?.end, theirs?.first, theirs?.end, list.end].compactMap(\.self).filter { $0 > first }
       .reduce(limit, min)

@@ -8,8 +8,8 @@ import BorealisWire
 /// Normally the log is passed to a `LogMirror`, which stores the records under the primary's LSNs. A secondary that
 /// cannot catch up from the log starts a comparison: it sends lists of page digests, and the primary sends images of
 /// the pages that differ. Those images are in no log, so the volume writes them with its own LSNs, and resumes
-/// mirroring at the first commit above those. Until then, each mini-transaction moves the volume from one state of the
-/// primary to a later one and stores the new position.
+/// mirroring at the first commit of the primary whose LSN is above the volume's own LSNs. Until then, each
+/// mini-transaction moves the volume from one state of the primary to a later one and stores the new position.
 ///
 /// Changes that are too large for one mini-transaction are collected in a staging object on the volume,
 /// `RegionState.spool`, which is unrelated to a backup's spool. They are applied once they are complete, and again
@@ -48,7 +48,7 @@ struct VolumeFollower {
   private var hasCommit = false
   /// The total size of the changes that were received.
   private(set) var bytesReceived: UInt64 = 0
-  /// Whether the next session must compare pages, or nil while this session can continue.
+  /// Nil while this session can continue, and after its end, whether the next session must compare pages.
   private(set) var end: Bool?
 
   init(session: UInt64, term: Term, wantsComparison: Bool, _ limits: ReplicationLimits, now: Instant) {
@@ -232,7 +232,8 @@ struct VolumeFollower {
     guard state.unapplied > 0 else { return }
     volume.stopReaders()
     let size = UInt64(volume.pageSize)
-    // The smallest entries produce about ten times their size in log.
+    // The smallest entries produce about ten times their size in log, so a portion is kept far below
+    // `transactionBytes`.
     let portion = max(1, UInt64(limits.transactionBytes / 32) / size)
     var (rest, read): ([UInt8], UInt64) = ([], 0)
     while read < state.unapplied {

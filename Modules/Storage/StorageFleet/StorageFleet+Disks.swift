@@ -64,7 +64,7 @@ extension StorageFleet {
   }
   /// Returns whether a running node could be reopened.
   ///
-  /// On a read-only disk it could not, so it is left running to serve reads.
+  /// A node whose disk has become read-only could not be reopened, so it is left running to serve reads.
   private func canReopen(_ i: Int) -> Bool {
     guard host(placements[i].node) != nil else { return true }
     do throws(StorageBackendError) { try openBackend(placements[i]).close() } catch { return error.code == .locked }

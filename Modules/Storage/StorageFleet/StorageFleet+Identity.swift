@@ -102,8 +102,8 @@ extension StorageFleet {
       }
       for node in found { add(node.disk) }
       for node in found { for disk in node.disks { add(disk) } }
-      // In a volume that predates disk identities, every group member had a disk, whose identifier (`incarnation`) is
-      // 0.
+      // A group member without a recorded disk identity was formatted by a release that stored none. Such a disk has
+      // the identifier (`incarnation`) 0, which is recorded here so that an empty disk is not accepted in its place.
       for node in found { for member in node.members { add(NodeDisk(node: member, incarnation: 0)) } }
       known.sort { $0.node < $1.node }
     }
@@ -111,8 +111,8 @@ extension StorageFleet {
 
   /// Returns the indexes, in descending order, of the candidates for which other nodes have recorded a different disk.
   ///
-  /// The candidates that most nodes contradict are removed first, because the identities recorded on a wrong disk may
-  /// contradict every correct node, and must not count against them.
+  /// A wrong disk may have recorded different identities for all the correct nodes. The candidates that the most nodes
+  /// contradict are therefore removed first, and the identities that they have recorded are ignored from then on.
   private func mismatchedCandidates(_ candidates: [Candidate]) -> [Int] {
     let known = candidates.map { $0.host?.diskIdentities }
     var left = Array(candidates.indices.filter { known[$0] != nil })

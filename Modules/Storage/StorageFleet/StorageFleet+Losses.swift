@@ -51,7 +51,8 @@ extension StorageFleet {
   }
 
   private func stateAfterLoss(of i: Int) -> LostNodeState {
-    // The state of nodes in other processes is unknown here, and the disks of different machines fail independently.
+    // If the volume has nodes in other processes, the node always stops. Their state is unknown here, and different
+    // machines are unlikely to lose their files at the same time.
     guard network == nil else { return .isDown }
     let (lost, own) = (placements[i].node, host(placements[i].node))
     let states = disks.withLock { $0 }

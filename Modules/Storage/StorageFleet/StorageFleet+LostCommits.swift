@@ -12,9 +12,9 @@ package struct StorageAlert: Hashable, Sendable, Codable {
   /// The name of the event.
   package var name: String
   package var message: String
-  /// The node that `status` shows the message for, if the operator has to act.
+  /// The node beside which `borealis status` shows the message, or nil if the operator need not act.
   package var node: UInt32?
-  /// Distinguishes a second occurrence from a second report of the same one.
+  /// A number that differs between two losses with the same message, and is equal in repeated reports of one loss.
   package var occurrence: UInt64
 
   package init(name: String, message: String, node: UInt32?, occurrence: UInt64 = 0) {
@@ -54,7 +54,9 @@ extension StorageFleet {
     remote?.alerts ?? lostCommits.withLock { $0.alerts }.filter { $0.file.map(Files.exists) ?? true }.map(\.alert)
   }
 
-  /// Saves the lost commits of a node, on its background thread; the node is stopped if it cannot continue.
+  /// Saves the lost commits of a node, and runs on that node's background thread.
+  ///
+  /// The node is stopped if the commits cannot be saved, or if its stored pages already contain them.
   func keep(_ lost: LostCommits, of i: Int) {
     guard disks.withLock({ $0[i].isWanted }), let host = host(lost.node) else { return }
     let problem: String

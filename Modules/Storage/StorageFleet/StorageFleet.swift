@@ -185,7 +185,8 @@ public final class StorageFleet: Sendable {
   func run(_ host: StorageNodeHost, _ i: Int) {
     setFailure(nil, of: i)
     disks.withLock { $0[i].loss = nil }
-    // Disk identities are recorded before any configuration can arrive, so a node knows the disk of every member.
+    // Disk identities reveal a node that comes back with an empty or different disk. They are recorded before this node
+    // connects, so that it knows the disk of every member of any group configuration that it receives.
     learnDisks([host])
     host.remember(knownDisks.withLock { $0 })
     host.keepLostCommits { [weak self] in self?.keep($0, of: i) }

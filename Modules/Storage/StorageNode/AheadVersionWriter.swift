@@ -7,11 +7,13 @@ import BorealisWire
 /// Coalescing stops at the oldest read point (PGMRPL), so such a page can have any number of records above it, and
 /// every read would have to apply them all. The node therefore stores an additional version for every
 /// `changesPerVersion` records of a page. A read starts from the newest version at or below its read point, even after
-/// a restart, and so does coalescing once PGMRPL has advanced. The records stay in the log, and the versions are
-/// removed with them. A version takes far less space than the records that it covers.
+/// a restart, and so does coalescing once PGMRPL has advanced. The records that such a version includes stay in the log
+/// until they are coalesced, and the version is then removed. A version takes far less space than the records that it
+/// covers.
 ///
-/// The log queues frequently changed (*busy*) pages as their records arrive, and *recounts* them after a restart. A
-/// version includes only *settled* records, which are at or below the VDL and can no longer become void.
+/// The log counts the changes of each page as records arrive, and queues the frequently changed (*busy*) pages. The
+/// counts are kept only in memory, so after a restart the log *recounts* the records in its chunks. A version includes
+/// only *settled* records, which are at or below the VDL and can no longer become void.
 struct AheadVersionWriter: Sendable {
   /// Pages that may need a version ahead of read points, and wait for the next tick.
   private var unsettledPages: [PageStore.Key] = []
@@ -45,7 +47,8 @@ struct AheadVersionWriter: Sendable {
     try store.log.records(
       of: group, page: id, after: from, through: newest, into: &reader.entries, from: &reader.reads.fetched)
     guard reader.entries.count >= state.configuration.changesPerVersion else { return nil }
-    // The remaining records are considered after this version has been installed.
+    // One version covers at most four times `changesPerVersion` records. The rest are considered after this version has
+    // been installed.
     reader.entries.removeLast(max(0, reader.entries.count - 4 * state.configuration.changesPerVersion))
     return reader.entries.last?.lsn
   }
@@ -67,7 +70,8 @@ struct AheadVersionWriter: Sendable {
     // These pages have more records than one version covers, and the next job continues with them. A segment that has
     // just caught up can have any number of records for a page.
     var unfinished: [PageStore.Key] = []
-    // These pages wait for a read job. They are requeued in their original order, so that the next run selects them.
+    // These pages wait for a read job. They are requeued in their original order, so that the call after that job
+    // selects the same pages, whose data has then been fetched.
     var lacking: [PageStore.Key] = []
     while budget > 0, let key = store.log.busyPages.popLast() {
       guard let i = state.index(of: key.group), state.segments[i].kind == .full else { continue }
@@ -115,7 +119,8 @@ struct AheadVersionWriter: Sendable {
   ) -> Bool {
     let from = newestVersion(i, key.page, atOrBelow: reader.settled(i, state), state, store, reader)
     if reader.aheadVersion(i, key.page, after: .zero, atOrBelow: from, state, store) == from {
-      // `reader.entries` follow exactly this version, so an older one cannot replace it.
+      // `reader.entries` holds only the records after `from`, so exactly that version must be read. Starting from an
+      // older version would omit the changes in between.
       guard reader.readVersionAhead(i, key.page, after: LSN(from.value - 1), atOrBelow: from, state, &store) != nil
       else {
         return false

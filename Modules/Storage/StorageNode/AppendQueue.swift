@@ -157,7 +157,8 @@ struct AppendQueue: Sendable {
           if at >= 0, !touched.contains(at) { touched.append(at) }
         }
         guard at >= 0 else { continue }  // The segment was removed during the flush.
-        // `oldestEpoch` also covers records that are rejected below, because a restart finds them in the log.
+        // `oldestEpoch` is the lowest volume epoch of any record in the log. It also covers the records that are
+        // rejected below, because they are already on disk, where a restart finds them.
         state.segments[at].oldestEpoch = min(state.segments[at].oldestEpoch, found.header.epoch)
         if next < staged.count, let epoch = staged[next].epoch, epoch < state.volumeEpoch,
           state.configuration.plantedBug != .acceptStaleEpoch

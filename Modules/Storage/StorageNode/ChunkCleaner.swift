@@ -13,12 +13,12 @@ private struct Cleaning: Sendable {
 
 /// Reclaims slots of the log file that hold mostly superseded (dead) page versions.
 ///
-/// It copies the live versions of a kept chunk (`LogStore+Loads`) or a pack (`NodeStore+Packs`) to the open pack, which
-/// frees the slot.
+/// It copies the live versions of a kept chunk (`LogStore+Loads`) or a pack (`NodeStore+Packs`) to the pack that is
+/// currently being filled. The old slot is then free.
 ///
-/// While the node is busy, it cleans only to keep the dead bytes below the live ones. When it is idle, it cleans every
-/// chunk of which a third is dead. On a nearly full disk the copies go to the page file, which stores them
-/// uncompressed, so each live version then counts as a whole page.
+/// While the node is busy, chunks are cleaned only to keep the dead bytes below the live bytes. While the node is idle,
+/// every chunk of which a third is dead is cleaned. On a nearly full disk the copies go to the page file, which stores
+/// them uncompressed, so each live version then counts as a whole page.
 struct ChunkCleaner: Sendable {
   private var cleaning: Cleaning?
   /// Whether a kept chunk may be worth cleaning; after a search finds none, it is false until the node next checks its
@@ -47,7 +47,8 @@ struct ChunkCleaner: Sendable {
   /// - Parameter isCoalescingDue: Whether a log chunk is waiting to be coalesced.
   mutating func beginCleaning(isCoalescingDue: Bool, _ state: ProtocolState, _ store: borrowing NodeStore) {
     guard cleaning == nil, mayClean, store.log.loads.keptCount > 0, state.configuration.isCoalescing else { return }
-    // On a nearly full disk, coalescing goes first, because discards may free whole chunks while copying needs space.
+    // On a nearly full disk, coalescing goes first, because applying discard records may free whole chunks, whereas
+    // cleaning first needs more space for its copies.
     let isIdleOrShortOfSpace = store.log.freeSpace != .enough || store.log.isQuiet
     guard isCleaningUrgent(state, store) || !isCoalescingDue && isIdleOrShortOfSpace else { return }
     var sparsest: (slot: UInt32?, bytes: Int) = (nil, store.log.chunkSize * 2 / 3)
@@ -78,7 +79,7 @@ struct ChunkCleaner: Sendable {
     var (position, budget) = (current.position, StorageNodeLimits.coalescePages)
     while budget > 0, position < current.candidates.count {
       let number = current.candidates[position]
-      // A copy of a version whose removal is staged would bring it back.
+      // Skip a version whose removal is already staged, because its copy would survive that removal.
       if let version = store.pages.table.contents(number), let place = version.record,
         store.pages.kept.slot(of: place) == current.slot, !store.pages.freeing.contains(number)
       {

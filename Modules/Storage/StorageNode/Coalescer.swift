@@ -6,7 +6,8 @@ import BorealisWire
 struct CoalescingPass: Sendable {
   /// The `sequence` of a pass that is not tied to a chunk.
   ///
-  /// Such a pass raises a GC point for a peer's page copy, whose baseline must not be below the peer's own GC point.
+  /// Such a pass raises a local GC point for a peer that wants to copy pages. The local GC point becomes the baseline
+  /// of the copy, and the peer cannot accept a baseline below its own GC point.
   static let noChunk: UInt64 = 0
 
   var sequence: UInt64
@@ -16,14 +17,17 @@ struct CoalescingPass: Sendable {
   /// `through` becomes the group's GC point, and all records of the chunk are at or below it. Newer chunks can also
   /// have records at or below it that arrived out of order, called *strays*, which must be coalesced too.
   ///
-  /// A page that has to be written anyway is advanced as far as `reach` if possible, which saves work for later chunks.
+  /// `reach` is the group's highest LSN in this chunk and in as many following ones as have indexes that fit in memory
+  /// together. A page that has to be written anyway is advanced as far as `reach` if possible, which saves work for
+  /// later chunks.
   var points: [(group: ProtectionGroupID, through: LSN, reach: LSN)]
   /// The progress of the search for strays: an index into `points`, and the last record processed.
   var stray = (point: 0, after: LSN.zero)
   /// Whether the chunk is retired when its pages are installed.
   ///
   /// It stays if a local tail segment still needs its records. The pass then only raises the GC points of the full
-  /// segments. Tail segments on other nodes may be waiting for that before they discard their records.
+  /// segments. Tail segments on other nodes may be waiting for those GC points to rise before they discard their
+  /// records.
   var retires = true
   /// Whether all pages are staged or installed, and the next job retires the chunk.
   var isRetiring = false
@@ -90,8 +94,9 @@ struct Coalescer: Sendable {
 
   /// Returns a segment that can raise its GC point to the baseline that a peer's copy needs.
   ///
-  /// The records may be in the active chunk, which an idle volume never fills. The copy does not wait for
-  /// `keepsLogForBackup`, which lasts for as long as a reader holds a read point from before the last recovery.
+  /// The copy cannot wait for an ordinary pass, because the records may be in the active chunk, which an idle volume
+  /// never fills. `keepsLogForBackup` is ignored too, because it can stay true for as long as a reader holds a read
+  /// point from before the last recovery.
   private func segmentToCoalesceForPeer(now: Instant, _ state: ProtocolState, _ store: borrowing NodeStore) -> Int? {
     guard state.configuration.isCoalescing, store.health.logFailure == nil else { return nil }
     return state.segments.indices.first { i in
@@ -121,17 +126,20 @@ struct Coalescer: Sendable {
     }
     return true
   }
-  /// Whether a segment postpones coalescing so that a new writer can archive the log that its predecessor had not.
+  /// Whether a segment postpones coalescing so that a new writer can archive the log that its predecessor left
+  /// unarchived.
   ///
-  /// A recovery raises PGMRPL above that log. While there is free space, the log stays until the new writer has moved
-  /// PGMRPL beyond its recovery, which it does once its backup has caught up.
+  /// A recovery raises PGMRPL above that log, which would allow it to be coalesced and discarded. While there is free
+  /// space, the log stays until PGMRPL is above the VDL at which the recovery ended. The new writer raises PGMRPL that
+  /// far once its backup has caught up.
   private func keepsLogForBackup(_ i: Int, _ state: ProtocolState, _ store: borrowing NodeStore) -> Bool {
     // A segment that is catching up may need the space, and the peer that it fetches from has the log too.
     guard store.mayDeferCoalescing, state.segments[i].catchUps.isEmpty, state.segments[i].pull == nil else {
       return false
     }
     guard state.isCurrent(state.volumeEpoch, state.segments[i]) else {
-      // The recovery may be waiting for a peer that has no space for this log, and can only copy coalesced pages.
+      // A recovery is in progress, and may be waiting for a lagging peer. That peer may have no space for this log, and
+      // can then catch up only by copying coalesced pages, so coalescing is not postponed if a peer lags.
       let scl = state.segments[i].scl
       return !state.segments[i].peers.contains { $0.scl > .zero && $0.scl < scl }
     }
@@ -151,7 +159,7 @@ struct Coalescer: Sendable {
   }
   /// Returns an upper bound on the LSNs of a segment's valid records in a chunk.
   ///
-  /// If the chunk's last records are void, the span ends at the start of the truncation range. In a group without later
+  /// If the chunk's last records are void, `span.maxLSN` is the start of the truncation range. In a group without later
   /// writes, that LSN stays above the SCL forever, so it is capped at the segment's highest record.
   private func end(of span: ChunkGroup, _ i: Int, _ state: ProtocolState) -> LSN {
     min(span.maxLSN, state.segments[i].chain.highest)
@@ -318,8 +326,9 @@ struct Coalescer: Sendable {
 
   /// Returns the segment state that must become durable atomically with the coalesced pages.
   ///
-  /// A removed page leaves no version that would show a read point to be too old. Only the PGMRPL shows that, so it
-  /// must survive a restart, or a reader with an expired read point would be served a page of zeros.
+  /// A read at a read point that is too old is normally detected because the page's stored version is newer. A removed
+  /// page has no version, so only the PGMRPL reveals such a read. The PGMRPL must therefore survive a restart, or a
+  /// reader with an expired read point would be served a page of zeros.
   ///
   /// The new GC point is recorded with the retirement of the chunk, so that after a crash neither the SCL nor the GC
   /// point implies the presence of records that are gone.

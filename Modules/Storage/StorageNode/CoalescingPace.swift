@@ -23,8 +23,9 @@ struct CoalescingPace: Sendable {
 
   /// Whether coalescing is currently deferred in favor of commits.
   ///
-  /// Under load, it is deferred while the log is short, and then keeps pace with the appends. Load does not defer it on
-  /// a node without pages, because retiring chunks is cheap.
+  /// Under load, coalescing is deferred while the log is shorter than its target length, and after that runs only as
+  /// far as `credit` allows. Load does not defer coalescing on a node that has only tail segments, because such a node
+  /// writes no pages and merely retires chunks.
   func defersCoalescing(_ store: borrowing NodeStore) -> Bool {
     guard store.mayDeferCoalescing, !store.pack.isCollecting else { return false }
     if wasOpened || openingPauseEnd != nil { return true }

@@ -5,7 +5,7 @@ import BorealisWire
 package struct CopyProgress: Sendable, Hashable, Codable {
   /// The bytes received so far.
   package var copiedBytes: UInt64
-  /// An estimate of the bytes that are still to be compared or copied.
+  /// An estimate of the bytes that are still to be copied, or to be skipped because the node already has them.
   package var remainingBytes: UInt64
   /// The recent rate at which bytes were received.
   package var bytesPerSecond: UInt64

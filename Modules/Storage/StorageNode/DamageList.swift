@@ -28,7 +28,8 @@ struct Damage: Sendable, Equatable {
 
 /// Tracks the corrupt records and pages of a node from their detection until an intact copy is durable.
 ///
-/// Reads and the scrubber detect them. They are never served, and replacements are requested from each peer in turn.
+/// Reads and the scrubber detect the corruption. Corrupt data is never served, and replacements are requested from each
+/// peer in turn.
 struct DamageList: Sendable {
   private var all: [Damage] = []
   /// The numbers of corrupt items found and repaired since the node started.
@@ -193,8 +194,9 @@ struct DamageList: Sendable {
     }
     let point = min(state.knownVDL, state.segments[i].scl, state.segments[i].minReadPoint)
     var last: RecordEntry?
-    // If the lookup fails, the lower read point is still valid. A peer that has coalesced beyond it rejects the
-    // request, and the next attempt repeats the lookup.
+    // If the lookup fails, the read point falls back to the GC point or the corrupt version's LSN, which may be lower
+    // but is still valid. A peer that has coalesced beyond it rejects the request, and the next attempt repeats the
+    // lookup.
     if var read = reads.begin(.repair) {
       repeat {
         last = try? store.log.last(of: damage.group, atOrBelow: point, from: &reads.fetched)

@@ -4,7 +4,9 @@ struct DiskFailure: Sendable, Equatable {
   var isFull: Bool
   var retryAt: Instant
 
-  /// The failure that `refuseRecords` sets, which never expires and must not be replaced by one that does.
+  /// The artificial failure with which `refuseRecords` makes a node reject new records.
+  ///
+  /// It never expires. A real failure must not replace it, because the refusal would end when that failure expires.
   static let refusal = DiskFailure(isFull: false, retryAt: Instant(nanoseconds: .max))
 }
 

@@ -66,7 +66,8 @@ package struct FetchedBytes: Sendable {
 
   /// Returns the index queries for the next job.
   ///
-  /// If there are any, the missing disk ranges are discarded, because the results may show that others are needed.
+  /// If there are any queries, the list of missing disk ranges is cleared, because the queries' results may show that
+  /// different ranges are needed.
   mutating func takeQueries() -> [IndexResults.Key] {
     guard !indexes.lacking.isEmpty else { return [] }
     for place in lacking { budget += place.length }

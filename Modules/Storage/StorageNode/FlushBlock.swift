@@ -14,7 +14,9 @@ struct FlushBlock: Hashable, Sendable {
   var sequence: UInt64
   /// The number of the block in its chunk, starting at 0.
   var number: UInt32
-  /// The offset of the block in its chunk, which keeps a copy inside a page image from being accepted as a block.
+  /// The offset of the block in its chunk.
+  ///
+  /// A page image may contain bytes that look like a block. They are rejected unless they lie at this offset.
   var offset: UInt32
   /// The total size of the records that follow the header.
   var recordBytes: UInt32

@@ -33,8 +33,8 @@ struct Gossiper: Sendable {
       idleGossipCursor = (idleGossipCursor + 1) % state.segments.count
       if state.segments[idleGossipCursor].hasAnnounced { gossip(idleGossipCursor, &state, store, damages, into: &out) }
     }
-    // The oldest chunk may be retired only once its segments learn a higher VDL, PGMRPL or peer's SCL, so they keep
-    // polling.
+    // Retiring the oldest chunk can require that the segments with records in it learn a higher VDL, a higher PGMRPL or
+    // a peer's higher SCL. Those segments therefore keep polling.
     let oldest = (store.log.oldestSealed?.groups ?? []).compactMap { state.index(of: $0.group) }
     var next: Instant? = state.segments.isEmpty ? Instant(nanoseconds: .max) : nextIdleGossip
     for i in state.segments.indices {
@@ -61,8 +61,8 @@ struct Gossiper: Sendable {
     if !state.segments[i].hasAnnounced || state.segments[i].hasPendingWork || holdsLog && !store.mayDeferCoalescing
       || state.segments[i].isBehind(truncationEpoch: state.truncation.epoch)
     {
-      // A peer that has the same SCL does not answer by itself, but a tail segment needs that SCL before it can discard
-      // records.
+      // Once the change is announced, the segment polls, because a peer with the same SCL does not answer plain gossip.
+      // A tail segment needs to learn its peers' SCLs before it can discard records.
       gossip(i, isPoll: state.segments[i].hasAnnounced, &state, store, damages, into: &out)
       state.segments[i].schedule.announcements += 1
       return nil

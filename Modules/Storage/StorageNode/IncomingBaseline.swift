@@ -5,7 +5,8 @@ import BorealisWire
 struct IncomingBaseline: Sendable {
   var group: ProtectionGroupID
   var pages: [PageVersion]
-  /// Pages of the source whose images were omitted, because the request said that this node has them.
+  /// The pages whose images the sending peer (the *source*) omitted, because the request said that this node already
+  /// has them.
   var unchanged: [PageList.Entry]
   /// The reply covers the pages after this one, or starts at the first page if this is nil.
   var cursor: PageID?
@@ -21,7 +22,7 @@ struct IncomingBaseline: Sendable {
   var hasStaged = false
   /// Whether the reply needs no more work, because its contents are durable or it is outdated.
   var isDone = false
-  /// Whether an omitted page is missing here after all, so that the range must be requested again.
+  /// Whether this node lacks the listed version of a page in `unchanged`, so that the range must be requested again.
   var isOutdated = false
 
   /// Stages as many pages and removals as fit in the next job.

@@ -41,9 +41,9 @@ struct IndexRead: Sendable {
   private let position: UInt64
 
   private(set) var filter: PageFilter?
-  /// The index, or nil if the filter was sufficient or `dropIndex` was called.
+  /// The index, or nil if the chunk's Bloom filter has excluded all requested pages or `dropIndex` was called.
   private(set) var index: SealedIndex?
-  /// Whether more than the filter was read.
+  /// Whether the index entries were read, and not only the Bloom filter.
   private(set) var hasReadIndex = false
   /// Whether the index was corrupt and has been rebuilt from the records.
   private(set) var isRebuilt = false

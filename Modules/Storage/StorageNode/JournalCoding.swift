@@ -6,7 +6,7 @@ struct InstalledPage: Hashable, Sendable {
   var group: ProtectionGroupID
   var page: PageID
   var lsn: LSN
-  /// The slot in the page table, which is also the slot in the page file unless `record` is set.
+  /// The index in the node's table of page versions, which is also the slot in the page file unless `record` is set.
   var slot: UInt32
   /// The location of the image record that holds this version, if it is stored in the log file.
   var record: RecordPlace?
@@ -21,7 +21,7 @@ enum JournalEntry: Hashable, Sendable {
   case fact(JournalFact)
   case chunkSealed(SealedChunk)
   case chunkRetired(UInt64)
-  /// The highest sequence number of any chunk ever sealed; only compaction writes this entry.
+  /// The highest sequence number of any chunk ever sealed; it is written only when the journal is compacted.
   case lastSealed(UInt64)
   case pagesInstalled([InstalledPage])
   case slotsFreed([UInt32])
@@ -105,7 +105,7 @@ enum JournalEntry: Hashable, Sendable {
     switch tag {
     case .volumeEpoch:
       let epoch = VolumeEpoch(try e.u32())
-      // Older journals omit the ID of the recovery attempt.
+      // Older journals omit the `OpeningID`, which distinguishes recoveries that have chosen the same epoch.
       entry = .fact(.volumeEpoch(epoch, e.remaining > 0 ? OpeningID(try e.u32()) : .none))
     case .configuration:
       entry = .fact(.configuration(try GroupConfiguration.decode(try e.raw(e.remaining))))

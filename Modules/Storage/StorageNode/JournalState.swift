@@ -132,8 +132,9 @@ package struct JournalState: Hashable, Sendable {
     case .truncation(let list): truncation = list
     case .retention(let new): retention = new
     case .segment(var facts):
-      // The GC point must never decrease. While the retirement of a chunk is being written, the node still uses the old
-      // GC point, and any state that it records meanwhile follows the retirement in the journal.
+      // The GC point must never decrease. The entry that retires a chunk raises it, but the node keeps the old value in
+      // memory until that entry is durable. A state that is recorded meanwhile comes later in the journal, and still
+      // has the old GC point.
       if let before = segments.first(where: { $0.group == facts.group }) {
         facts.gcPoint = max(facts.gcPoint, before.gcPoint)
       }

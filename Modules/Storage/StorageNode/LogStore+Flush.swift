@@ -126,7 +126,7 @@ extension LogStore {
       flight?.sealing = sealing
       return operations
     }
-    // There is nothing to write, but an index may wait for a sync.
+    // There is nothing to write, but the index of a full chunk may have been written and still need a sync.
     return sealing.isEmpty ? nil : beginSync()
   }
   /// Begins a flush without records.

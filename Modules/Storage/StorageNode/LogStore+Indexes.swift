@@ -27,7 +27,8 @@ extension LogStore {
 
   /// Queries a sealed chunk whose index is not cached, or returns nil if a read job has to fetch the result.
   ///
-  /// If the chunk has lost an unknown set of records, the query throws until `takeLoss` has reported that loss.
+  /// If both the chunk's index and some of its records are corrupt, it is unknown which records are lost. The query
+  /// then throws until `takeLoss` has reported the loss.
   mutating func lookUp(
     _ query: IndexQuery, of i: Int, _ results: inout IndexResults
   ) throws(StorageBackendError) -> [RecordEntry]? {

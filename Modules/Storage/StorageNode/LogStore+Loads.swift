@@ -78,7 +78,8 @@ extension LogStore {
   /// Returns a slot without disk space, or nil while preallocation at the end of the file is outstanding.
   mutating func takeHollowSlot() -> UInt32? {
     if let slot = loads.hollow.popLast() { return slot }
-    // Preallocation starts at the end of the file, so extending the file now would leave an earlier slot unallocated.
+    // Preallocation starts at the end of the file, so it would skip a slot that still awaits preallocation if a write
+    // to a later slot extended the file first.
     guard reserving == nil, reservedSlots >= slotCount else { return nil }
     slotCount += 1
     reservedSlots = slotCount
@@ -108,8 +109,8 @@ extension LogStore {
   mutating func vacate(_ slot: UInt32) {
     if isKept(slot) { loads.keptCount -= 1 }
     slotSequence[Int(slot)] = 0
-    // On a nearly full disk, a log with at most four slots reuses this one without releasing its disk space, because
-    // the log may be unable to allocate another.
+    // On a nearly full disk, a log with at most four slots reuses the slot without releasing its disk space, because
+    // the log may be unable to allocate space for another slot.
     guard freeSpace == .enough || ownSlots > 4 else { return freeSlot(slot) }
     loads.vacated.append(slot)
   }
@@ -125,7 +126,9 @@ extension LogStore {
     )
     return loads.releasing.map { .release(.log, from: UInt64($0) * UInt64(chunkSize), length: UInt64(chunkSize)) }
   }
-  /// Ends the release; a failure is not retried, because the space is used again when the slot is reused.
+  /// Marks the released slots as hollow, even if the release has failed.
+  ///
+  /// A failure needs no retry: the slot merely keeps its disk space, which the next chunk in that slot uses.
   mutating func endHollowing() {
     loads.hollow += loads.releasing
     loads.releasing = []

@@ -32,8 +32,8 @@ extension LogStore {
     if let run = index.run(of: group), index.runs[run].minLSN <= through, index.runs[run].maxLSN > after {
       candidates.append((index.runs[run].minLSN, chunks.count))
     }
-    // With the chunks sorted by lowest LSN, the search can stop at the first one that starts above the last of `limit`
-    // records found.
+    // Sort the chunks by their lowest LSN. Once `limit` records are found, the search can then stop at the first chunk
+    // that starts above all of those records.
     candidates.sort { $0.min == $1.min ? $0.chunk < $1.chunk : $0.min < $1.min }
     for (low, i) in candidates {
       if entries.count - start >= limit, let last = entries.last, last.lsn < low { break }
@@ -47,7 +47,8 @@ extension LogStore {
         loaded.collect(group, after: after, through: through, limit: limit, void: void, into: &entries)
       } else {
         let query = IndexQuery.span(group, after: after < low ? .zero : after, limit: limit, void: void)
-        // This chunk's result determines whether the following chunks are needed.
+        // Nil means that a read job must first read this chunk's index, after which the lookup is repeated. Stop here,
+        // because the records in this chunk may make it unnecessary to read the indexes of the following chunks.
         guard let found = try lookUp(query, of: i, &fetched.indexes) else { return }
         entries += found.prefix { $0.lsn <= through }
       }
@@ -106,7 +107,9 @@ extension LogStore {
     }
   }
 
-  /// Restores LSN order after another chunk's records were appended at `boundary`, keeping the newer of two copies.
+  /// Restores LSN order after another chunk's records were appended at `boundary`, and removes duplicates.
+  ///
+  /// If two chunks have the same record, the entry of the newer chunk is kept.
   private func restoreOrder(_ entries: inout [RecordEntry], from start: Int, boundary: Int) {
     guard boundary > start, boundary < entries.count, entries[boundary - 1].lsn >= entries[boundary].lsn else { return }
     entries[start...].sort {
@@ -126,7 +129,8 @@ extension LogStore {
   ) throws(StorageBackendError) -> RecordEntry? {
     var best = void.lastKept(atOrBelow: lsn) { index.last(of: group, atOrBelow: $0) }
     let lacking = fetched.indexes.lacking.count
-    // Stop at the first index that has to be read, because its result determines whether older chunks are needed.
+    // Stop at the first chunk whose index a read job must fetch, which adds an entry to `lacking`. The lookup is
+    // repeated after that job, and the record that it then finds may make the indexes of older chunks unnecessary.
     for i in chunks.indices.reversed() where fetched.indexes.lacking.count == lacking {
       guard let part = chunks[i].group(group), part.minLSN <= lsn, part.maxLSN > best?.lsn ?? .zero else { continue }
       let found = try last(inChunk: i, of: group, atOrBelow: min(lsn, part.maxLSN), &fetched.indexes)
@@ -193,7 +197,7 @@ extension LogStore {
   /// Appends at least one record, and more in order until `limit` bytes are reached; returns their number.
   ///
   /// Records that are less than `gap` bytes apart in the file are read with one call. Reading stops before a corrupt
-  /// record, and throws only if that is the first one.
+  /// record, and throws only if that record is the first of `entries`.
   package mutating func read(
     _ entries: ArraySlice<RecordEntry>, limit: Int, gap: UInt64 = 1024, into buffer: inout [UInt8]
   ) throws(StoreReadError) -> Int {

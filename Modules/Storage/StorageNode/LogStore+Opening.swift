@@ -5,8 +5,9 @@ import BorealisWire
 extension LogStore {
   /// Finds the log's chunks at startup: sealed ones from the journal, and others from the first sector of each slot.
   ///
-  /// Only unsealed chunks are scanned. Corruption in them is detected again at every startup until they are sealed, and
-  /// the segments' corrected state is journaled before that happens.
+  /// Only unsealed chunks are scanned. Corruption in such a chunk is therefore detected at every startup, but no longer
+  /// once it is sealed. The node journals the state of the segments before it seals a chunk, so that an SCL that was
+  /// lowered because of the corruption is not forgotten.
   mutating func open(_ state: JournalState, _ kept: KeptChunks, report: inout OpeningReport) throws(StorageBackendError)
   {
     truncation = state.truncation
@@ -57,7 +58,8 @@ extension LogStore {
         sequence: candidate.sequence, slot: candidate.slot, used: scanned.used, flushes: scanned.flushes,
         written: max(scanned.written, index.count), previousFlushes: scanned.previousFlushes)
       report.scannedRecords += index.count
-      // A new block must not take the position of a lost one, or the next startup would not detect the loss.
+      // A chunk that has lost blocks at its end is closed. A new block would otherwise take the position of a lost one,
+      // and the next startup would not detect the loss.
       let isWhole = isLast && !isCut && candidate.sequence >= stated.chunk
       if !isWhole || scanned.used + IndexBlock.size(max(scanned.written, index.count)) > chunkSize { closeActive() }
     }
@@ -68,7 +70,8 @@ extension LogStore {
 
   /// Classifies the unused slots.
   ///
-  /// A slot that begins with zeros is assumed to have no disk space, unless it is the preallocated last slot.
+  /// A slot that begins with zeros is assumed to be a hole in the file, without allocated disk space, unless it is the
+  /// preallocated last slot.
   private mutating func sortUnused(blank: [UInt32]) {
     loads.hollow = blank.reversed().filter { slotSequence[Int($0)] == 0 && Int($0) < slotCount - 1 }
     let hollow = Set(loads.hollow)
@@ -90,7 +93,8 @@ extension LogStore {
     // The index is built in a local variable so that the closure does not capture `self`.
     var filled = spareIndex ?? OpenIndex()
     spareIndex = nil
-    // The change counts of pages exist only in memory, so the scan restores them.
+    // The node counts the changes of each page to decide which pages get versions ahead of read points. The counts
+    // exist only in memory, so the scan restores them.
     var changed: [PageStore.Key] = []
     let busyMask = busyMask
     let result = try ChunkScan.run(

@@ -19,8 +19,8 @@ struct Recount: Sendable {
   var cursor = 0
   /// Whether counting is in progress.
   ///
-  /// It starts only when coalescing cannot retire the chunks, because retiring them makes the counts unnecessary. It
-  /// stops at an error.
+  /// Counting starts only when coalescing cannot retire the chunks. The records of a retired chunk have been applied to
+  /// their pages, so they need not be counted. Counting stops at an error.
   var isRunning = false
 }
 

@@ -14,8 +14,8 @@ enum FreeSpaceLevel: Sendable {
 extension LogStore {
   /// Closes the active chunk early if coalescing its discard records would free at least one chunk's worth of pages.
   ///
-  /// This is skipped if the log is half full, because it is then coalesced soon anyway. It also requires a free slot
-  /// for the next chunk.
+  /// The chunk stays open if the log is half full, because such a log is coalesced soon anyway. It also stays open if
+  /// there is no free slot for the next chunk.
   mutating func endChunkForDiscards() {
     guard flight == nil, let active, active.flushes > 0, !freeSlots.isEmpty,
       fullness < StorageNodeLimits.urgentLogFullness
@@ -48,7 +48,8 @@ extension LogStore {
   mutating func endEmptying(succeeded: Bool) {
     guard !emptying.isEmpty else { return }
     for slot in emptying { freeSlot(slot) }
-    // A failed release is not retried, because the space is used again when the slot is reused.
+    // The slots count as emptied even if releasing their disk space has failed, so the release is not retried. That
+    // space is not lost, because the next chunk in such a slot uses it.
     emptied += emptying
     emptying = []
     isBlocked = false
@@ -56,7 +57,8 @@ extension LogStore {
 
   /// Whether the remaining disk space is reserved for coalescing.
   ///
-  /// It is not reserved while nothing can be coalesced, because a large mini-transaction must fit in the log entirely.
+  /// No space is reserved while nothing can be coalesced. The log may then hold the beginning of a large
+  /// mini-transaction, which cannot be coalesced until the rest of it has been appended.
   var reservesSpace: Bool { freeSpace != .enough && isBeingCoalesced }
   /// The number of slots that appends may use now.
   ///

@@ -28,9 +28,9 @@ package struct ChunkSummary: Hashable, Sendable {
 package struct LogStore: ~Copyable, Sendable {
   /// The progress of sealing a full chunk.
   ///
-  /// The background lane writes the index but never syncs the log file. If that sync failed, the kernel could drop the
-  /// unsynced data of a concurrent flush, whose own sync would then report success. The sync of the next flush makes
-  /// the index durable.
+  /// The background lane writes the index but never syncs the log file. If a sync by that lane failed, the kernel could
+  /// drop the unsynced data of a concurrent flush on the log lane. The kernel reports such an error only once, so the
+  /// flush's own sync would then report success. The sync of the next flush makes the index durable.
   enum SealPhase: Sendable {
     /// The index has yet to be written, or must be written again.
     case none
@@ -133,16 +133,17 @@ package struct LogStore: ~Copyable, Sendable {
   var busyPages: [PageStore.Key] = []
   /// The changes to each page since it was last queued in `busyPages`, counted in steps of `busyMask + 1`.
   ///
-  /// Checking a page reads the indexes of all chunks that have its records, which is too expensive to do each time that
-  /// the count grows.
+  /// A page is queued only once its count reaches `changesPerVersion`. Checking whether it needs another version reads
+  /// the indexes of all chunks that have its records, which is too expensive to do each time that the count grows.
   private var changes: [PageStore.Key: Int] = [:]
-  /// The maximum size of `changes`; when it is reached, all counts restart, which only delays versions.
+  /// The maximum size of `changes`; when it is reached, all counts restart, which only delays the storing of additional
+  /// page versions.
   private static let countedPagesMax = 4096
   /// A power of two minus one; changes are counted at every `busyMask + 1` records of a page in the active chunk.
   let busyMask: UInt32
-  /// The maximum size of `busyPages`; a page that does not fit is queued after the same number of further changes.
+  /// The maximum size of `busyPages`; a page that does not fit is queued after another `changesPerVersion` changes.
   private static let busyPagesMax = 256
-  /// The sealed chunks whose changes have to be counted again.
+  /// The sealed chunks whose changes have to be counted again, for example because a restart has lost `changes`.
   var recount = Recount()
   /// The sealed chunks with a corrupt index and corrupt records; lookups in them fail until `takeLoss` is called.
   var losses: [UInt64] = []
@@ -346,7 +347,8 @@ package struct LogStore: ~Copyable, Sendable {
   mutating func beginReserve() -> [StorageOperation] {
     var operations: [StorageOperation] = []
     if wantsSlot, let slot = loads.hollow.popLast() {
-      // A backend reserves only at the end of a file. Nothing depends on these zeros, so they need no sync.
+      // This slot has no disk space, and a backend can preallocate only at the end of a file, so the slot is filled
+      // with zeros instead. Nothing depends on these zeros, so they need no sync.
       reserving = slot
       let zeros = [UInt8](repeating: 0, count: min(chunkSize, 1 << 20))
       operations = stride(from: 0, to: chunkSize, by: zeros.count).map { offset in

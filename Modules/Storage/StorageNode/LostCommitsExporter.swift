@@ -45,7 +45,7 @@ struct LostCommitsExporter: Sendable {
       state.configuration.plantedBug == .reportUnacknowledgedTail
       ? state.segments.map(\.scl).max() ?? .zero : state.knownVDL
     // A VDL that came from a recovery does not prove that commits were acknowledged, because a concurrent recovery may
-    // supersede it with a lower one.
+    // supersede it with a lower one. Only a VDL above the start of the last known truncation range therefore counts.
     guard keepsLostCommits, durable > state.truncation.ranges.last?.after ?? .zero,
       let range = list.ranges.first(where: { $0.contains(durable) }),
       state.segments.contains(where: { $0.scl > range.after })
@@ -107,7 +107,9 @@ struct LostCommitsExporter: Sendable {
     image[..<size].withUnsafeBytes { header.encode(payload: $0, into: &bytes) }
   }
 
-  /// Lets the node continue, unless its pages contain lost commits; the node must then be stopped and replaced.
+  /// Lets the node continue, unless lost commits have been coalesced into its pages.
+  ///
+  /// A node with such pages must be stopped and replaced.
   ///
   /// - Returns: Whether the node continues.
   mutating func lostCommitsWereSaved(_ state: ProtocolState, _ store: borrowing NodeStore) -> Bool {

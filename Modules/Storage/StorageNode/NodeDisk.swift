@@ -22,7 +22,7 @@ public struct NodeDisk: Hashable, Sendable {
   public static func incarnation(on backend: any StorageBackend) throws(StorageBackendError) -> UInt64? {
     let headers = try NodeJournal.headers(backend)
     if let found = headers.a ?? headers.b { return found.incarnation }
-    // Data without a journal is corruption, which opening the node reports.
+    // Data without a journal is corruption, which is reported when the node opens, so it must not count as empty.
     for file in [StorageFile.log, .pages] where try backend.size(of: file).value > 0 { return 0 }
     return nil
   }

@@ -36,7 +36,8 @@ extension NodeJournal {
     return NodeJournal(header: header, live: .journalA, hasOldFile: false)
   }
 
-  /// Opens the live journal and replays it into its state and the page table.
+  /// Opens the journal file whose header has the higher generation, and replays it into the journal's state and
+  /// `table`.
   static func open(
     _ backend: any StorageBackend, _ headers: (a: JournalHeader?, b: JournalHeader?), table: inout PageTable
   ) throws(StorageBackendError) -> NodeJournal? {
@@ -89,7 +90,8 @@ extension NodeJournal {
     }
     resume(offset: at, frames: number)
     table.finishReplay()
-    // A valid frame with a higher number proves that the invalid one had been durable.
+    // A frame is written only after the previous frame is durable. A valid frame with a higher number therefore proves
+    // that the invalid frame was damaged later, and is not a torn write.
     var probe = at
     while probe < size {
       if let frame = try Self.frame(backend, live, at: probe, size: size, generation: generation, &buffer),

@@ -28,7 +28,7 @@ extension NodeStore {
     }
     func can(_ kind: BackgroundOutcome.Kind, _ wanted: Bool) -> Bool { wanted && !isWaiting(kind) }
     if can(.facts, !facts.isEmpty) { return .facts }
-    // On a nearly full disk, the other jobs may need this space.
+    // On a nearly full disk, free log slots release their disk space first, because the other jobs may need it.
     if can(.release, log.wantsEmptying) { return .release }
     if can(.reserve, log.wantsReserve) { return .reserve }
     let compacts = can(
@@ -60,7 +60,8 @@ extension NodeStore {
       operations = journal.beginAppend(facts.map { .fact($0) })
     case .reserve: operations = log.beginReserve()
     case .seal:
-      // Sealing takes two jobs. One writes the index, and after a flush has synced it, one writes the journal entry.
+      // Sealing takes two jobs. The first writes the chunk's index. After a flush of the log has synced the index, the
+      // second writes the journal entry.
       if let i = log.chunkToJournal {
         let entry = log.sealedEntry(i)
         new.sealed = entry
@@ -97,7 +98,8 @@ extension NodeStore {
       journal.endAppend(succeeded: succeeded)
       if succeeded {
         applyDurableFacts(done.facts)
-        // The journal is writable again. Facts resume at once, so that work that depends on them cannot go first.
+        // The journal is writable again. Queued facts no longer wait after their earlier failure, so that they are
+        // written before any job that depends on them.
         waiting &= ~(1 << UInt16(BackgroundOutcome.Kind.facts.rawValue))
       }
     case .reserve: log.endReserve()

@@ -5,13 +5,15 @@ import BorealisWire
 // Packs: new page versions are appended, as image records, to a slot of the log file that is not part of the log.
 //
 // A job then writes one sequential range of compressed pages instead of a whole slot of the page file for each page.
-// To everything else, a pack is a kept chunk (`LogStore+Loads`): the journal refers to its records, cleaning copies its
-// last live ones, and its space is returned with them. The stored format is therefore that of kept chunks.
+// The rest of the node treats a pack as a kept chunk (`LogStore+Loads`): the journal refers to its records, and
+// cleaning moves out the last records that are still in use, after which the slot is freed. The stored format is
+// therefore that of kept chunks.
 //
-// Only the log lane may sync the log file, because a failed sync of another lane could silently lose the data of a
-// concurrent flush. The log lane therefore writes the pack, and the background lane installs the versions afterward.
-// The page file still takes tombstones, versions ahead of read points, and all versions while the disk is nearly full,
-// because it can reuse each freed slot at once.
+// Only the log lane may sync the log file, because a write error is reported to only one sync. If another lane received
+// the error, a concurrent flush of the log could appear to succeed although its data was lost. The log lane therefore
+// writes the pack, and the background lane installs the versions afterward. The page file still takes tombstones,
+// versions ahead of read points, and all versions while the disk is nearly full, because the page file can reuse each
+// freed slot at once.
 
 /// The pack that is being filled.
 struct PagePack: Sendable {
@@ -45,7 +47,8 @@ extension NodeStore {
   var usesPacks: Bool { configuration.packsPages && log.freeSpace == .enough }
   /// Returns whether the staged versions are too few to be worth a write and a frame of the journal.
   ///
-  /// It returns false if none was added since the last call, because the next one may not fit.
+  /// It returns false if no version was added since the last call, because the pack may have no space for the next
+  /// version, and waiting would then never end.
   mutating func packWantsMore() -> Bool {
     let hasGrown = pack.bytes.count > pack.collected
     pack.collected = pack.bytes.count
@@ -54,7 +57,8 @@ extension NodeStore {
 
   /// Opens a new pack if the current one is full, and returns whether the next version can go to a pack.
   mutating func preparePack() -> Bool {
-    // A journal frame whose write has failed may still be durable, and may refer to a slot that is free in memory.
+    // A journal frame whose write has failed may still be durable, and may refer to a slot that is free in memory. A
+    // pack could overwrite that slot, so packs are not used while the journal's contents are in doubt.
     guard usesPacks, !journal.isFrameInDoubt, !journal.isHeaderInDoubt else { return false }
     if pack.offset + RecordHeader.encodedSize + configuration.pageSize > log.chunkSize { closePack() }
     if pack.slot == nil, let slot = log.takeHollowSlot() {
@@ -136,7 +140,10 @@ extension NodeStore {
     endPackJob()
     return BackgroundOutcome(kind: .pages, succeeded: false)
   }
-  /// Advances past the records of a job that has ended, even if it failed, because its journal frame may be durable.
+  /// Moves the pack's write position past the records of a job that has ended.
+  ///
+  /// Even the records of a failed job must not be overwritten, because the journal frame that refers to them may be
+  /// durable.
   mutating func endPackJob() {
     pack.offset += pack.bytes.count
     pack.bytes.removeAll(keepingCapacity: true)

@@ -12,7 +12,8 @@ package struct NodeStoreConfiguration: Sendable, Hashable {
   package var chunkSize: Int
   /// The maximum size of the log in bytes, which is raised to at least four chunks.
   ///
-  /// A further eighth, and at least two chunks, is reserved for `.repair`.
+  /// Beyond this limit, the log has a reserve for records with the purpose `StagePurpose.repair`. The reserve is an
+  /// eighth of the limit, and at least two chunks.
   package var logLimit: UInt64
   /// The size of the cache for the indexes of sealed chunks, in bytes.
   package var indexMemory: Int
@@ -66,7 +67,8 @@ package enum StagePurpose: Sendable, Hashable {
   case append
   /// Records from a peer that fill a gap above the SCL.
   ///
-  /// They may use the reserve, because a full log with a gap could otherwise never be coalesced.
+  /// They may also use the reserve beyond `logLimit`. Records above a gap cannot be coalesced, so a full log could
+  /// never free space if it had to refuse the records that fill the gap.
   case repair
 }
 
@@ -85,7 +87,7 @@ package struct BackgroundOutcome: Sendable, Hashable {
     case compaction
     /// Returns unused space to the file system.
     case release
-    /// Overwrites a journal frame whose write has failed, using the queued facts.
+    /// Overwrites a journal frame whose write has failed with a new frame that holds the queued facts.
     case repair
   }
   package var kind: Kind
@@ -162,7 +164,8 @@ package struct NodeStore: ~Copyable, Sendable {
       }
       journal = found
     } else {
-      // Formatting writes the header last. Without a header, the files are therefore either empty or corrupt.
+      // The log and the pages are written only after formatting has stored the journal's header. If either file has
+      // data although there is no header, the journal is corrupt.
       for file in [StorageFile.log, .pages] where try backend.size(of: file).value > 0 {
         throw StorageBackendError(
           .inputOutput, operation: "open", file: .journalA,
@@ -244,21 +247,23 @@ package struct NodeStore: ~Copyable, Sendable {
   }
   /// Stages the removal of every version of a page, whether or not it is pinned.
   ///
-  /// This is correct only if no pin needs a version, and no other chunk has a record of the page at or below the
-  /// discard record (see `LogStore.hasRecords`). Otherwise the caller must stage a tombstone. Returns false as
-  /// `stagePage` does.
+  /// The caller uses this to coalesce a discard record. It is correct only if no pin needs a version of the page, and
+  /// if no chunk other than the one being coalesced has a record of the page at or below the discard record (see
+  /// `LogStore.hasRecords`). Otherwise the caller must stage a tombstone. Returns false as `stagePage` does.
   package mutating func stageDrop(_ group: ProtectionGroupID, _ page: PageID) -> Bool {
     pages.stageDrop(group, page)
   }
   /// Retires a sealed chunk in the same journal frame that installs the staged pages.
   ///
-  /// The request is discarded, like the pages, if that job or a page job in progress fails.
+  /// The request is discarded, like the staged pages, if the page job that writes that frame fails, or if a page job
+  /// that is already in progress fails.
   package mutating func stageRetire(_ sequence: UInt64) {
     if log.isSealed(sequence), !retires.contains(sequence) { retires.append(sequence) }
   }
   /// Whether a full chunk is waiting to be sealed.
   ///
-  /// The caller should record `.segment` facts first, so that startup need not follow back-links through the chunk.
+  /// The caller should first record each segment's SCL in a `.segment` fact. At startup, the node recomputes an SCL
+  /// from the records above the recorded value, so it then need not examine the records of this chunk.
   package var wantsSealing: Bool { log.chunkToSeal != nil }
   /// Whether the log and the disk have enough free space for coalescing to be deferred.
   var mayDeferCoalescing: Bool { log.fullness < StorageNodeLimits.urgentLogFullness && log.freeSpace == .enough }

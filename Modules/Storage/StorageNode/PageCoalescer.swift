@@ -23,8 +23,10 @@ struct PageCoalescer: Sendable {
 
   /// Stages the version of a page as of `through`, and the earlier versions that pinned read points need.
   ///
-  /// If data has yet to be fetched, it stages nothing, and returns `done` after collecting the reads. `mayBeWhole`
-  /// indicates that a record may replace the whole page, in which case the stored version need not be read.
+  /// If the method needs data that has not been read from the disk yet, it notes the reads for a read job, stages
+  /// nothing, and reports success. The caller detects this by `reader.isLacking`, and calls it again after the job.
+  /// `mayBeWhole` indicates that a record may replace the whole page, in which case the stored version need not be
+  /// read.
   mutating func coalescePage(
     _ i: Int, _ id: PageID, through: LSN, chunk: UInt64, mayBeWhole: Bool, _ state: ProtocolState,
     _ store: inout NodeStore, _ reader: inout PageReader
@@ -125,7 +127,9 @@ struct PageCoalescer: Sendable {
     return .done
   }
 
-  /// Stages the removal of a discarded page, or returns nil if a tombstone must hide its records in other chunks.
+  /// Stages the removal of a discarded page, or returns nil if the page needs a tombstone instead.
+  ///
+  /// A tombstone is needed while other chunks have earlier records of the page, which would otherwise make it reappear.
   private mutating func drop(
     _ key: PageStore.Key, through: LSN, chunk: UInt64, _ store: inout NodeStore, _ reader: inout PageReader
   ) -> CoalescingOutcome? {
@@ -137,7 +141,8 @@ struct PageCoalescer: Sendable {
     } catch { return .failed }
     guard !reader.isLacking else { return .journalOnly }
     if !discarding.contains(group) { discarding.append(group) }
-    // The page's state is known, so it needs no repair, and a late reply from a peer would restore the dropped page.
+    // Cancel any repair of the page. A discarded page needs none, and a late reply to the repair request would restore
+    // the page.
     reader.damages.repaired { $0.kind == .page && $0.group == group && $0.page == id && !$0.isStaged }
     guard store.stageDrop(group, id) else { return .jobFull }
     store.pages.stageAheadDrop(key, .zero...through)

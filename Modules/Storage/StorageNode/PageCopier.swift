@@ -8,16 +8,18 @@ import BorealisWire
 ///
 /// The *baseline* of a copy is the source's GC point, so the source's pages include every record at or below it. During
 /// the copy, the source coalesces nothing above the baseline, so that the receiver can fetch the log from there on.
-/// Some pages may already have been coalesced beyond the baseline; the records that they include are skipped by LSN.
+/// Some pages may already have been coalesced beyond the baseline; the receiver later skips each record whose LSN is
+/// not above that of its page.
 ///
-/// Each request lists the pages that the segment already has, and the source omits those whose LSN is not higher there.
-/// A copy that starts again, after a restart or with another source, therefore transfers no page twice.
+/// Each request lists the pages that the segment already has, and the source omits a listed page unless it has a
+/// version with a higher LSN. A copy that starts again, after a restart or with another source, therefore transfers no
+/// page twice.
 struct PageCopier: Sendable {
   /// Pages from peers that are not durable yet, at most one reply for each group; the first is being staged.
   private var incoming: [IncomingBaseline] = []
   /// Groups that apply their own log before they request pages.
   private var coalescingForCopy: [ProtectionGroupID] = []
-  /// Whether every peer understands page lists, so that a copy transfers only the pages that differ.
+  /// Whether every peer accepts a request that lists this segment's pages, so that only pages that differ are copied.
   var comparesPages: Bool = true
   private var copyMeter: CopyMeter = CopyMeter()
   private(set) var baselinePagesInstalled: UInt64 = 0
@@ -89,8 +91,9 @@ struct PageCopier: Sendable {
   ) {
     guard let copy = state.segments[i].hydration, copy.coalescedThrough == nil else { return }
     endHydration(i, &state)
-    // The source is changed even if none has replied yet. Ending the copy instead would let a recovery request it from
-    // the same unreachable source again. If the copy is no longer needed, the first reply ends it.
+    // The copy continues with another source, even if no source has replied so far. Ending the copy instead would let a
+    // recovery request it from the same unreachable source again. If the copy is no longer needed, the first reply ends
+    // it.
     guard store.health.logFailure == nil, let source = copy.alternative ?? nextSource(i, after: copy.source, state)
     else { return }
     state.segments[i].hydration = Segment.Hydration(source: source, lacksSource: !copy.isSourceBusy)
@@ -168,8 +171,9 @@ struct PageCopier: Sendable {
     guard let i = state.index(of: header.group), var copy = state.segments[i].hydration,
       header.sender == .node(copy.source), copy.deadline != nil
     else { return nil }
-    // Only the next part of this copy, or the first part of a copy with another baseline, is accepted. With a delayed
-    // reply, the pages before it would be mistaken for discarded ones.
+    // Only the next part of this copy, or the first part of a copy with another baseline, is accepted. A page that a
+    // reply should cover but omits counts as discarded, so accepting a reply for another position could delete valid
+    // pages.
     guard batch.cursor == (baseline == copy.baseline ? copy.cursor : nil) else { return nil }
     state.segments[i].pace.received(bytes: bytes, now: now)
     if !state.segments[i].isHydrating, baseline <= state.segments[i].scl {
@@ -182,10 +186,11 @@ struct PageCopier: Sendable {
       endHydration(i, &state)
       return nil
     }
-    // The request was sent while this was a tail segment. When it is repeated, it will ask for pages.
+    // This reply has no pages, because the request was sent while this was a tail segment. The request will be
+    // repeated, and will then ask for pages.
     if batch.next == .unlisted, state.segments[i].kind == .full { return nil }
-    // With a lower baseline, this segment would need records that it has already discarded. The request makes the
-    // source coalesce up to this segment's GC point, so the copy waits and asks again.
+    // With a baseline below its own GC point, this segment would need records that it has already discarded. The
+    // request makes the source coalesce up to this segment's GC point, so the copy waits and asks again.
     guard baseline >= state.segments[i].gcPoint else {
       state.segments[i].hydration?.isSourceBusy = true
       return nil
@@ -247,7 +252,7 @@ struct PageCopier: Sendable {
 
   // A page copy compares stored pages, and then ignores the log below its baseline. A segment therefore first applies
   // the records that it already has, or it would fetch every page that they change. This step only saves traffic: the
-  // copy is correct wherever it stops.
+  // copy is correct even if only some of the records have been applied.
 
   /// Whether a segment is waiting for its log to be coalesced before it requests pages.
   func hasLogToCoalesceForCopy(_ reader: PageReader) -> Bool {
@@ -303,7 +308,7 @@ struct PageCopier: Sendable {
     for record in records {
       if store.pages.version(group, record.page) ?? .zero < record.lsn, !staged.contains(record.page) {
         guard staged.count < StorageNodeLimits.coalescePages * StorageNodeLimits.urgentCoalesceFactor else { break }
-        // No chunk is retired, so a discarded page keeps a tombstone that hides its records.
+        // This step retires no chunk, so a discarded page's records stay in the log, and a tombstone must hide them.
         switch pageCoalescer.coalescePage(
           i, record.page, through: through, chunk: CoalescingPass.noChunk, mayBeWhole: false, state, &store, &reader)
         {

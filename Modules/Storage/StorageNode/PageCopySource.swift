@@ -66,7 +66,8 @@ struct PageCopySource: Sendable {
       state.configuration.pagesPerReply * (StorageNodeLimits.comparedPagesFactor + 1))
     var listed: [PageID] = []
     store.pages.pages(of: group, after: cursor, limit: count, into: &listed)
-    // The peer may also have the pages beyond its list, so the reply ends with that list.
+    // If `held` is only the first part of the peer's list, the peer may also have the pages after its last entry. The
+    // reply ends at that entry, so that the later pages can be compared in the next request.
     let end = held.hasMore ? held.entries.last?.page : nil
     var (pages, unchanged): ([PageVersion], [PageList.Entry]) = ([], [])
     var (bytes, h) = (0, 0)

@@ -1,7 +1,8 @@
 /// The slots of the newest versions of one object's pages in one group, ordered by page index.
 ///
 /// Consecutive pages share a block, which takes about five bytes for each page when it is full. The slowest operation
-/// inserts or removes one element of the array of blocks, whose length the size of a protection group limits.
+/// inserts or removes one element of the array of blocks. The length of that array is limited by the size of a
+/// protection group.
 struct PageHeads: Sendable {
   /// The pages from `64 * number` on.
   private struct Block: Sendable {

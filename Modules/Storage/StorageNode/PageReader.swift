@@ -58,7 +58,8 @@ struct PageReader: Sendable {
     let newest = store.pages.version(group, id)
     var from = state.segments[i].gcPoint
     if let newest, newest > readPoint, state.configuration.plantedBug != .coalesceAboveMinReadPoint {
-      // The page was coalesced beyond the read point, and older versions are exact only at pinned read points.
+      // The page was coalesced beyond the read point, so an older version may lack changes whose records are gone. Only
+      // a pinned read point is certain to have a version with all of its changes.
       guard state.retention.pins.contains(readPoint) else { return .tooOld }
       from = readPoint
     }
@@ -160,9 +161,10 @@ struct PageReader: Sendable {
     entry.kind != .delta && Int(entry.length) <= RecordHeader.encodedSize + (entry.kind == .image ? page.count : 0)
   }
 
-  /// Returns the end of the entries, starting at `first`, that are read with one call.
+  /// Returns the index after the last entry that is read in the same disk read as the entry at `first`.
   ///
-  /// Several records are read together only if the operation's memory budget for read jobs is exhausted.
+  /// Records are normally fetched by read jobs. Only when the operation has used up its memory budget for fetched data
+  /// are neighboring records read together, synchronously.
   private func endOfRead(from first: Int, _ store: borrowing NodeStore) -> Int {
     guard reads.fetched.isFull, !isLacking, entries.count - first > StorageNodeLimits.recordsTogether else {
       return first + 1
@@ -266,7 +268,7 @@ struct PageReader: Sendable {
     return nil
   }
 
-  /// Drops a corrupt version ahead of read points, and queues the page to be checked for a new one.
+  /// Drops a corrupt version ahead of read points, and queues a check of whether the page needs a new version.
   func replaceVersionAhead(_ key: PageStore.Key, lsn: LSN, _ store: inout NodeStore) {
     store.pages.stageAheadDrop(key, lsn...lsn)
     store.log.noteBusy(key)

@@ -20,7 +20,8 @@ extension PageStore {
     if let place {
       let earlier = staged[place].installed.lsn
       if lsn < earlier { return true }
-      // The staged slot was allocated for either the page file or the log file. Only the former can be overwritten.
+      // A staged version is replaced in place only if both it and the new version go to the page file. If either is a
+      // record in the log file, the new version must wait for the next job.
       guard record == nil, staged[place].installed.record == nil else { return false }
       // A pinned read point between the two versions needs the earlier one, which must be installed first.
       for pin in pins where earlier <= pin && pin < lsn { return false }
@@ -90,8 +91,8 @@ extension PageStore {
 
   /// Stages the removal of old versions that `pins` no longer need, checking `limit` slots from `cursor`.
   ///
-  /// The cursor wraps to 0 at the end. Versions ahead of read points are removed unless they are above their group's
-  /// LSN in `gcPoints`.
+  /// The cursor wraps to 0 at the end. A version ahead of read points is removed too, unless it is above the GC point
+  /// that `gcPoints` lists for its group.
   package mutating func stagePrune(
     pins: [LSN], ahead gcPoints: [(group: ProtectionGroupID, lsn: LSN)] = [], cursor: inout Int, limit: Int
   ) {
@@ -145,7 +146,8 @@ extension PageStore {
     freeing.removeAll(keepingCapacity: true)
     flight = (installs, frees)
     var entries: [JournalEntry] = []
-    // The freed slots come first. In replay, a slot must be freed before it is reused, which only a later frame does.
+    // When the journal is replayed, a slot must be freed before it is reused. The freed slots are listed first, and
+    // only a later job, which has its own frame, can reuse them.
     if !frees.isEmpty { entries.append(.slotsFreed(frees)) }
     if !installs.isEmpty { entries.append(.pagesInstalled(installs)) }
     return (operations, entries)
@@ -198,7 +200,8 @@ extension PageStore {
   }
   /// Returns the operations that truncate the file after its last used slot and release free runs of at least 64 KiB.
   ///
-  /// On a nearly full disk, every free slot is released, because pages that were removed together need not be adjacent.
+  /// On a nearly full disk, every free slot is released, because the freed slots may be too scattered to form such
+  /// runs.
   mutating func beginRelease() -> [StorageOperation] {
     let least = isDiskNearlyFull ? 1 : ((64 << 10) + slotSize - 1) / slotSize
     var operations: [StorageOperation] = []

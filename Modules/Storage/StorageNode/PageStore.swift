@@ -24,8 +24,8 @@ package enum ScrubResult: Hashable, Sendable {
 ///
 /// A version is written to a free slot and synced. A journal frame then *installs* it and frees the versions that it
 /// supersedes. Lookups see only installed versions, and a freed slot is reused only after that frame is durable. A
-/// version can also be an image record in the log file, which a frame installs in place (see `LogStore+Loads` and
-/// `NodeStore+Packs`).
+/// version can also be an image record in the log file, which a frame installs without copying it to the page file (see
+/// `LogStore+Loads` and `NodeStore+Packs`).
 package struct PageStore: ~Copyable, Sendable {
   /// A version waiting for the next job.
   struct Staged: Sendable {

@@ -96,7 +96,9 @@ struct PageTable: Sendable {
   private var totalPlaces: [ProtectionGroupID: Int] = [:]
   /// Free slots that may take space in the page file.
   private var freeSlots = SlotSet()
-  /// The free slots without disk space, which are the ones assigned to versions in the log file.
+  /// The free slots that take no space in the page file.
+  ///
+  /// A version that is stored in the log file needs only an entry in this table, so it gets one of these slots.
   private var hollowSlots = SlotSet()
   private(set) var pageCount = 0
   /// The number of slots that hold versions ahead of read points (see `PageStore+Ahead`), over all groups.
@@ -105,7 +107,7 @@ struct PageTable: Sendable {
   private(set) var freedSlots = 0
   /// The slot at which the search for space to release continues, or 0 if no search is in progress.
   private var releaseCursor = 0
-  /// Whether the last `trim` has stopped at the limit of a step.
+  /// Whether the last `trim` has stopped after `slotsPerStep` slots, so that more free slots may remain at the end.
   private var isTrimming = false
   /// Whether a search for space to release is in progress.
   var isReleasing: Bool { releaseCursor > 0 || isTrimming }
@@ -291,12 +293,15 @@ struct PageTable: Sendable {
     }
     return true
   }
-  /// Counts all free slots as newly freed, because a nearly full disk makes even short runs worth releasing.
+  /// Counts all free slots as newly freed, so that they are searched again for disk space to release.
+  ///
+  /// Earlier searches have skipped short ranges of free slots, which become worth releasing on a nearly full disk.
   mutating func rescanFreeSlots() { freedSlots = freeSlots.count }
   /// Returns runs of at least `least` free slots of which some still take disk space, and marks them as released.
   ///
-  /// A run can include the slots of versions that are stored in the log file. The search stops after `limit` runs or
-  /// `slotsPerStep` slots, and the next call continues from there.
+  /// A run is a range of consecutive slots. It can include the slots of versions that are stored in the log file,
+  /// because those slots have no data in the page file. The search stops after `limit` runs or `slotsPerStep` slots,
+  /// and the next call continues from there.
   mutating func takeFreeRuns(least: Int, limit: Int) -> [Range<Int>] {
     if releaseCursor == 0 { freedSlots = 0 }
     var runs: [Range<Int>] = []

@@ -86,9 +86,10 @@ struct ProtocolState: Sendable {
   ///
   /// A new epoch does not reset PGMRPL, but raises it to the VDL known here. This is safe because the records up to a
   /// VDL are on write quorums, so any later recovery finds at least that VDL, and the next writer and its readers start
-  /// there. Instances with lower read points belong to an older epoch and are now rejected. It is also necessary: a log
-  /// that an old reader had kept full could otherwise not be coalesced until the recovery ends, while the recovery
-  /// cannot end until the log has space for the missing records.
+  /// there. Instances with lower read points belong to an older epoch and are now rejected. It also prevents a
+  /// deadlock. An old reader's low read point may have kept the log from being coalesced until it is full. The recovery
+  /// needs space in the log for the records that this node lacks, but the next writer could raise PGMRPL only after
+  /// that recovery.
   ///
   /// PGMRPL is not raised for a segment that lacks the truncation list of the previous epoch, because it may have void
   /// records below the VDL.
@@ -111,7 +112,8 @@ struct ProtocolState: Sendable {
   /// Switches to the recovery attempt that has won the promised epoch, if this node promised it to another attempt.
   ///
   /// Only an attempt that has promises from a quorum writes the truncation list of an epoch, and promises are never
-  /// withdrawn, so the other attempt cannot succeed. A peer that sends this list therefore identifies the winner.
+  /// withdrawn, so the other attempt cannot succeed. If a peer sends this epoch's list, the attempt that its message
+  /// names (`opening`) is therefore the winner.
   mutating func follow(
     winner opening: OpeningID, of epoch: VolumeEpoch, by list: TruncationList, _ store: inout NodeStore
   ) {
@@ -148,7 +150,9 @@ struct ProtocolState: Sendable {
     settledVDL = max(settledVDL, vdl)
   }
 
-  /// Lowers a VDL that is in a truncation range, which can come from a superseded recovery attempt.
+  /// Lowers a VDL that lies in a truncation range to the start of that range.
+  ///
+  /// The node may have learned such a VDL from a recovery attempt that was later superseded.
   mutating func lowerVoidVDL() {
     for range in truncation.ranges where range.contains(knownVDL) { knownVDL = range.after }
     for range in truncation.ranges where range.contains(settledVDL) { settledVDL = range.after }
@@ -173,7 +177,9 @@ struct ProtocolState: Sendable {
     retention.visible.count == 1 && retention.visible[0] == LSNRange(after: .zero, through: .max)
   }
 
-  /// Returns the LSN up to which a segment may coalesce, because only the newest and the pinned versions are needed.
+  /// Returns the LSN up to which a segment may coalesce.
+  ///
+  /// Of a page's versions up to this LSN, only the newest one and those for pinned read points are still needed.
   func coalescePoint(_ i: Int, now: Instant, _ store: borrowing NodeStore) -> LSN {
     let bug = configuration.plantedBug
     let ignoresReaders = bug == .coalesceAboveMinReadPoint || bug == .collectIgnoringReadPoint

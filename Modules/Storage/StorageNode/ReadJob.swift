@@ -52,7 +52,9 @@ package struct ReadJob: Sendable {
   private(set) var failures: [(at: Int, error: StorageBackendError)] = []
   /// The indexes to read; a job has either indexes or ranges.
   private(set) var indexes: [IndexRead] = []
-  /// The bytes of indexes that the job retains for the node's cache; of further ones, it keeps only the query results.
+  /// The maximum bytes of indexes that the job retains for the node's cache.
+  ///
+  /// For the indexes that do not fit, the job keeps only the results of its lookups in them.
   private var indexMemory = 0
   /// The position of the first range or index that has not been read.
   private var next = 0
@@ -140,7 +142,7 @@ package struct ReadJob: Sendable {
   private func endOfNeighbours() -> Int {
     let first = places[next]
     var end = next + 1
-    // In the common case, a page has only a few records, and they are far apart.
+    // A few ranges are read individually, because they are usually the records of one page, which lie far apart.
     let few = next + StorageNodeLimits.recordsTogether
     guard few < places.count, places[few].file == first.file else { return end }
     while end < places.count, places[end].file == first.file, places[end].offset >= places[end - 1].end,

@@ -5,7 +5,7 @@ import BorealisWire
 /// An operation that is waiting for disk reads, with the data fetched for it so far.
 struct WaitingRead: Sendable {
   var purpose: ReadJob.Purpose
-  /// The value of `ReadQueue.horizon` in each of its runs.
+  /// The value of `ReadQueue.horizon` each time that the operation runs.
   var horizon: LSN
   var fetched = FetchedBytes(budget: StorageNodeLimits.fetchedBytes)
   /// The job that it waits for, which may be `ReadQueue.indexJob`, or nil once that job has completed.
@@ -14,14 +14,14 @@ struct WaitingRead: Sendable {
 
 /// Lets a node's *operations*, such as a reply or a step of coalescing, read the disk without blocking the node.
 ///
-/// An operation takes its records and page slots from `fetched`. If one is missing, the operation continues only to
-/// collect the other disk ranges that it needs: it sends nothing, stages nothing, and advances no cursor. It then waits
-/// for a `ReadJob`. When the job completes, the operation is run again from the start, with all its checks and lookups.
-/// Its effects therefore happen in one step, and are based on the node's state at that moment.
+/// An operation takes its records and page slots from `fetched`. If a record or slot is missing, the operation
+/// continues only to collect the other disk ranges that it needs: it sends nothing, stages nothing, and advances no
+/// cursor. It then waits for a `ReadJob`. When the job completes, the operation is run again from the start, with all
+/// its checks and lookups. Its effects therefore happen in one step, and are based on the node's state at that moment.
 ///
 /// The contents of a disk range do not change while it holds a record or a page version. A range is overwritten or
 /// released only after the background job that freed it has ended, and at that moment all waiting operations discard
-/// their copy of it (`forgetFreedRanges`).
+/// their copy of that range (`forgetFreedRanges`).
 ///
 /// Uncached indexes of sealed chunks are read in the same way, before any range: the operation collects its queries,
 /// and a job evaluates them. Outside an operation, a lookup that needs such an index fails.

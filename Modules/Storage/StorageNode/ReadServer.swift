@@ -4,8 +4,9 @@ import BorealisWire
 
 /// Answers requests for pages and log records from a single segment (protocol §5, invariant I9).
 ///
-/// A method that cannot serve its request returns the reason, which the node sends as a rejection. If data has yet to
-/// be fetched, it sends nothing and is called again after the read job.
+/// A method that cannot serve its request returns the reason, which the node sends as a rejection. If the method needs
+/// data that has not been read from the disk yet (`reader.isLacking`), it sends nothing, and is called again after a
+/// read job has fetched the data.
 struct ReadServer: Sendable {
   // Counters for `StorageNodeStatistics`.
   private(set) var pagesServed: UInt64 = 0
@@ -93,7 +94,7 @@ struct ReadServer: Sendable {
     return nil
   }
 
-  /// Sends records of `(after, through]` that are linked and durable here.
+  /// Sends records of `(after, through]` up to the SCL, and stops at the first gap in their back-links.
   mutating func sendRecords(
     _ header: MessageHeader, after: LSN, through: LSN, limit: UInt32, _ state: inout ProtocolState,
     _ store: inout NodeStore, _ reader: inout PageReader, into out: inout [Outgoing]
@@ -111,7 +112,8 @@ struct ReadServer: Sendable {
     if hides { reader.entries.removeAll { state.truncation.isVoid($0.lsn) } }
     guard let first = reader.entries.first else { return nil }
     if first.previousInGroup > after, hides {
-      // The earlier records were coalesced and retired, but the node crashed before it journaled the GC point.
+      // Records between `after` and `first` are missing, although they are above the GC point. They were coalesced and
+      // their chunk was retired, but the node crashed before it journaled the new GC point.
       state.segments[i].gcPoint = max(state.segments[i].gcPoint, first.previousInGroup)
       return .belowGCPoint
     }

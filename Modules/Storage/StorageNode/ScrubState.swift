@@ -25,8 +25,8 @@ struct ScrubState: Sendable, Equatable {
   var (pagesEndedAt, logEndedAt): (UInt32, UInt32) = (0, 0)
 }
 
-// The journal stores the state as the facts of a group that cannot exist. Releases that do not know this group preserve
-// such facts and never read them, so no new kind of entry is needed.
+// The journal stores the scrubber's state in the fields of a `SegmentFacts`, under a group ID that no real group has.
+// Releases that do not know this group preserve such facts and never read them, so no new kind of entry is needed.
 extension ScrubState {
   static let group = ProtectionGroupID(0x7FFF_FFFF)
 

@@ -40,7 +40,7 @@ struct Scrubber: Sendable {
       store.log.freeSpace != .none
     {
       nextScrubSave = now.advanced(byNanoseconds: state.configuration.scrubPeriod / Self.firstScrubSaveDivisor * 10)
-      // No reply waits for this entry, because losing it only repeats some scrubbing.
+      // Nothing waits for this journal entry to become durable, because losing it only repeats some scrubbing.
       _ = store.record(.segment(scrubState.facts))
     }
     guard mayPrune else { return }

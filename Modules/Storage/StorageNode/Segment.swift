@@ -37,7 +37,9 @@ struct Segment: Sendable {
     var alternative: NodeID?
     /// Whether the source has refused because it is serving other copies.
     var isSourceBusy = false
-    /// Whether a source has failed and no other has answered yet; such a copy does not count toward `copiesMax`.
+    /// Whether a source has failed and no other has answered yet.
+    ///
+    /// Such a page copy does not count toward the node's limit on concurrent copies, `StorageNodeLimits.copiesMax`.
     var lacksSource = false
     /// How far the segment's own log has been applied to its pages; nil when that step is over.
     var coalescedThrough: LSN?
@@ -185,7 +187,7 @@ struct Segment: Sendable {
   func tailDropPoint(node: NodeID, truncationEpoch: VolumeEpoch, hasLogSpace: Bool) -> LSN {
     var points: [LSN] = []
     for i in peers.indices where configuration.members[i].kind == .full && peers[i].node != node {
-      // Under another truncation list, an SCL may be that of a void record.
+      // A peer with another truncation list may count void records in its SCL, so only its GC point is relied on.
       points.append(peers[i].truncationEpoch == truncationEpoch ? peers[i].scl : peers[i].gcPoint)
     }
     guard !points.isEmpty else { return .zero }

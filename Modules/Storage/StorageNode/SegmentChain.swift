@@ -36,9 +36,9 @@ struct SegmentChain: Sendable, Equatable {
     guard lsn > scl else { return }
     let at = firstIsland(above: lsn)  // islands[at - 1].first <= lsn < islands[at].first
     if at > 0 {
-      // A record between the ends of an island is either already part of it or void, because the island's back-links
-      // skip it, which happens only after a truncation. Adding it as a nested island would break the outer one when the
-      // gap below is filled.
+      // A record between the ends of an island is ignored. Either it is already part of the island, or the island's
+      // back-links skip it, which means that a truncation has voided it. Adding it as a nested island would break the
+      // outer island when the gap below is filled.
       if lsn <= islands[at - 1].last { return }
       if islands[at - 1].last == previous {
         islands[at - 1].last = lsn

@@ -55,8 +55,8 @@ extension StorageNode {
 
   private mutating func sendAck(_ i: Int, _ scl: LSN, into out: inout [Outgoing]) {
     state.segments[i].owesAck = false
-    // Only the writer of the promised epoch gets acknowledgements. One sent to an older writer could complete a write
-    // quorum that the recovery has not seen.
+    // Only the writer of the promised epoch gets acknowledgements. An acknowledgement to an older writer could complete
+    // a write quorum that the recovery has not seen.
     guard let writer = state.segments[i].writer,
       state.segments[i].writerEpoch == state.volumeEpoch || configuration.plantedBug == .acceptStaleEpoch
     else { return }

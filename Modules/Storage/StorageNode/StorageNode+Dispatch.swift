@@ -82,7 +82,8 @@ extension StorageNode {
 
   /// Checks the volume epoch of a request, and returns whether the request may proceed.
   ///
-  /// A higher epoch is adopted. A lower one is rejected, as is the promised epoch from a different recovery attempt.
+  /// A higher epoch is adopted. A lower epoch is rejected. An equal epoch is rejected if this node promised it to a
+  /// different recovery attempt than the sender's (`header.opening`).
   mutating func admit(_ header: MessageHeader, request: UInt64 = 0, into out: inout [Outgoing]) -> Bool {
     if state.isFenced(header) {
       if configuration.plantedBug == .acceptStaleEpoch { return true }
@@ -102,8 +103,8 @@ extension StorageNode {
 
   /// Returns the index of a request's segment, or rejects the request if there is none or its membership epoch is old.
   ///
-  /// A higher membership epoch is accepted, because the writer has it from a write quorum, and gossip will deliver the
-  /// configuration.
+  /// A higher membership epoch is accepted, because it only means that this node has not received the writer's latest
+  /// configuration yet. The writer or gossip will deliver that configuration.
   mutating func segment(for header: MessageHeader, request: UInt64 = 0, into out: inout [Outgoing]) -> Int? {
     guard let i = state.index(of: header.group) else {
       reject(header, request: request, .noSuchSegment, into: &out)
@@ -117,7 +118,9 @@ extension StorageNode {
     return i
   }
 
-  /// Rejects a request, unless it is waiting for a read job, after which it is handled again.
+  /// Rejects a request, unless the node still has to read data from disk to handle it.
+  ///
+  /// Such a request is handled again when the read job is complete.
   mutating func reject(
     _ header: MessageHeader, request: UInt64 = 0, _ reason: RejectReason,
     configuration: GroupConfiguration? = nil, into out: inout [Outgoing]
@@ -169,13 +172,14 @@ extension StorageNode {
     guard let i = state.index(of: header.group) else {
       return reject(header, .noSuchSegment, into: &out)
     }
-    // The SCL is unknown until it has been recomputed from the log's index. The reply waits for the index read, or the
-    // sender retries.
+    // The SCL is unknown until it has been recomputed from the log's index. If that index is being read, the reply is
+    // queued again. Otherwise the reply is dropped, and the sender repeats its request.
     guard !state.segments[i].needsRebuild else {
       if reader.reads.isReading(for: .chain(header.group)) { replies.append(reply) }
       return
     }
-    // The requester takes a sufficient SCL to mean that the segment is complete, which is false during a page copy.
+    // No status is sent during a page copy. The requester could conclude from the SCL that the segment has all its
+    // data, although pages are still missing.
     if reply.kind == .status, state.segments[i].isHydrating { return }
     let message: Message? =
       switch reply.kind {

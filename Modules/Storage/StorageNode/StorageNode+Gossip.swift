@@ -10,8 +10,8 @@ extension StorageNode {
     retention peerRetention: Retention, now: Instant, into out: inout [Outgoing]
   ) {
     guard let source = header.sender.node, source != id, configuration.group == header.group else { return }
-    // A truncation list from before the last recovery that queried this node may belong to an attempt that this
-    // recovery has not seen and will supersede. It must not void records that were reported to the recovery.
+    // `sampledEpoch` is the epoch of the last recovery to which this node may have reported its records. A truncation
+    // list with a lower epoch is ignored: that recovery may not know the list, and may rely on records that it voids.
     if list.epoch > state.truncation.epoch, list.epoch >= sampledEpoch { adopt(list) }
     guard unsavedLostCommits == nil else { return }
     adopt(configuration)
@@ -36,8 +36,9 @@ extension StorageNode {
     if !agrees || state.segments[i].peers != known || state.segments[i].minReadPoint != readPoint {
       activity.needsTick = true
     }
-    // A membership epoch of 0 asks for a reply. Otherwise, a segment that has declined the peer's newer configuration
-    // stays silent, because the peer replies to every older one and the exchange would never end.
+    // Reply if the peer is behind, or asks for a reply by sending a membership epoch of 0. A peer that is behind gets
+    // no unrequested reply if it has a newer configuration that this node has not adopted. Each side would then find
+    // the other behind, and they would reply to each other forever.
     if isPeerBehind && !configuration.supersedes(state.segments[i].configuration) || header.membershipEpoch == .zero {
       state.send(
         gossiper.gossipMessage(state.segments[i], state, store, reader.damages), to: header.sender, group: header.group,
@@ -64,7 +65,8 @@ extension StorageNode {
     let deadline = state.segments[i].pace.send(now: now)
     state.segments[i].pull = Segment.Pull(
       source: source, after: state.segments[i].scl, through: through, deadline: deadline)
-    // A reply that exceeds `stagedLimit` would be dropped and requested again forever.
+    // The reply must fit in the memory for staged records (`stagedLimit`), or it would be dropped and requested again
+    // forever.
     let limit = UInt32(min(state.segments[i].pace.bytes, StorageNodeLimits.pullBytes, configuration.stagedLimit / 2))
     state.send(
       .pull(after: state.segments[i].scl, through: through, limit: limit), to: .node(source),
@@ -83,7 +85,8 @@ extension StorageNode {
 
   /// Stages records from a peer.
   ///
-  /// They are not subject to fencing, because a node has already accepted each of them under its own epoch.
+  /// They are not subject to fencing, because each of them already passed the epoch check of the node that received it
+  /// from its writer.
   mutating func receiveRecords(
     _ header: MessageHeader, vdl: LSN, _ batch: RecordBatch, now: Instant, into out: inout [Outgoing]
   ) {

@@ -12,7 +12,8 @@ extension StorageNode {
   package var volumeEpoch: VolumeEpoch { state.volumeEpoch }
   /// The number of times that a read has found a version ahead of read points to be corrupt.
   package var damagedVersionsRead: Int { reader.damagedVersionsRead }
-  /// Whether the node still has pages to check for missing versions ahead of read points, now or on a later tick.
+  /// Whether the node still has to check some pages, now or on a later tick, to see if they need a version ahead of
+  /// read points.
   package var hasPendingVersions: Bool { aheadWriter.hasPendingPages(store) }
   /// A number that grows with each flush of the log, also across restarts; 0 while the log is empty.
   package var logPosition: UInt64 { store.log.end.chunk << 24 | UInt64(min(store.log.end.blocks, 0xFF_FFFF)) }
@@ -35,11 +36,14 @@ extension StorageNode {
   }
   /// The commits that the driver has to save; the node ignores all messages until `lostCommitsWereSaved` is called.
   package var unsavedLostCommits: LostCommits? { lostCommitsExporter.unsavedLostCommits }
-  /// Reads the next encoded records of those commits, or returns nil at the end; no background job may be in progress.
+  /// Reads the next encoded records of `unsavedLostCommits`, or returns nil at the end; no background job may be in
+  /// progress.
   package mutating func nextLostRecords() throws(StoreReadError) -> [UInt8]? {
     try lostCommitsExporter.nextLostRecords(state, &store)
   }
-  /// Lets the node continue, or returns false if its pages contain lost commits, so that it must be replaced.
+  /// Lets the node continue after the driver has saved `unsavedLostCommits`.
+  ///
+  /// It returns false if the node's pages already contain changes of those commits. The node must then be replaced.
   package mutating func lostCommitsWereSaved() -> Bool { lostCommitsExporter.lostCommitsWereSaved(state, store) }
 
   /// Whether coalescing will soon read the records that are being appended.

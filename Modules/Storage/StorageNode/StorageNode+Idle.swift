@@ -7,8 +7,8 @@ import BorealisWire
 struct NodeActivity: Sendable {
   /// The number of appends after which an idle node needs ticks again.
   ///
-  /// The first commit after an idle period therefore does not pay for waking the driver's background thread. The
-  /// writer's next heartbeat (`advance`) wakes it.
+  /// Fewer appends leave the node idle, so that the first commit after an idle period is not delayed by waking the
+  /// driver's background thread. The writer's next heartbeat, an `advance` message, wakes that thread instead.
   private static let appendsMax = 8
 
   /// Whether something has happened since the last round of gossip that a tick must follow up.
@@ -60,6 +60,8 @@ extension StorageNode {
 
 extension Segment {
   /// Whether the segment has a request, a page copy or a `Hold` whose deadline a tick must check.
+  ///
+  /// A `Hold` is a lease that keeps the segment's log for a peer that is copying pages.
   var hasPendingWork: Bool {
     pull != nil || hydration != nil || isHydrating || needsRebuild || !holds.isEmpty || !catchUps.isEmpty
   }

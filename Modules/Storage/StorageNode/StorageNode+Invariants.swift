@@ -10,7 +10,8 @@ extension StorageNode {
   /// - I2: The epochs in memory are not below those in the journal, and no SCL is below an acknowledged value.
   /// - I4: Neither an SCL nor the known VDL is in a truncation range.
   /// - N1: The GC point is at or below the SCL, except during a page copy.
-  /// - N2: The runs of records beyond a gap are above the SCL, are in order, and start above their back-link.
+  /// - N2: The *islands*, which are runs of linked records that a gap separates from the SCL, are above the SCL and in
+  ///   order. The first record of each has a higher LSN than the record to which it links back.
   /// - N3: No acknowledgements go to a writer whose epoch is below the promised one.
   /// - N4: The count of staged bytes equals the size of the staged batches.
   /// - N5: The segments are ordered by group, and the node is a member of each group that is not in a transition.

@@ -47,7 +47,7 @@ extension StorageNode {
     store.log.recountChanges(of: new.group)
     state.segments[at].needsRebuild = true
     rebuildIfNeeded(at)
-    // Until their index has been read, such records must be assumed to be from any epoch.
+    // Until their index has been read, the records of an earlier segment must be assumed to be from any volume epoch.
     if state.segments[at].needsRebuild { state.segments[at].oldestEpoch = VolumeEpoch(1) }
     state.journal(.configuration(new), &store)
     state.journalFacts(at, &store)
@@ -90,8 +90,8 @@ extension StorageNode {
     }
     state.segments[i].adopt(new, node: id)
     state.journal(.configuration(new), &store)
-    // A configuration without this node does not record the segment's kind. If the node restarts and then rejoins as a
-    // full member, it must know that it has no pages.
+    // A configuration without this node does not record the segment's kind, so the segment's facts are journaled too.
+    // If a node with a tail segment restarts and then rejoins as a full member, it must know that it has no pages.
     if new.index(of: id) == nil { state.journalFacts(i, &store) }
     if wasTail, state.segments[i].kind == .full {
       becomeFull(i)
@@ -101,7 +101,8 @@ extension StorageNode {
 
   /// Returns whether a segment ignores a configuration that has removed all members of its zone.
   ///
-  /// The zone is evidently reachable again, so repair will add it back, and the existing data then saves a full copy.
+  /// Repair removes a zone that is unreachable. The arrival of the configuration shows that the zone is reachable
+  /// again, so repair will add it back. If the segment still has its data then, the data need not be copied again.
   ///
   /// The segment keeps its data and its old configuration, and catches up through gossip in the meantime. This is as
   /// safe as the loss of the message that carried the configuration.

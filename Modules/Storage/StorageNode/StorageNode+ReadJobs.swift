@@ -30,8 +30,8 @@ extension StorageNode {
       attempt(purpose, into: &out) { $0.answerFromDisk(header, message, list, now: now, into: &$1) }
     case .scrub: scrubber.verifyNext(state, &store, &reader)
     case .truncation:
-      // A truncation list that arrived by gossip is not queued. It will be sent again, and then uses the fetched
-      // results.
+      // Only a `truncate` request waits in `pendingTruncate`. A truncation list that arrived by gossip is not kept:
+      // gossip will deliver it again, and the node then uses the data that this job has fetched.
       guard let (header, list, vdl) = pendingTruncate.take(), admit(header, into: &out) else { return }
       receiveTruncate(header, list, vdl: vdl, into: &out)
     case .chain, .links:

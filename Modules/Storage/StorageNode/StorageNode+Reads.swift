@@ -24,10 +24,11 @@ extension StorageNode {
       reject(header, request: request, .noSuchSegment, into: &out)
       return
     }
-    // The peer's read point is the LSN of a record of this group, so it is also the required SCL. A pinned read point
-    // need not be the LSN of a record, so the SCL may never reach it, and none is required.
+    // The peer's read point is normally the LSN of a record of this group, so it is also the required SCL. A pinned
+    // read point need not be the LSN of a record, so the SCL may never reach it, and none is required.
     let required = state.retention.pins.contains(readPoint) ? LSN.zero : readPoint
-    // PGMRPL applies to the whole volume and can be above the group's last record, so only the GC point is a bound.
+    // The peer may need the page at an LSN below PGMRPL, which advances with the whole volume and can pass the group's
+    // last record. Only a read point below the GC point is therefore too old.
     let reason = server.serve(
       header, request: request, i, id, at: readPoint, requiredSCL: required, floor: state.segments[i].gcPoint, state,
       &store, &reader, into: &out)

@@ -72,7 +72,7 @@ extension StorageNode {
         if reader.reads.isReading(for: .truncation) { pendingTruncate = (header, list, vdl) }
         return
       }
-      // The VDL can decrease here, because a superseded recovery attempt may have sent one that is now void.
+      // The VDL can decrease here, because a superseded recovery attempt may have sent a VDL that is now void.
       state.knownVDL = vdl
       state.settledVDL = vdl
     }
@@ -81,8 +81,9 @@ extension StorageNode {
 
   /// Adopts a newer truncation list, and lowers the SCL of each affected segment to its last record that is not void.
   ///
-  /// Returns false without adopting it while an index is being read or is unreadable, and while acknowledged commits
-  /// that the list voids are being saved.
+  /// Returns false without adopting the list while an index is being read or is unreadable. It also does so while
+  /// `lostCommitsExporter` is saving acknowledged commits that the list voids, which can exist only if the recovery
+  /// relied on a disk that was rolled back to an older copy.
   @discardableResult mutating func adopt(_ list: TruncationList) -> Bool {
     guard !lostCommitsExporter.waitsForLostCommits(under: list, state) else { return false }
     var isAdopted = false
@@ -103,8 +104,9 @@ extension StorageNode {
     defer { (state.truncation, store.log.truncation) = (old, old) }
     var bases: [LSN?] = []
     // The records in new truncation ranges stay visible here, because they show whether a chain has entered a range.
-    // Those in known ranges stay hidden. No chain includes them, and finding them would lower the SCL to before that
-    // range and rebuild the chain over the whole log.
+    // The records in ranges that the node already knew stay hidden, because no chain includes them. If `clipped` found
+    // such a record, it would needlessly lower the SCL to before that old range, and the chain would be rebuilt from
+    // there.
     store.log.truncation = TruncationList(ranges: old.ranges.filter { list.ranges.contains($0) })
     do throws(StorageBackendError) {
       for i in state.segments.indices { bases.append(try clipped(i)) }
@@ -174,7 +176,8 @@ extension StorageNode {
       return
     }
     state.segments[i].chain.reset(to: base)
-    // The epochs of the records at or below the SCL were journaled together with that SCL.
+    // Only the records above the SCL can lower `oldestEpoch`, because the value for the other records was journaled
+    // together with the SCL.
     for entry in reader.entries { state.segments[i].oldestEpoch = min(state.segments[i].oldestEpoch, entry.epoch) }
     for entry in reader.entries.reversed() where !state.truncation.isVoid(entry.lsn) {
       state.segments[i].chain.insert(entry.lsn, previous: entry.previousInGroup)

@@ -19,9 +19,9 @@ struct SpaceCheckSchedule: Sendable {
 // this happens soon:
 // - A chunk whose discards free more than its own size is closed early, because an idle node would never fill it.
 // - On a nearly full disk, coalescing is never deferred, and the log releases the space of its free slots.
-// - While there is something to coalesce, the log then leaves the space of one chunk unused, so that coalescing can
-//   proceed on a full disk. The pages of a chunk take about as much space as the chunk, which is freed afterward and
-//   provides the space for the next one.
+// - On such a disk, the log also leaves the space of one chunk unused while there is something to coalesce, so that
+//   coalescing can write its pages. The pages of a chunk take about as much space as the chunk. The chunk is freed
+//   afterward, which provides the space for the pages of the next chunk.
 extension StorageNode {
   mutating func checkSpace(now: Instant) {
     space.scheduleNext(now)
@@ -52,7 +52,7 @@ extension StorageNode {
     store.log.checkBulkLoad()
     if store.log.isQuiet || store.log.freeSpace != .enough { store.closeSparsePack() }
     coalescer.cleaner.resume()
-    // Under load, the chunk fills up soon anyway.
+    // Only an idle node closes a chunk early for its discards, because under load the chunk fills up soon anyway.
     if coalescer.pace.appendPressure + coalescer.pace.appendedBytes <= configuration.busyBytes {
       store.log.endChunkForDiscards()
     }

@@ -50,7 +50,7 @@ public struct StorageNode: ~Copyable, Sendable {
 
   /// The highest epoch in which a recovery may have been told which records this node holds.
   var sampledEpoch: VolumeEpoch
-  /// The request to truncate that waits for indexes to be read.
+  /// A recovery's `truncate` request that is waiting for the indexes of sealed chunks to be read from the disk.
   var pendingTruncate: (header: MessageHeader, list: TruncationList, vdl: LSN)?
   /// For each segment that was removed from this node, the configuration that removed it; see `receiveConfigure`.
   var departures: [GroupConfiguration] = []
@@ -141,8 +141,9 @@ public struct StorageNode: ~Copyable, Sendable {
     case .log:
       guard logJob == nil else { return nil }
       logJobStart = now
-      // A recovery's VDL must not be durable before its truncation list, or after a restart it would be mistaken for a
-      // writer's VDL, which proves that commits were acknowledged.
+      // A flush block records the known VDL only while the journal is durable. A VDL from a recovery could otherwise
+      // survive a crash without that recovery's truncation list. The node would then mistake it for a VDL from a
+      // writer, and wrongly conclude that the commits up to it were acknowledged.
       operations = store.beginPackWrite() ?? store.nextFlush(knownVDL: isJournalDurable ? state.knownVDL : .zero)
     case .background:
       guard backgroundJob == nil else { return nil }
@@ -187,8 +188,8 @@ public struct StorageNode: ~Copyable, Sendable {
       copier.stageCoalescingForCopy(now: now, &state, &store, &reader, &coalescer.pageCoalescer)
     }
     if hasNoJob { aheadWriter.stageBusyPages(state, &store, &reader) }
-    // Coalescing alternates with freeing the pages of removed segments, which takes thousands of jobs, during which the
-    // records of the other segments must not fill the log.
+    // Coalescing alternates with freeing the pages of removed segments, because freeing can take thousands of jobs, and
+    // the records of the other segments would fill the log meanwhile.
     if coalescesFirst, hasNoJob { coalescer.step(now: now, &state, &store, &reader) }
     if hasNoJob { reclaimer.stageDropping(state, &store) }
     if !coalescesFirst, hasNoJob { coalescer.step(now: now, &state, &store, &reader) }
@@ -282,7 +283,10 @@ public struct StorageNode: ~Copyable, Sendable {
 
   mutating func scrub(now: Instant) { scrubber.step(mayPrune: backgroundJob == nil, now: now, state, &store, &reader) }
 
-  /// Starts counting the changes in sealed chunks, unless coalescing is retiring them or commits have priority.
+  /// Starts recounting the changes of each page in sealed chunks, unless coalescing or commits have priority.
+  ///
+  /// The counts determine which pages get versions ahead of read points. They exist only in memory, so they must be
+  /// rebuilt from the log, for example after a restart.
   private mutating func startRecountIfNeeded() {
     guard !store.log.recount.chunks.isEmpty, !store.log.isBeingCoalesced, !coalescer.pace.defersCoalescing(store) else {
       return

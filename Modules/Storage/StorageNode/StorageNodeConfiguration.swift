@@ -27,7 +27,8 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   public var busyBytes: Int
   /// The time for which coalescing pauses after a writer opens the volume, provided that the log is under half full.
   ///
-  /// The database engine may be running crash recovery, for which all of its clients are waiting.
+  /// The pause leaves the disk to the database engine, which may be running crash recovery while all of its clients
+  /// wait.
   public var openingPause: UInt64
   /// The maximum number of pages in one reply to a peer's page copy, which bounds the work for nearly empty pages.
   public var baselinePages: Int
@@ -35,7 +36,7 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   public var gossipInterval: UInt64
   /// The time for which the SCL must be unchanged before a segment requests records from a peer.
   ///
-  /// Records that only a peer has are normally already in transit from the writer.
+  /// The delay avoids needless requests, because the missing records are normally already in transit from the writer.
   public var pullDelay: UInt64
   /// The shortest timeout of a request for records or pages; it grows with the measured response time.
   public var requestTimeout: UInt64

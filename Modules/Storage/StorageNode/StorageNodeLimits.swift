@@ -48,9 +48,9 @@ enum StorageNodeLimits {
   static let segmentsMax = 65536
   /// The maximum number of records that a reply to a recovery lists; at 25 bytes each, they must fit in one message.
   ///
-  /// Recovery needs the back-links of every such record, so the limit exceeds the number of records that a group can
-  /// have above the VDL: at most `VolumeWriter.recordsMax` (1,500,000) from one mini-transaction, and about 200,000
-  /// from the additional 16 MiB that may be in flight.
+  /// Recovery needs the back-links of every record above the VDL, so the limit exceeds the number of records that a
+  /// group can have above the VDL: at most `VolumeWriter.recordsMax` (1,500,000) from one mini-transaction, and about
+  /// 200,000 from the additional 16 MiB that may be in flight.
   static let linksMax = 2_000_000
   /// The capacity that the buffer for lookups in the log's index may retain after use; 65,536 entries take 4 MiB.
   static let entriesKept = 65536
@@ -84,7 +84,7 @@ enum StorageNodeLimits {
   static let tailLogFullness = 50
   /// The number of retries to one source of pages before another source is tried.
   static let baselineAttempts = 2
-  /// The number of such retries if peers cannot skip the pages that the receiver already has.
+  /// The value that replaces `baselineAttempts` if peers cannot skip the pages that the receiver already has.
   ///
   /// It is higher, because another source would have to send all pages again.
   static let baselineAttemptsWithoutComparison = 8
@@ -94,7 +94,8 @@ enum StorageNodeLimits {
   ///
   /// Skipping a page that the receiver already has takes only a comparison of LSNs in memory.
   static let comparedPagesFactor = 16
-  /// How full the log may be, in percent, for a node to keep a segment whose group has removed its zone.
+  /// How full the log may be, in percent, for a node to keep a segment after the group has removed all members in the
+  /// node's zone.
   ///
   /// The segment saves a full copy if the zone is added again, but must not fill the log that other segments need.
   static let lostZoneLogFullness = 90

@@ -66,7 +66,7 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   public var pageBytes: UInt64 = 0
   /// The bytes of log records that the node has not coalesced yet, or that a tail segment still needs.
   package var uncoalescedBytes: UInt64?
-  /// The memory that the index of its pages takes, and the memory that its process may use; nil if unknown.
+  /// The memory that the node's page index takes (`indexBytes`), and the memory limit of its process; nil if unknown.
   package var indexBytes: UInt64?
   package var memoryLimitBytes: UInt64?
   /// The disk space that the node's files take; nil if its backend does not report that.

@@ -4,8 +4,8 @@ import BorealisCore
 ///
 /// If a request is repeated while its reply is still arriving, the duplicate reply delays the next one. With a fixed
 /// timeout, a copy over a slow link would therefore never finish. A transfer therefore starts with small replies and
-/// doubles them while they arrive quickly. As in TCP, a timeout doubles the next timeout, and the reply to a repeated
-/// request is not measured.
+/// doubles them while they arrive quickly. As in TCP, the timeout doubles each time that it expires, and the reply to a
+/// repeated request is not measured.
 struct TransferPace: Sendable, Equatable {
   private static let (bytesMin, firstBytes) = (16 << 10, 64 << 10)
   /// The largest reply, in bytes, whose timeout is the node's `requestTimeout`; larger ones get proportionally more
@@ -13,7 +13,8 @@ struct TransferPace: Sendable, Equatable {
   private static let bytesPerTimeout = 256 << 10
   /// The longest timeout, as a multiple of `requestTimeout`.
   ///
-  /// By default, the request is then repeated before the source stops keeping its log for the copy (`baselineHold`).
+  /// The source of a page copy keeps its log for the receiver only for a limited time after each request
+  /// (`baselineHold`). With the default settings, even the longest timeout repeats the request within that time.
   private static let timeoutsMax: UInt64 = 32
 
   /// The size of the next reply.

@@ -6,7 +6,9 @@ import Synchronization
 
 /// Performs a node's read jobs on the calling thread, and counts the active reads so that shutdown can wait for them.
 final class DiskReader: Sendable {
-  /// A page read that takes longer has waited for the disk; a read from the page cache takes about 10 µs.
+  /// The duration above which a page read is assumed to have waited for the disk.
+  ///
+  /// A read from the kernel's page cache takes about 10 µs.
   private static let slowNanoseconds: UInt64 = 200_000
   /// The time after a slow read during which further reads are assumed to be waiting.
   private static let waitNanoseconds: UInt64 = 50_000_000

@@ -58,7 +58,7 @@ final class FilterJobs: Sendable {
     }
   }
   private func takeJob(answeredBy outgoing: Outgoing) -> Job? {
-    // Both a page run and a rejection begin with the request ID.
+    // A read is answered with pages (`pageRun`) or with a rejection. In both, the request ID follows the header.
     guard outgoing.bytes.count >= MessageHeader.encodedSize + 8 else { return nil }
     let request = outgoing.bytes.withUnsafeBytes {
       UInt64(littleEndian: $0.loadUnaligned(fromByteOffset: MessageHeader.encodedSize, as: UInt64.self))

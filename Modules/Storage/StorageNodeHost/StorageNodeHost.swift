@@ -12,10 +12,10 @@ import Synchronization
 /// and jobs are processed after the lock is released. The log thread writes and syncs the log, unless the backend does
 /// that asynchronously (`begin`). The background thread runs ticks, coalescing, gossip and scrubbing.
 ///
-/// Read jobs also run without the lock. The requesting thread reads cached pages itself, which is faster than waking
-/// another thread. Only the node's own threads block on the disk: the background thread for coalescing and scrubbing,
-/// and `ReadThreads` for all other reads. A hanging disk therefore blocks only its own node. If one of these threads
-/// hangs while it holds the lock, other callers time out and continue without the node (`withNode`).
+/// Read jobs also run without the lock. The thread that delivers a request reads cached pages itself, which is faster
+/// than waking another thread. Only the node's own threads block on the disk: the background thread for coalescing and
+/// scrubbing, and `ReadThreads` for all other reads. A hanging disk therefore blocks only its own node. If one of these
+/// threads hangs while it holds the lock, other callers time out and continue without the node (`withNode`).
 public final class StorageNodeHost: MessageReceiver, LogLane {
   /// The ID of the node.
   public let id: NodeID
@@ -24,8 +24,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private let transport: any Transport
   private let logSignal = ThreadSignal()
   private let backgroundSignal = ThreadSignal()
-  // `receive` sets these flags, and the same thread then calls `endOfBurst`. The wake-up is therefore never lost:
-  // either that call performs it, or another thread's call has already done so.
+  // `receive` sets these flags, and the same thread then calls `endOfBurst`. That call clears the flags and starts the
+  // work, unless another thread's call has already done so. The work is therefore never missed.
   private let wantsLog = Atomic<Bool>(false)
   private let wantsBackground = Atomic<Bool>(false)
   /// Whether the background thread sleeps beyond the next regular tick; changed only under the node's lock.
@@ -141,7 +141,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     // If the node is blocked, the message is dropped as a network might drop it, and the sender retries.
     guard let job = answer else { return }
     send(out)
-    // Filtered reads go to `readThreads` even if their pages are in memory, so that they use all processors.
+    // The reads of Parallel Query go to `readThreads` even if their pages are in memory, so that they use all
+    // processors.
     if let job { plain == nil ? tryInline(job) : handOver(job) }
   }
 
@@ -225,7 +226,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private func withNode<T>(_ body: (inout StorageNode) -> T) -> T? {
     let lockTimeout = isStuck.load(ordering: .relaxed) ? 0 : StorageNodeHost.lockTimeout
     let answer = node.withLock(within: lockTimeout, body)
-    // The flag is written only when it changes, because every thread that calls the node reads it.
+    // The flag is written only when it changes, because every thread that calls the node reads it, and each write would
+    // invalidate their processors' cached copies.
     if isStuck.load(ordering: .relaxed) != (answer == nil) { isStuck.store(answer == nil, ordering: .relaxed) }
     return answer
   }
@@ -238,7 +240,10 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
   }
 
-  /// The node's disk identity, the identities that it has recorded, and the members of its groups.
+  /// The identity of the node's disk, the disk identities that it has recorded, and the members of its groups.
+  ///
+  /// An identity is a random number that is chosen when a disk is formatted. The nodes record each other's identities
+  /// to detect a node that has restarted without its data.
   package var diskIdentities: (disk: NodeDisk, disks: [NodeDisk], members: [NodeID]) {
     node.withLock { ($0.disk, $0.knownDisks, $0.knownMembers) }
   }
@@ -391,7 +396,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     returnedJob.withLock { $0 = job }
     logSignal.raise()
   }
-  /// Starts the next log job after the previous one has been released, so that its buffers can be reused.
+  /// Starts the next log job once the backend no longer holds the previous one, whose buffers can then be reused.
   public func goOn() { endOfBurst() }
 
   private func runBackground() {
@@ -427,7 +432,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
         due = max(regular, min(rest ?? regular, watch.next))
         return (job, node.hasLogWork)
       }
-      // The log lane writes the pack that has just been filled.
+      // Coalescing may just have staged page versions in a pack, which only the log lane may write.
       if hasLogWork { startLogJob() }
       if let job {
         perform(job)

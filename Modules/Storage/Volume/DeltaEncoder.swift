@@ -6,7 +6,8 @@ import BorealisWire
 struct DeltaEncoder: Sendable {
   /// The minimum number of equal bytes that separates two ranges.
   ///
-  /// A range has 8 bytes of overhead, so omitting 8 to 15 equal bytes would save little and add work on every segment.
+  /// A range has 8 bytes of overhead, so omitting 8 to 15 equal bytes would save little space, and would give every
+  /// segment one more range to apply.
   static let gapMin = 16
 
   struct Span: Sendable, Equatable {

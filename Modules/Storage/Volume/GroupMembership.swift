@@ -30,11 +30,12 @@ public enum MembershipPhase: String, Sendable, Hashable {
 /// rule has acknowledged it.
 ///
 /// - M1: A proposal is *decided* when it is durable both on a write quorum of the last decided configuration's rule in
-///   force and on its own commit quorum. A recovery that knows only the previous configuration therefore finds it.
+///   force and on its own commit quorum. A recovery that knows only the previous configuration therefore finds the
+///   proposal, because its read quorum overlaps that write quorum.
 /// - M2: When the new members have nearly caught up, acknowledgements are counted by both rules, so that commits wait
-///   for the new members and these stop falling behind. If the handover does not follow within `jointCountingMax`, only
-///   the rule in force counts again. A proposal that drops one of two rules affects the counting only once it is
-///   decided.
+///   for the new members and the new members stop falling behind. If the handover does not follow within
+///   `jointCountingMax`, only the rule in force counts again. A proposal that drops one of two rules affects the
+///   counting only once it is decided.
 /// - M3: The new rule comes into force only when a write quorum of it, and every new member, has the volume's
 ///   truncation list and all records that were counted without that rule. Otherwise a read quorum of new and lagging
 ///   members could miss acknowledged records or restore void ones.

@@ -8,7 +8,8 @@ package struct MirroredTransaction: Sendable {
     package let page: PageID
     /// The kind of change, or nil if the record frees the page's extent after earlier records have discarded its pages.
     package let kind: RecordKind?
-    /// The range of the payload in `contents`; the writer does not validate the payload, so the caller must.
+    /// The range of the payload in `contents`; the record's creator must validate the payload, because the writer does
+    /// not.
     package let payload: Range<Int>
 
     package init(lsn: LSN, page: PageID, kind: RecordKind?, payload: Range<Int>) {

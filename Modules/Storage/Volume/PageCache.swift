@@ -164,8 +164,8 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   }
   /// Frees a bounded number of the frames beyond the capacity, starting with the last.
   ///
-  /// A page above the VDL cannot be evicted (I11), so it is moved to a remaining frame. Waiting for it would not work,
-  /// because a page that changes constantly might never be clean.
+  /// A page above the VDL cannot be evicted (I11), so it is moved to a remaining frame. Waiting until the page is at or
+  /// below the VDL would not work, because a page that changes constantly might never be clean.
   mutating func trim(vdl: LSN, plantedBug: PlantedBug?) -> CacheTrim {
     for _ in 0..<PageCache.scanMax {
       if let last = slabs.last, frames.count <= (slabs.count - 1) << slabShift {

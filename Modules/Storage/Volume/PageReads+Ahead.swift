@@ -14,8 +14,9 @@ extension PageReads {
     return ahead.next()
   }
 
-  /// Requests the first run in `pages` that is neither cached nor pending, and leaves the rest for `ahead` to offer
-  /// again.
+  /// Requests the first run in `pages` whose pages are neither cached nor pending.
+  ///
+  /// The pages after that run are given back to `ahead`, so that a later call of `nextRun` returns them.
   ///
   /// - Parameter isFirstPending: Whether the caller has already registered the first page for a waiting read.
   /// - Returns: A failed run if no node can serve it, which the caller must pass to `complete`.

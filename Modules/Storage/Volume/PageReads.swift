@@ -42,8 +42,8 @@ struct PageReads: ~Copyable, Sendable {
   var ahead: ReadAhead
   var workingSet = WorkingSet()
   var segments: SegmentReads
-  /// The read points that hold back garbage collection: those that users have opened, and one for each read in
-  /// progress.
+  /// The read points whose page versions storage must keep: those that the owner's callers have opened, and one for
+  /// each read in progress.
   var readPoints = ReadPoints()
   /// The last LSN of each page with a blind write, which is a change above the head to an uncached page.
   ///

@@ -25,7 +25,7 @@ struct ReadAhead: Sendable {
     var isWriting: Bool
     /// A counter that rises for each overwrite logged as an image and falls for each one logged as a delta.
     ///
-    /// At `runMax`, prefetching stops, because the old versions do not make the records smaller.
+    /// When it reaches `runMax`, prefetching stops, because the old versions do not make the records smaller.
     var unlike = 0
   }
   /// The number of ascending accesses after which a stream counts as sequential.

@@ -104,7 +104,7 @@ struct TailHistory: Sendable {
   }
   /// Returns the SCL that a segment needs to serve `readPoint`: the exact tail if it is known, or else a later one.
   ///
-  /// A later tail is safe, because it only asks more of the segment.
+  /// A later tail is safe, because a segment that is complete up to it is also complete up to the exact tail.
   func required(at readPoint: LSN) -> LSN {
     if readPoint >= current { return current }
     for former in older.reversed() where former.tail <= readPoint {

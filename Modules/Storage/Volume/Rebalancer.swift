@@ -21,9 +21,9 @@ package struct StorageMachine: Hashable, Sendable {
 /// Decides which segments move between the machines of a zone, to drain a machine or to fill the disks evenly.
 ///
 /// It is a pure function. A move is an ordinary membership change, so the old segment counts toward quorums until the
-/// new one is complete. A segment moves for balance only if its target then holds fewer segments per byte of disk than
-/// its source did. Every such move lowers the sum of n(n + 1) / capacity over all machines, where n is a machine's
-/// number of segments, so the moves come to an end.
+/// new one is complete. A segment moves for balance only if the target machine will hold fewer segments per byte of
+/// disk after the move than the source machine held before it. Every such move lowers the sum of n(n + 1) / capacity
+/// over all machines, where n is a machine's number of segments, so the moves come to an end.
 struct Rebalancer {
   struct Move: Hashable {
     var group: ProtectionGroupID
@@ -54,7 +54,8 @@ struct Rebalancer {
     var state = Rebalancer(groups, machines)
     let limit = changesMax - groups.count { $0.pending != nil }
     var moves: [Move] = []
-    // Draining comes first. Then come groups with several copies on one machine, which a move also makes safer.
+    // Pass 0 drains machines. Pass 1 balances the groups that have several copies on one machine, because separating
+    // those copies also makes the group safer. Pass 2 balances the remaining groups.
     for pass in 0..<3 {
       for (index, group) in groups.enumerated() where moves.count < limit {
         guard group.pending == nil, !moves.contains(where: { $0.group == group.group }) else { continue }

@@ -30,8 +30,8 @@ struct RecoveryAnswer: Sendable {
   /// the SCL.
   ///
   /// A segment holds every record of its group up to its SCL, and therefore every record up to the lower end of that
-  /// range. Its records above that are void. The result is a bound, and not necessarily the LSN of a record of the
-  /// group.
+  /// range. Its records inside the range are void. The result is a bound, and not necessarily the LSN of a record of
+  /// the group.
   func completeness(under list: TruncationList) -> LSN { clip(status.scl, under: list) }
 
   /// Returns the group's last retained record at or below both `vdl` and the SCL, or nil if `links` do not reach it.
@@ -84,16 +84,17 @@ struct RecoveredChain: Sendable, Equatable {
   init(
     samples: [[RecoveryAnswer]], list: TruncationList, isReadQuorum: (_ group: Int, _ subset: [NodeID]) -> Bool
   ) throws(Obstacle) {
-    // Start at a VDL that some writer reached, because all records up to it are on write quorums. The lower end of the
-    // last truncation range also qualifies, because a recovery sends its truncation list only after it has put all
-    // records below the new range on write quorums.
+    // Start at the highest VDL that any writer is known to have reached, because all records up to it are on write
+    // quorums. The lower end of the last truncation range also qualifies, because a recovery sends its truncation list
+    // only after it has put all records below the new range on write quorums.
     var start = list.ranges.last?.after ?? .zero
     for sample in samples {
       for answer in sample { start = max(start, clip(answer.status.knownVDL, under: list)) }
     }
 
-    // The recovered PGCL is the highest completeness in the group. The segment with that value holds all records of the
-    // group up to it, so only its links are needed. They begin above its known VDL, which is at or below `start`.
+    // The recovered PGCL is the highest completeness in the group. The segment with that completeness holds all records
+    // of the group up to the PGCL, so only that segment's links are needed. The links begin above the segment's known
+    // VDL, which is at or below `start`.
     var merged: [RecordLink] = []
     for (group, sample) in samples.enumerated() {
       var best: Int?

@@ -346,7 +346,8 @@ private struct View {
   func upMembers(of group: RepairPlanner.GroupHealth) -> MemberSet {
     MemberSet.first(group.configuration.members.count).filter(group.configuration.members) { isUp($0.node) }
   }
-  /// Returns the group's target members that are up, undamaged and within `lagMax` of the PGCL.
+  /// Returns the members that are up, undamaged and within `lagMax` of the PGCL, except those that a transition is
+  /// removing.
   func healthyMembers(of group: RepairPlanner.GroupHealth) -> MemberSet {
     var set = MemberSet()
     for (i, member) in group.configuration.members.enumerated()

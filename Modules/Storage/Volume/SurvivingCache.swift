@@ -2,10 +2,10 @@ import BorealisCore
 
 /// The page cache of a stopped writer, which the next writer in the same process can reuse.
 ///
-/// After a failover within one process, this cache is used instead of the promoted reader's. It holds the pages that
-/// the write workload uses. It also reflects every record that was issued, whereas a reader may not have received the
-/// last ones. A cached page is current unless it was changed above the recovered VDL or another writer has changed the
-/// volume since.
+/// After a failover within one process, this cache is used instead of the promoted reader's. Unlike the reader's cache,
+/// it holds the pages that the write workload uses. It also reflects every record that was issued, whereas a reader may
+/// not have received the last ones. A cached page is current unless it was changed above the recovered VDL or another
+/// writer has changed the volume since.
 public struct SurvivingCache: ~Copyable, Sendable {
   var cache: PageCache
   /// The last LSN that the writer issued; if recovery retains a later record, another writer has changed the volume.

@@ -34,7 +34,7 @@ struct VolumeCatalog: Sendable {
     /// The number of the object's next entry plus 1, or 0 at the end of the list.
     var nextOfObject: UInt32 = 0
     var state = State.free
-    /// Whether this writer has written to the extent since the last `forgetRecords`.
+    /// Whether this writer has written to the extent since `forgetRecords` last cleared this flag.
     ///
     /// If it has not, a secondary Region may lack the extent in its own catalog. The next write must then follow an LSN
     /// gap, in which the secondary can log the entry.
@@ -79,7 +79,7 @@ struct VolumeCatalog: Sendable {
     guard let entry = entry(of: page) else { return nil }
     return ProtectionGroupID(entries[entry].group)
   }
-  /// Whether a page was certainly never written, which is known only for extents that this instance has mapped.
+  /// Whether a page was certainly never written, which is known only for extents that `plan` has mapped.
   func isUntouched(_ page: PageID, entry: Int) -> Bool {
     place(of: page, entry) >= UInt64(entries[entry].touched)
   }

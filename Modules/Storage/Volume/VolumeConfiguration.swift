@@ -13,8 +13,8 @@ public struct VolumeWriterConfiguration: Sendable {
   public var extentPages: UInt64 = 1024
   /// The number of pages in an object's first extent, or 0 if all extents have `extentPages` pages.
   ///
-  /// Each further boundary is sixteen times the previous one until `extentPages` is reached. An existing volume uses
-  /// the value in its catalog.
+  /// Each further extent ends at sixteen times the page index at which the previous one ends, until that index reaches
+  /// `extentPages`. An existing volume uses the value in its catalog.
   public var firstExtentPages: UInt64 = 0
   /// The capacity of a protection group in pages; the default is 10 GiB with pages of 4 KiB.
   public var groupPages: UInt64 = 2_621_440
@@ -22,8 +22,8 @@ public struct VolumeWriterConfiguration: Sendable {
   public var cacheBytes = 64 << 20
   /// The LSN allocation limit (LAL); the writer issues no LSN above VDL + LAL.
   ///
-  /// After a recovery, it is counted from the end of the truncation range until the VDL has passed that range. The
-  /// default follows P17 §4.2.1.
+  /// After a recovery, the limit is counted from the end of the truncation range until the VDL has passed that range.
+  /// The default follows P17 §4.2.1.
   public var allocationLimit: UInt64 = 10_000_000
   /// The size at which a batch is sent even if another batch of its group is in flight.
   public var batchBytesMax = 256 << 10
@@ -31,8 +31,8 @@ public struct VolumeWriterConfiguration: Sendable {
   public var holdsForWoken = true
   /// The maximum size of the records above the VDL, beyond which a commit fails with `.wouldBlock`.
   ///
-  /// A single mini-transaction may be larger, up to `transactionBytesMax`. No other is then accepted until it is
-  /// durable.
+  /// A single mini-transaction may be larger, up to `transactionBytesMax`. Further commits are then refused until that
+  /// mini-transaction is durable.
   public var bytesInFlightMax = 16 << 20
   /// The maximum size of the records of one mini-transaction, beyond which a commit fails with `.tooLarge`.
   ///
@@ -57,7 +57,8 @@ public struct VolumeWriterConfiguration: Sendable {
   public var readHedgeAfter: UInt64 = 20_000_000
   /// The interval between heartbeats to a group that has commits in progress or needs a new VDL or PGMRPL.
   ///
-  /// Idle groups get no heartbeats. Each node also gets one heartbeat every eight intervals.
+  /// Idle groups get no heartbeats of their own. Independently of its groups, each node gets one heartbeat every eight
+  /// intervals.
   public var heartbeatInterval: UInt64 = 50_000_000
   /// How long a reader's read point holds back PGMRPL without being renewed.
   public var readerDeadline: UInt64 = 10_000_000_000
@@ -75,13 +76,16 @@ public struct VolumeWriterConfiguration: Sendable {
   public var readAheadPages = 0
   /// Whether page images are compressed, which needs format level 2.
   package var compressesImages = false
-  /// The length of the LSN gap before the first write to an extent, to which two LSNs per such extent are added.
+  /// The base length of the LSN gap before a mini-transaction that writes to an extent for the first time.
   ///
-  /// A secondary Region logs its own catalog entries in the gap. With 0, the writer leaves no gaps.
+  /// The gap is two LSNs longer for each such extent. A secondary Region logs its own catalog entries in the gap. With
+  /// 0, the writer leaves no gaps.
   package var gap: UInt64 = 0
   /// Whether the volume belongs to a secondary Region and stores the primary's records with their original LSNs.
   ///
-  /// Its recovery voids fewer than LAL LSNs, so ordinary commits are refused: they could reuse an LSN.
+  /// The recovery of such a volume does not void the usual LAL LSNs above the VDL, because the primary's next records
+  /// need those LSNs. Ordinary commits are refused, because a later recovery would not void their LSNs, which could
+  /// then be issued twice.
   package var isMirroring = false
   /// A deliberate bug, with which tests verify the simulator's checkers.
   package var plantedBug: PlantedBug?

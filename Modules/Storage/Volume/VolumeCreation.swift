@@ -3,9 +3,9 @@ public import BorealisWire
 
 /// The state machine that creates a volume by storing the configurations of its initial groups on their members.
 ///
-/// Group 0 is configured last, because its `geometry` holds the number of groups, and a recovery that finds it must be
-/// able to find all of them. After a crash, another attempt with the same groups and a higher epoch resumes the
-/// creation.
+/// Group 0 is configured last, because its `geometry` holds the number of groups, and a recovery that finds group 0
+/// must be able to find that many groups. After a crash, another attempt with the same groups and a higher epoch
+/// resumes the creation.
 ///
 /// Each node is first asked for its inventory. An additional group or a later membership epoch there shows that the
 /// volume is already in use. The creation then fails, because its higher volume epoch would otherwise overwrite the

@@ -59,8 +59,9 @@ extension VolumeReader {
     case .attached(let vdl, let lowest, let tails, let configurations):
       guard phase == .attaching else { return }
       attached(at: vdl, tails: tails, configurations: configurations, header, now: now, into: &e)
-      // Read points below `lowest` have expired, and storage rejects reads at them. Stop reporting them as the lowest:
-      // the registration would never advance, and would expire again together with the newer read points.
+      // Read points below `lowest` have expired, and storage rejects reads at them. If the reader still reported one as
+      // its lowest, the registration would stay there and expire again, and the newer read points would lose their
+      // protection too.
       if phase == .loading { _ = pages.readPoints.removeAll(below: lowest) }
     case .stream(let vdl, let batch):
       guard phase == .attaching || header.volumeEpoch == epoch else { return }
@@ -226,7 +227,7 @@ extension VolumeReader {
     }
     if applicableCount > 0 {
       // Free the catalog entries of discarded extents that no read point needs, because the next records may reuse
-      // them.
+      // those entries.
       catalog.purge(upTo: lowestReadPoint)
       formerCatalogs.purge(pages.readPoints)
       guard applyReady(now: now, into: &e) else { return }
@@ -312,7 +313,7 @@ extension VolumeReader {
   /// The time of the next read point report.
   ///
   /// The reader counts as idle only after three identical reports. The writer answers a report from a lagging reader
-  /// with its VDL, so the repetitions let the reader notice that the last messages of the stream were lost.
+  /// with the current VDL, so the repetitions let the reader notice that the last messages of the stream were lost.
   private var nextReport: Instant {
     let isIdle = lastReport.repeats >= 2 && !isReportOutdated
     return reportedAt.advanced(

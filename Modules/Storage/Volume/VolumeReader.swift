@@ -59,7 +59,7 @@ public struct VolumeReader: ~Copyable, Sendable {
 
   var groups: [ReaderGroup] = []
   var catalog: VolumeCatalog
-  /// The catalogs of earlier attachments, which are kept for read points that are still open.
+  /// The catalogs that the reader had before it attached to the writer again, kept for read points that are still open.
   var formerCatalogs = FormerCatalogs()
   var loader = CatalogLoader()
   var pages: PageReads
@@ -168,7 +168,7 @@ public struct VolumeReader: ~Copyable, Sendable {
     if phase == .attached, pages.finishFromCache(id, page, at: readPoint, into: &e) { return }
     pages.cacheMisses += 1
     if let readPoint {
-      // `former ?? catalog` would copy the catalog for every page read.
+      // The shorter `(former ?? catalog).group(of:)` is avoided, because it would copy the catalog for every page read.
       let former = formerCatalogs.catalog(at: readPoint)
       let known = former == nil ? catalog.group(of: page) : former?.group(of: page)
       guard let group = known, Int(group.value) < groups.count else { return e.finish(id, with: pages.zeros) }
@@ -235,8 +235,8 @@ public struct VolumeReader: ~Copyable, Sendable {
     let leftover = pages.complete(answer, of: storage, now: now, into: &e)
     switch leftover {
     case .catalog(let read): completeCatalog(read, now: now, into: &e)
-    // Storage no longer serves the applied VDL, so the writer has stopped holding back garbage collection for this
-    // reader.
+    // The storage nodes no longer serve reads at the applied VDL. This shows that the writer has stopped holding back
+    // garbage collection for this reader, which must therefore attach again.
     case .headTooOld: lose("a read point has expired", now: now, into: &e)
     case nil: break
     }

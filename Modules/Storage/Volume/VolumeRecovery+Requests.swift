@@ -76,10 +76,10 @@ extension VolumeRecovery {
   /// Sends the newest truncation list found to the members that have an older one.
   ///
   /// A member that missed an earlier recovery may have an SCL inside a truncation range, and the records from its peers
-  /// would never link to it. After responding to `prepare`, it accepts no older list through gossip, which could void
-  /// records that it has just reported. Recovery can safely send the list that it found, because it has computed the
-  /// end of the log under that list. The message repeats the VDL that the member reported, lowered to the start of any
-  /// range that contains it.
+  /// would never link to that SCL. After responding to `prepare`, the member accepts no list of an earlier epoch
+  /// through gossip, because such a list could void records that it has just reported. Recovery can safely send the
+  /// list that it found, because it has computed the end of the log under that list. The message repeats the VDL that
+  /// the member reported, lowered to the start of any range that contains that VDL.
   private func sendFoundList(_ id: Int, into out: inout [Outgoing]) {
     guard id < geometry, let chain else { return }
     for answer in groups[id].answers where answer.truncation.epoch < found.epoch {
@@ -91,7 +91,8 @@ extension VolumeRecovery {
 
   /// Whether the configuration should be sent to this member during truncation.
   ///
-  /// A member of the rule in force that has not responded is skipped, and the writer configures it later.
+  /// A member that counts toward recovery's quorums is skipped if it has not responded to `prepare`. The writer
+  /// configures such a member later.
   private func mayBeConfigured(_ node: NodeID, _ id: Int, _ configuration: GroupConfiguration) -> Bool {
     let group = groups[id]
     guard let index = configuration.index(of: node) else { return false }

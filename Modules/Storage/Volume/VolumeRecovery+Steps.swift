@@ -277,19 +277,23 @@ extension VolumeRecovery {
   /// Builds this epoch's truncation list, after which the recovered VDL must not change (R2).
   private mutating func settleList() {
     guard let chain else { return }
-    // An epoch after that of the newest list found is normally a failed recovery, which issued no LSNs. If a node's
-    // disk was restored from an old copy, however, the epoch may have had a writer whose records are on an unreachable
-    // node. To avoid reusing its LSNs, void another LAL for each such epoch, up to three.
+    // Every recovery that opens the volume stores a truncation list. An epoch between that of the newest list found and
+    // this one therefore normally belongs to a failed recovery, which issued no LSNs. If a node's disk was restored
+    // from an old copy, however, the epoch may have had a writer whose records are on an unreachable node. To avoid
+    // reusing its LSNs, void another LAL for each such epoch, up to three.
     let lastKnown = max(1, found.epoch.value)
     let unknown = voidsUnknownWriters && epoch.value > lastKnown ? min(3, epoch.value - lastKnown - 1) : 0
     list = found.extended(above: chain.vdl, allocationLimit: allocationLimit * UInt64(1 + unknown), epoch: epoch)
     if plantedBug == .reuseLSNAfterRecovery { list.ranges = found.ranges }
   }
 
-  /// Proposes the group's configuration, or its `successor`, with this epoch as the ballot (R4).
+  /// Proposes the group's configuration with this epoch as the ballot (R4).
   ///
-  /// During a transition, recovery has ensured the records up to the tail only on the old members. The new members must
-  /// therefore reach the tail (`hydrationTarget`) before the handover.
+  /// If the group has a `successor`, which is its configuration without a lost zone, that is proposed instead.
+  ///
+  /// During a transition, recovery has ensured only that the old members hold the records up to the group's tail, its
+  /// last LSN at or below the VDL. The new members must therefore reach the tail (`hydrationTarget`) before the
+  /// handover.
   private mutating func propose(in id: Int) {
     adoptSuccessor(of: id)
     guard var configuration = groups[id].configuration else { return }

@@ -21,8 +21,8 @@ public import BorealisWire
 /// - R3: The new list is not sent until step 6 is complete for every group. The log up to the lower end of any
 ///   truncation range is therefore on write quorums.
 /// - R4: Recovery decides each configuration again, by storing it on a write quorum with this epoch as its ballot
-///   (`proposedBy`). Finding a configuration on a write quorum does not prove that it was decided, because gossip
-///   spreads it even if a later recovery missed it and continued without it.
+///   (`proposedBy`). Finding a configuration on a write quorum does not prove that it was decided, because a later
+///   recovery may have missed it and continued without it, and gossip may have spread it only afterwards.
 /// - R5: Nothing is inferred from a missing response. Without a read quorum, recovery waits and reports the missing
 ///   nodes.
 /// - R6: If the phase `repairing` makes no progress, recovery restarts at step 2, because a node that has become
@@ -33,7 +33,7 @@ public import BorealisWire
 /// - R8: Group 0 is proposed after all other groups are decided under the same ballot, as when a volume is created or a
 ///   group is added. Every group within the number that group 0 stores therefore has a decided configuration with at
 ///   least the ballot of group 0. A configuration with a lower ballot is ignored even if a read quorum of its own
-///   members holds it, because a writer that crashed while adding a group may have left it behind.
+///   members holds it, because it may be left over from a writer that crashed before it had finished adding the group.
 ///
 /// Every request is idempotent and is resent until it is answered. A node that has lost its disk must not return with
 /// the same ID, because it would count toward a read quorum without the records that it had acknowledged. A member that
@@ -100,8 +100,11 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   /// Whether the test defect `sampleBeforeFencing` has collected its responses and started fencing.
   var isFencingSampled = false
   package var plantedBug: PlantedBug?
-  /// Whether to void additional LSNs for earlier epochs whose truncation lists were not found, in case they had
-  /// writers.
+  /// Whether to void another LAL of LSNs for each epoch, up to three, between the newest truncation list and this
+  /// epoch.
+  ///
+  /// Such an epoch is normally a failed recovery. If a node's disk was restored from an old copy, however, the epoch
+  /// may have had a writer, whose LSNs must not be reused.
   package var voidsUnknownWriters = false
 
   /// The current phase.

@@ -24,7 +24,9 @@ struct VolumeRepair: Sendable {
   var planner: RepairPlanner
   var nodes: NodeHealthTracker
   private var nextCheck: Instant
-  /// The states of the nodes at the last review, or nil if that found a problem or `reviewAllGroups` was called since.
+  /// The states of the nodes at the last review, which found every group healthy.
+  ///
+  /// The value is nil if the last review found a problem, or if `reviewAllGroups` has been called since.
   private var healthyWith: [NodeState]?
   /// The next group whose status to request from each node, indexed like `nodes`.
   private var cursors: [UInt32]
@@ -147,7 +149,9 @@ extension WriterGroup {
 }
 
 extension VolumeWriter {
-  /// Sets whether repair leaves an unreachable zone in its groups; a change of the topology resets this to false.
+  /// Sets whether the segments of an unreachable zone stay members of their groups, instead of being removed by repair.
+  ///
+  /// A change of the topology resets this to false.
   package mutating func keepLostZones(_ keeps: Bool) { repair?.planner.keepsLostZones = keeps }
 
   /// Replaces the set of available nodes; added nodes become spares, and removed nodes count as down.

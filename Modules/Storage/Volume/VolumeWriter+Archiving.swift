@@ -49,8 +49,9 @@ extension VolumeWriter {
   ///
   /// Commits take priority over the backup (I22), so the hold expires after `readPointBytesMax` of further log, and
   /// also ends when a node reports a full or failed disk. After a recovery, `lsn` may lie below the PGMRPL, which
-  /// cannot decrease. The hold then keeps the PGMRPL at the recovered VDL, and the nodes retain the earlier writers'
-  /// records until it advances (see `Coalescer`).
+  /// cannot decrease. The hold then keeps the PGMRPL at the recovered VDL, which still protects the records: while a
+  /// node has free space, it postpones coalescing the earlier writers' records until the PGMRPL advances beyond that
+  /// VDL (see `Coalescer`).
   package mutating func holdLog(after lsn: LSN?) {
     tap.archive.hold = lsn.flatMap { $0 >= minReadPoint || minReadPoint < firstLSN ? max($0, minReadPoint) : nil }
     updateMinReadPoint()

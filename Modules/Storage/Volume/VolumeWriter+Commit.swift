@@ -149,7 +149,7 @@ extension VolumeWriter {
   /// The maximum number of records that one mini-transaction may have in one group.
   ///
   /// During recovery, a node lists its records above the VDL in one `prepared` message, which can describe 2,000,000
-  /// records. If any were missing from it, the volume could not be opened.
+  /// records. If the message had to omit any record, the volume could not be opened.
   package static var recordsMax: Int { 1_500_000 }
 
   func checkRecordsPerGroup() throws(VolumeError) {
@@ -177,8 +177,8 @@ extension VolumeWriter {
     if configuration.plantedBug != .ignoreAllocationLimit, last > allocationBound.value {
       throw block("commit", detail: "LAL")
     }
-    // A mini-transaction that exceeds the limit by itself could never be admitted, so its own size is ignored. No other
-    // is then accepted until it is durable.
+    // The size of a mini-transaction that exceeds `bytesInFlightMax` by itself is ignored here, because it could
+    // otherwise never be admitted. Its bytes then count as in flight, which blocks further commits until it is durable.
     let ahead = bytes > configuration.bytesInFlightMax ? 0 : bytes
     if bytesInFlight + ahead > configuration.bytesInFlightMax {
       throw block("commit", detail: "too many bytes are in flight")
@@ -305,8 +305,9 @@ extension VolumeWriter {
     delta.compare(old: old + offset, new: new, count: bytes.count, at: offset)
     if delta.spans.isEmpty {
       counters.identicalWrites += 1
-      // In a global database, an LSN gap precedes each write to an extent until the extent has a record. Log one byte
-      // in that case, so that unchanged writes do not keep causing gaps.
+      // The write changes nothing, so it normally needs no record. In a global database, however, the writer leaves an
+      // LSN gap before each write to an extent until it has logged a record for that extent. In that case one byte is
+      // logged, so that further writes of unchanged data cause no more gaps.
       guard configuration.gap > 0, !catalog.entries[entry].hasRecords else { return }
       delta.set(offset: offset, count: 1)
     }
@@ -345,7 +346,7 @@ extension VolumeWriter {
     }
   }
 
-  /// Logs a full-page image, and caches the page if a frame is available.
+  /// Logs a full-page image, and caches the page if the cache has a buffer (frame) for it.
   private mutating func emitImage(
     _ page: PageID, _ bytes: UnsafeRawBufferPointer, entry: Int, frame: Int?, now: Instant, into e: inout VolumeEffects
   ) {

@@ -5,7 +5,7 @@ extension VolumeWriter {
   /// Discards one extent of an object that is being deleted; call it repeatedly until it returns nil.
   ///
   /// The extent's pages then read as zeros, and its space is reused once no read point can need it. Each call is a
-  /// separate mini-transaction. A write to the object between the calls maps extents again.
+  /// separate mini-transaction. A write to the object between the calls allocates extents for it again.
   ///
   /// - Returns: The LSN of the consistency point, or nil if no extent is left.
   /// - Throws: The same errors as `commit`.

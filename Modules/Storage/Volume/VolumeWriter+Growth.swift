@@ -65,9 +65,10 @@ extension VolumeWriter {
   }
   /// Places a new group, preferably on nodes that are up, because a write quorum of its members must respond.
   ///
-  /// If too few are up, it adds the nodes that are down but still members of some group, and finally all nodes. A node
-  /// that is in no group may have failed and been replaced long ago. It counts as up only once it has responded to this
-  /// writer, because a new writer assumes that every node is up until a timeout has passed.
+  /// If too few are up, the candidates also include the nodes that are down but still members of some group, and as a
+  /// last resort all nodes. A node that is in no group may have failed and been replaced long ago. Such a node counts
+  /// as up only once it has responded to this writer, because a new writer assumes that every node is up until a
+  /// timeout has passed.
   private func firstConfiguration(
     of group: ProtectionGroupID, now: Instant
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
@@ -120,8 +121,8 @@ extension VolumeWriter {
     growth.isDelayReported = true
     let silent = proposal.members.map(\.node).filter { !growth.answered.contains($0) }
     let names = silent.map(\.description).joined(separator: ", ")
-    // This writer cannot choose other nodes: both configurations would have the same ballot, so a recovery could not
-    // tell which one is valid. The next writer has a higher ballot.
+    // This writer cannot choose other nodes: a second configuration would have the same ballot as the one already sent,
+    // so a recovery could not tell which one is valid. The next writer has a higher ballot.
     let reason = "no response from \(names); start these nodes, or fail over to place the new group on others"
     e.events.append(.growthStalled(proposal.group, reason: reason))
   }

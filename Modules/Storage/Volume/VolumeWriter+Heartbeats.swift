@@ -66,8 +66,9 @@ extension VolumeWriter {
 
   /// Sends the VDL and the PGMRPL to the members of an active group.
   ///
-  /// All members get them when either has passed further records of the group, and while the group has batches above
-  /// the VDL. Members that have not confirmed the group's last record get them once per round.
+  /// All members get both LSNs if either LSN has passed further records of the group since they were last sent, or if
+  /// the group has batches above the VDL. Otherwise, only the members that have not confirmed the group's last record
+  /// get them, once per round.
   mutating func heartbeat(_ group: Int, isRound: Bool, now: Instant, into e: inout VolumeEffects) {
     guard now.nanoseconds(since: groups[group].positionsSentAt) >= configuration.heartbeatInterval else { return }
     // Heartbeats continue while batches are outstanding, because a member that has restarted does not know where to

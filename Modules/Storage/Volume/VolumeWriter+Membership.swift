@@ -41,7 +41,8 @@ extension VolumeWriter {
     Int(group.value) < groups.count ? groups[Int(group.value)].membership.phase != .stable : nil
   }
 
-  /// Handles a node's report of its durable configuration, which is the one sent to it or one that supersedes it.
+  /// Handles a node's report of its durable configuration, which is either the one that this writer sent or a later
+  /// one.
   mutating func receiveConfigured(
     _ configured: GroupConfiguration, from node: NodeID, _ header: MessageHeader, now: Instant,
     into e: inout VolumeEffects

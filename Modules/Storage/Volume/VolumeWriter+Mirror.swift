@@ -33,7 +33,8 @@ extension VolumeWriter {
       bytes += RecordHeader.encodedSize + record.payload.count
     }
     do throws(VolumeError) {
-      // Pages that the primary stores in several groups may share one group here, so its check does not suffice.
+      // The primary has checked the limit on a mini-transaction's records per group, but the check is repeated, because
+      // pages that the primary stores in several groups may share one group here.
       if planned.count > VolumeWriter.recordsMax { try checkRecordsPerGroup() }
       try checkLimits(records: Int(clamping: next.value - nextLSN.value), bytes: bytes)
     } catch {

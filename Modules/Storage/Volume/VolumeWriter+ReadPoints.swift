@@ -28,8 +28,8 @@ extension VolumeWriter {
   /// The oldest open read point on any instance, including expired ones, or the VDL if there is none.
   ///
   /// Storage keeps no old page versions for an expired read point, but its user can still read pages that have not
-  /// changed. Callers that can postpone overwriting or discarding pages wait for it to advance, so that long-running
-  /// reads can continue.
+  /// changed. Callers that can postpone overwriting or discarding pages wait for `oldestReadPoint` to advance, so that
+  /// long-running reads can continue.
   package var oldestReadPoint: LSN {
     let own = min(pages.readPoints.lowest ?? vdl, pages.readPoints.lowestExpired ?? vdl)
     return (readers + expiredReaders).reduce(own) { min($0, $1.lowest) }
@@ -60,7 +60,8 @@ extension VolumeWriter {
     // A read point between two marks is treated as if it were at the earlier mark.
     while marks.count > 1, logBytes - marks[0].bytes >= most {
       bound = min(marks[1].last, vdl)
-      // `bound` was capped at the VDL, so keep the first mark. A later call then expires the rest of its interval.
+      // If `bound` was capped at the VDL, keep the first mark, so that a later call expires the remaining read points
+      // between the first two marks.
       if marks[1].last > vdl { break }
       marks.removeFirst()
     }

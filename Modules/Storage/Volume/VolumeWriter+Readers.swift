@@ -102,7 +102,8 @@ extension VolumeWriter {
   mutating func endRegistration(_ index: Int, into e: inout VolumeEffects) {
     let ended = readers.remove(at: index)
     let peer = ended.peer
-    // The reader may still use the expired read point. Its own reports replace this entry once it learns of the expiry.
+    // The reader may still use the expired read point. Once the reader learns of the expiry, its reports replace this
+    // entry.
     if !expiredReaders.contains(where: { $0.peer == peer }) { expiredReaders.append(ended) }
     send(.detached, to: peer, into: &e)
     e.events.append(.readerExpired(peer))

@@ -144,9 +144,10 @@ extension VolumeWriter {
         return false
       }
       // A rejection that names an older epoch, or this writer's own recovery attempt (`opening`), is a delayed message.
-      // Otherwise two attempts were given the same epoch, and the node promised it to the one that lost. The node
-      // accepts this writer once it receives this writer's truncation list (`StorageNode.follow`). A new volume has no
-      // such list, so the writer fences itself, and the volume must be opened again with a higher epoch.
+      // Otherwise two attempts were given the same epoch, and the node promised it to the other attempt, which did not
+      // reach a quorum. The node accepts this writer once it receives this writer's truncation list
+      // (`StorageNode.follow`). A new volume has no such list, so the writer fences itself, and the volume must be
+      // opened again with a higher epoch.
       guard header.volumeEpoch == epoch, header.opening != opening else { return false }
       if openedIsNew {
         becomeFenced(by: epoch, into: &e)
@@ -175,7 +176,8 @@ extension VolumeWriter {
       sendConfiguration(number, to: node, into: &e)
       return
     }
-    // Every rejected batch arrives here. Without a rate limit, each resend could cause further rejections and resends.
+    // This method runs once for every batch that the node rejects. Without a rate limit, each resend could cause
+    // further rejections and resends.
     let pause = now.nanoseconds(since: groups[number].members[member].lastResent)
     guard pause >= configuration.resendAfter / 8 else { return }
     sendConfiguration(number, to: node, into: &e)

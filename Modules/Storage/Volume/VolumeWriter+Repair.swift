@@ -17,7 +17,8 @@ extension VolumeWriter {
 
   private mutating func perform(_ action: RepairPlanner.Action, now: Instant, into e: inout VolumeEffects) {
     let number = Int(action.group.value)
-    // Repair may revert only the changes that it started. Modifying an operator's change must not make it one of those.
+    // Automatic repair may revert only the membership changes that it has started, which `isRepair` marks. A change
+    // that an operator has started stays unmarked, even if this action modifies it.
     let isRepair = groups[number].configuration.pending == nil || groups[number].isRepair
     do throws(VolumeError) {
       try begin(action.group, action.plan, now: now, into: &e)

@@ -1,14 +1,15 @@
 import BorealisCore
 import BorealisWire
 
-// Each group collects new records in one *open* batch. When that is due, it is closed and queued. Queued batches are
-// sent as far as the *send window* allows, which limits the bytes that are *in flight*: sent, but without a write
-// quorum. Sent batches are retained for resending until the VDL covers them.
+// Each group collects new records in one *open* batch. When that batch is due (see `sendIfDue`), it is closed and
+// queued. Queued batches are sent as far as the *send window* allows, which limits the bytes that are *in flight*:
+// sent, but without a write quorum. Sent batches are retained for resending until the VDL covers them.
 extension VolumeWriter {
   /// The maximum number of batches that are resent to one member at a time.
   static var resendBatchesMax: Int { 16 }
-  /// The time after a group's last send for which its open batch is delayed, if it is not full and no caller waits for
-  /// it.
+  /// The time for which an open batch is delayed if it is not full and no caller waits for its records.
+  ///
+  /// The time is counted from the sending of the group's previous batch.
   static var deferralNanoseconds: UInt64 { 20_000_000 }
 
   func envelope(_ group: Int) -> MessageHeader {
@@ -23,8 +24,8 @@ extension VolumeWriter {
   }
   /// Sends the queued batches that fit in the send window, and the open batch if it is due.
   ///
-  /// A full batch is always due. Any other waits while a batch of the group is in flight, while `isDeferred` is true,
-  /// and while `CommitHold` expects more commits to join it.
+  /// A full batch is always due. A batch that is not full waits while a batch of the group is in flight, while
+  /// `isDeferred` is true, and while `CommitHold` expects more commits to join it.
   mutating func sendIfDue(_ group: Int, now: Instant, into e: inout VolumeEffects) {
     if groups[group].queued > 0 { sendQueued(group, now: now, into: &e) }
     guard !groups[group].open.isEmpty else { return }
@@ -32,7 +33,8 @@ extension VolumeWriter {
       if groups[group].hasBatchInFlight(now: now, timeout: configuration.resendAfter) { return }
       if isDeferred(group, now: now) { return }
       if isHolding(now: now) {
-        // Without waiters no timer is needed, because the next wait or regular tick sends the batch.
+        // A timer ends the delay for the callers that wait for durability. If there are none, no timer is needed,
+        // because the batch is sent when a caller begins to wait, or by a regular tick.
         if !waiters.isEmpty { e.timer = e.timer ?? hold.takeTimer() }
         return
       }
@@ -41,7 +43,8 @@ extension VolumeWriter {
   }
   /// Whether to delay the open batch, because nothing waits for it and the group's previous batch was sent recently.
   ///
-  /// Each batch costs every copy a flush, and a bulk load would otherwise send a small one with each acknowledgement.
+  /// Every member flushes its log for each batch. Without the delay, a bulk load would send a small batch as soon as
+  /// the previous batch is acknowledged.
   private func isDeferred(_ group: Int, now: Instant) -> Bool {
     groups[group].openFirst > awaited && !isBlocked && !isMirroring && pages.pending.waitingCount == 0
       && now.nanoseconds(since: groups[group].lastSentAt) < Self.deferralNanoseconds

@@ -80,15 +80,17 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var unsealed: Unsealed?
   /// Whether the volume mirrors the log of a primary Region, which assigns the LSNs.
   package internal(set) var isMirroring: Bool
-  /// The time of the last commit in whole seconds; in a global database, an LSN gap precedes each second's first
-  /// commit.
+  /// The time of the last commit in whole seconds.
+  ///
+  /// In a global database, the first commit of each second follows an LSN gap, in which a secondary Region records the
+  /// commit time.
   var lastSecond: UInt64 = 0
 
   // State
   var fenced = false
   var loader = CatalogLoader()
   var catalog: VolumeCatalog
-  /// Whether a commit has failed with `.wouldBlock`, so that `hasRoom` must be set when it can be retried.
+  /// Whether a commit has failed with `.wouldBlock`, so that the effects must report when to retry it.
   var isBlocked = false
   var growth = Growth()
   /// The nodes that have reported a full or failed disk.
@@ -113,7 +115,9 @@ public struct VolumeWriter: ~Copyable, Sendable {
   ///
   /// Their waiting reads are served from the cache once the whole mini-transaction is applied.
   var overwrittenPending: [PendingPages.Page] = []
-  /// Samples of the log size for expiring read points, oldest first and at least `readPointBytesMax / 16` apart.
+  /// Samples of the log's size, oldest first and at least `readPointBytesMax / 16` bytes apart.
+  ///
+  /// They show how much log has followed a read point, which determines when that read point expires.
   var marks: [LogMark] = []
   /// An upper bound on the space that this writer's records have used in the log of one node, in bytes.
   var logBytes: UInt64 = 0
@@ -217,7 +221,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
     Int(group.value) < groups.count ? groups[Int(group.value)].scls : []
   }
 
-  /// Stops the writer and frees its cache, because its driver may stay allocated long after it is closed.
+  /// Stops the writer and frees its cache, which would otherwise use memory until the driver is deallocated.
   ///
   /// - Parameter keepsCache: Whether to keep the cache instead, so that `surrenderCache` can pass it to the next
   ///   writer.

@@ -21,8 +21,9 @@ struct WriterMember: Sendable {
   var lastResent = Instant.zero
   /// Doublings of the resend interval, for a member that does not answer.
   var backoff = 0
-  /// The number of heartbeats since the member's last acknowledgement; it starts at 1, because 0 means it has
-  /// responded.
+  /// The number of heartbeats since the member's last acknowledgement.
+  ///
+  /// The count starts at 1, because 0 would claim that a new member has already responded.
   var unanswered = 1
   /// The time at which the SCL last advanced.
   ///
@@ -89,7 +90,7 @@ struct WriterGroup: ReadableGroup, Sendable {
     self.plantedBug = plantedBug
     quorum = QuorumTable(opened.configuration, countsAllRules: membership.countsAllRules, plantedBug: plantedBug)
     members = opened.configuration.members.map { _ in WriterMember(since: .zero) }
-    // A segment may briefly still hold void records, which must not count.
+    // Just after a recovery, a segment's SCL may still include void records, so it is capped at the group's tail.
     scls = opened.scls.map { min($0, opened.tail) }
     pgcl = quorum.completeLSN(scls)
     lastIssued = opened.tail

@@ -25,10 +25,11 @@ package final class CommitGate: Sendable {
     get { isInconsistent.load(ordering: .acquiring) }
     set { isInconsistent.store(newValue, ordering: .releasing) }
   }
-  /// Whether the next recovery voids LAL LSNs unconditionally, as it does outside a global database.
+  /// Whether the next recovery voids all LSNs up to VDL + LAL unconditionally, as it does outside a global database.
   ///
   /// Otherwise it first checks whether the volume *mirrors* the primary's log, which means that it stores the primary's
-  /// records with their original LSNs. Such a volume must keep those LSNs usable.
+  /// records with their original LSNs. The recovery of such a volume must not void the LSNs of the records that it has
+  /// yet to receive from the primary.
   var voidsAll: Bool {
     get { isOrdinary.load(ordering: .acquiring) }
     set { isOrdinary.store(newValue, ordering: .releasing) }

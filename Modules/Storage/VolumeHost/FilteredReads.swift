@@ -27,7 +27,9 @@ package final class FilteredReads {
   }
   private final class Replies: MessageReceiver {
     struct State: Sendable {
-      /// The node of each unanswered request; replies move to `runs`, where a rejection is stored as an empty run.
+      /// The node to which each unanswered request was sent, by request number.
+      ///
+      /// A reply removes the entry, and is stored in `runs`. A rejection is stored there as an empty run.
       var awaited: [UInt64: NodeID] = [:]
       var runs: [UInt64: PageRun] = [:]
       var respondedAt: [NodeID: Instant] = [:]
@@ -82,7 +84,7 @@ package final class FilteredReads {
     send(request)
     return request
   }
-  /// Sends a request to the node with the fewest unanswered requests, among those not yet tried for this one.
+  /// Sends a request to the node with the fewest unanswered requests, skipping the nodes that it was already sent to.
   private func send(_ request: Request) {
     lastNumber += 1
     let nodes = request.route.nodes.filter {

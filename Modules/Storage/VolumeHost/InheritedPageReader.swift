@@ -4,7 +4,8 @@ import BorealisSystem
 import BorealisVolume
 import Synchronization
 
-/// Reads the pages of a cloned, restored or backtracked volume, which inherits some from a backup (see `Inheritance`).
+/// Reads the pages of a cloned, restored or backtracked volume, which inherits some pages from a backup (see
+/// `Inheritance`).
 ///
 /// A page of the volume, the *inheritance header*, names the backup. The volume *owns* each page that it has changed
 /// since, and records that with an ownership bit. The inheritance ends when all other pages have been copied.
@@ -71,8 +72,9 @@ package final class InheritedPageReader: Sendable {
       return PageImage(lsn: lsn, bytes: bytes)
     })
   }
-  /// Returns the first inherited page range from `index` on, or the range `own` on the storage nodes if that starts
-  /// first.
+  /// Returns the first range of pages from `index` on that may hold data, whether inherited or on the storage nodes.
+  ///
+  /// `own` is the first such range on the storage nodes.
   func pagesInUse(of object: ObjectID, from index: UInt64, own: Range<UInt64>?) throws(VolumeError) -> Range<UInt64>? {
     guard own?.lowerBound != index, let inherited = try pages.pagesInUse(of: object, from: index) else { return own }
     return own.map { $0.lowerBound <= inherited.lowerBound ? $0 : inherited } ?? inherited

@@ -60,8 +60,8 @@ package final class ReplicatedVolume: RegionVolume {
   {
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: pageSize, alignment: 16)
     defer { buffer.deallocate() }
-    // The writer's latest version of a local page is durable, because only this thread writes it and waits for each
-    // commit.
+    // A page that is local to this Region can be read directly from the writer. Its latest version is durable, because
+    // only this thread writes such pages, and it waits for each commit.
     guard span.first.object.isShared else {
       for page in span.pages {
         _ = try volume.driver.read(page, at: nil, into: buffer)

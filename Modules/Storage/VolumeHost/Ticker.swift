@@ -18,7 +18,7 @@ final class Ticker: Sendable {
 
   /// Starts a thread that calls `tick` until it returns nil.
   ///
-  /// `tick` returns the result of `rest(until:)`.
+  /// To continue, `tick` must call `rest(until:)` and return its result.
   func start(_ name: String, tick: @escaping @Sendable () -> Instant?) {
     _ = WorkerThread(name) { [self] in
       while let rest = tick() {
@@ -45,8 +45,8 @@ final class Ticker: Sendable {
   /// The caller must hold the state machine's lock, so that every later step sees the new value of `isResting`.
   func rest(until deadline: Instant?) -> Instant {
     resting.store(deadline != nil, ordering: .relaxed)
-    // A fenced state machine has no deadline, but the thread must still notice when the writer or reader is
-    // deallocated.
+    // The sleep lasts at most one second. A fenced state machine never needs another tick, but this thread must still
+    // call `tick` to learn that the writer or reader has been deallocated, and to exit.
     return deadline.map { min($0, SystemClock.now.advanced(byMilliseconds: 1000)) } ?? .zero
   }
   /// Returns to regular ticks.

@@ -169,7 +169,8 @@ public final class VolumeReaderHost: MessageReceiver {
   private func readRaw(_ page: PageID, at readPoint: LSN?, into buffer: UnsafeMutableRawBufferPointer)
     throws(VolumeError) -> LSN
   {
-    // Check this cache first, so that a scan of old versions does not trigger read-ahead of the latest versions.
+    // Check `points` before the main cache, so that a scan of old versions does not trigger read-ahead of the latest
+    // versions.
     if let readPoint, let known = points.withLock({ $0.find(page, at: readPoint) }) {
       buffer.copyBytes(from: known.bytes)
       return known.lsn
@@ -304,8 +305,9 @@ public final class VolumeReaderHost: MessageReceiver {
       for map in changed where map.object > Inheritance.firstReserved {
         owned += base.inheritance.pagesOwned(in: map, old: try raw(map, at: readPoint), new: try raw(map, at: nil))
       }
-      // When the inheritance ends, its header page changes and the bitmaps are then removed. An unchanged header at
-      // this point therefore proves that the bitmaps above were valid.
+      // When the volume stops inheriting pages, the header page that names its source backup changes first, and the
+      // bitmaps are removed afterwards. An unchanged header at this point therefore proves that the bitmaps above were
+      // valid.
       let isSame = try raw(Inheritance.headerPage, at: readPoint) == raw(Inheritance.headerPage, at: nil)
       return isSame ? changed + owned : nil
     } catch { return nil }

@@ -56,8 +56,8 @@ extension VolumeWriterHost {
   }
   /// Discards all pages of an object, including the inherited ones.
   func discard(_ object: ObjectID, as base: InheritedPageReader) throws(VolumeError) -> LSN? {
-    // Discard the stored pages first. After a backtrack, the nodes still hold outdated pages, which marking them as
-    // owned would expose if a crash followed.
+    // Discard the stored pages before marking the object's pages as owned. After a backtrack, the nodes still hold
+    // outdated pages. In the opposite order, a crash between the two steps would make those pages visible.
     _ = try discardRaw(object)
     let lsn = try commitLocked(of: base) { transaction throws(VolumeError) in
       try base.inheritance.ownAll(of: object, into: &transaction, readHead)

@@ -31,7 +31,8 @@ extension VolumeWriterHost {
   }
   /// Records in the `MirrorMark` that mirroring has ended, after a recovery that voided the full LAL.
   ///
-  /// It must precede any other write, or the next recovery would void too few LSNs.
+  /// This call must precede any other write. While the mark still says that the volume mirrors, the next recovery may
+  /// void too few LSNs to cover such a write.
   func endMirroring() throws(VolumeError) {
     guard let gate else { return }
     if let ending = try MirrorMark.ending(at: vdl, pageSize: pageSize, ownPage) {
@@ -51,7 +52,7 @@ extension VolumeWriterHost {
     do throws(VolumeError) { return try waitUntilStored(try write { $0.write(page, at: 0, bytes) }) } catch {
       guard isMirroring else { throw error }
     }
-    // An earlier call that timed out left its write queued, and it may have been applied in a gap since.
+    // The page may already have these bytes: a call that times out leaves its write queued for the next LSN gap.
     guard !(try ownPage(page).starts(with: bytes)) else {
       return try waitUntilStored(driver.withWriter { $0.lastRecord })
     }

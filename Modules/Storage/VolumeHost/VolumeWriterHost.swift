@@ -90,7 +90,7 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Blocks until `tryCommit` would accept the mini-transaction.
   ///
-  /// Another caller may still use the capacity first.
+  /// `tryCommit` can still refuse it afterwards, if another caller commits first.
   ///
   /// - Throws: The same errors as `commit`.
   public func waitForRoom(for transaction: borrowing MiniTransaction) throws(VolumeError) {
@@ -144,7 +144,8 @@ public final class VolumeWriterHost: MessageReceiver {
         try writer.discardExtent(of: object, within: pages, timestamp: driver.timestamp, now: now, into: &effects)
       }
       guard let lsn else { return last }
-      // A commit waits for all earlier records, so limit the discards in flight that other commits queue behind.
+      // Wait for the previous extent's discard records before issuing more. A commit is durable only when all earlier
+      // records are, so a long queue of discard records would delay other commits.
       if let last { try waitUntilStored(last) }
       last = lsn
     }
@@ -277,7 +278,7 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Calls `body` once, from the next tick after the VDL has passed `lsn` or the writer was fenced.
   ///
-  /// It replaces the earlier function of the same owner, and must not block.
+  /// `body` replaces any function that was registered with the same `owner`, and must not block.
   package func whenVDLPasses(_ lsn: LSN, owner: String, _ body: @escaping @Sendable () -> Void) {
     driver.observers.add(body, after: lsn, owner: owner)
   }

@@ -9,7 +9,8 @@ import Synchronization
 ///
 /// Each call, message or timer tick is one *step*: the state machine runs under the lock and returns `VolumeEffects`,
 /// such as messages to send and callers to wake. The driver performs them after it has released the lock. It reads and
-/// writes pages as the storage nodes hold them; the host adds the pages that a clone still reads from a backup.
+/// writes pages as the storage nodes hold them; `VolumeWriterHost` adds the pages that a clone still reads from a
+/// backup.
 final class WriterDriver: MessageReceiver {
   let backPressure: BackPressure
   let observers: VDLObservers = VDLObservers()
@@ -243,7 +244,8 @@ final class WriterDriver: MessageReceiver {
       writer.tick(now: SystemClock.now, into: &effects)
     }
     let (rest, vdl) = writer.withLock { (ticker.rest(until: $0.restsUntil), $0.isFenced ? LSN.max : $0.vdl) }
-    // A blocked commit may have been queued just after its wake-up, so every tick lets all of them retry.
+    // A commit that backpressure has blocked misses its wake-up if it begins to wait just after that was sent. Every
+    // tick therefore lets all blocked commits retry.
     backPressure.wakeAll()
     observers.notify(vdl: vdl)
     return rest

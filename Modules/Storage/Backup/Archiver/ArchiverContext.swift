@@ -15,7 +15,9 @@ struct ArchiverContext: Sendable {
   let notify: @Sendable (BackupNotice) -> Void
   /// The status from which `LogArchiverHost.status` is derived, on any thread.
   let status: Guarded<BackupStatus>
-  /// The time after which the last verification is too old for its restorable window to be shown.
+  /// The time until which the last verification of the backup counts as recent.
+  ///
+  /// After that time, the status shows no restorable window.
   let verifiedUntil: Guarded<Instant> = Guarded(.zero)
 
   /// Whether new log files and base backups are compressed.
@@ -78,7 +80,9 @@ struct ArchiverContext: Sendable {
       return new
     }
   }
-  /// Commits the lineage, followed by the current time so that the page changes and a log record is always written.
+  /// Commits the volume's record of its backup history and archiver runs.
+  ///
+  /// The current time is appended, so that the page always changes and the commit always produces a log record.
   func write(_ lineage: VolumeLineage) async throws(BackupError) {
     let bytes = lineage.encoded + withUnsafeBytes(of: SystemClock.wallClock.littleEndian) { Array($0) }
     try await onThread(throwing: { [volume] () throws(BackupError) in

@@ -54,7 +54,7 @@ final class ArchiverJobs {
         if hasEnded { throw error }
         if error.sinkError?.code == .full { onFullSink() }
         // Base backups back off longer, because each attempt may read the whole volume. A waiting caller can end the
-        // backoff early, so the fixed sleep limits the retry rate.
+        // backoff early with `wake`, so an additional sleep of 100 ms, which `wake` cannot end, limits the retry rate.
         try? await Task.sleep(for: .milliseconds(100))
         await sleep(job, for: pause)
         pause = min(pause * 2, .seconds(job == .base ? 1800 : 10))

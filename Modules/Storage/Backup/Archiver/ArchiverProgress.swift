@@ -12,7 +12,7 @@ struct ArchiverRun: Sendable {
   var archived: ArchivePosition
   /// The end of the history when the run began.
   let former: ArchivePosition?
-  /// Whether the run continues a history that had a base backup, so that the lack of one means damage.
+  /// Whether the run continues a history that had a base backup, so that a missing base backup means damage.
   let isResumed: Bool
   /// The time up to which no commit after `archived` was acknowledged.
   var completeAt: UInt64 = 0
@@ -62,7 +62,8 @@ final class ArchiverProgress {
   /// Waits until the log is archived up to `lsn`; with `returnsOnProblem`, it returns as soon as archiving fails.
   func waitForLog(upTo lsn: LSN, returnsOnProblem: Bool = false) async throws(BackupError) {
     let begin = SystemClock.now
-    // Every run begins by committing its number to the volume (`VolumeLineage`), so it always has a record to archive.
+    // The loop also waits for the current run's first log file. That wait ends even on an idle volume, because every
+    // run begins by committing its number to the volume (`VolumeLineage`), and so has a record to archive.
     while run.map({ $0.archived.lsn < lsn || $0.archived.run != $0.number }) ?? true {
       wanted = max(wanted, lsn, context.volume.vdl)
       jobs.wake(.log)

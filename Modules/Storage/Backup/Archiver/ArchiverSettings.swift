@@ -19,7 +19,7 @@ package struct ArchiverSettings: Sendable {
   package let raisedFormatLevel = Guarded(FormatLevel.first)
   /// Whether log files and base backups are compressed if the format level allows it.
   package var compresses = true
-  /// Whether the log is archived; inherited pages are copied either way.
+  /// Whether the log is archived; even if it is not, the archiver copies inherited pages to the storage nodes.
   package var isOn = true
   /// The maximum time for which a durable record is buffered before its log file is written.
   package var interval: Duration

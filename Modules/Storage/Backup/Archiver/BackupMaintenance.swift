@@ -62,7 +62,8 @@ final class BackupMaintenance {
     let (run, isFull) = (found.run, isSinkFull)
     guard let head = run.head, run.number == progress.run?.number else { return }
     isSinkFull = false
-    // Each collection announces its deletions in a new object, so none begins while deletions keep failing.
+    // Retry the last failed deletion first, and throw if it fails again. Each collection stores a new announcement, so
+    // announcements would accumulate if collections began while nothing can be deleted.
     if let undeleted { try await run.history.delete(undeleted) }
     undeleted = nil
     let budget = isFull ? 0 : settings.place.sink.capacity.map { $0 / 2 } ?? .max
@@ -144,8 +145,8 @@ final class BackupMaintenance {
   /// continue.
   ///
   /// Older base backups are deleted first, then the log since the newest base backup, and then that base backup.
-  /// Nothing is deleted if a new one would still not fit. On a disk that other files can fill, the newest base backup
-  /// is always kept, because the freed space might be taken before a new one is complete.
+  /// Nothing is deleted if a new base backup would still not fit. On a disk that other files can fill, the newest base
+  /// backup is always kept, because the freed space might be taken before a new one is complete.
   private func startOverIfStuck(_ stuck: ArchiverRun) async throws(BackupError) {
     guard progress.baseInProgress == nil, ContinuousClock.now >= nextSizing else { return }
     var available = await settings.place.freeBytes()
@@ -166,8 +167,8 @@ final class BackupMaintenance {
     let choices: [ArchiveCollection.Kept] = [.window(since: 0, budget: 0), .newestBase, .nothing]
     for kept in choices.dropLast(space.usableBytes == nil ? 1 : 0) {
       guard free + Int64(try await collector.freedBytes(upTo: head, keeping: kept)) >= needed else { continue }
-      // The next run must begin before the deletion, because it uses the end of the archived log to verify that the
-      // history belongs to this volume.
+      // `abandon` makes the archiver begin a new run. That must happen before the deletion, because a new run checks
+      // the end of the archived log to verify that the history belongs to this volume.
       try await progress.abandon(stuck)
       ensure(progress.run?.number != stuck.number, "the log that the archiver continues would be deleted")
       context.status.withLock { ($0.earliest, $0.latest) = (nil, nil) }

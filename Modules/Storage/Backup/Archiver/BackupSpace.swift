@@ -28,9 +28,10 @@ final class BackupSpace {
       guard let freeBytes, freeBytes > baseBytes, logBytes > max(baseBytes / 2, 1 << 20) else { return false }
       return freeBytes < 3 * (baseBytes + logBytes)
     }
-    // Normally, a base backup is due when the log exceeds both a quarter of the capacity and the last base backup. It
-    // is due earlier when the log fills half of the space that two base backups leave, so that the second one still
-    // fits. That limit is ignored up to 1/16 of the capacity, where base backups would run almost constantly.
+    // Normally, a base backup is due when the log exceeds both a quarter of the capacity and the last base backup. The
+    // destination must also have space for the old and the new base backup at once, so a base backup is due earlier if
+    // the log exceeds `early`: half of the capacity that remains beside two base backups. `early` is ignored if it is
+    // at most 1/16 of the capacity, because base backups would then run almost constantly.
     let early = (capacity - min(capacity, 2 * baseBytes)) / 2
     return logBytes > min(max(capacity / 4, baseBytes), early > capacity / 16 ? early : .max)
   }

@@ -32,7 +32,7 @@ final class BackupVerification {
   private var isMaintenanceWanted: Bool = false
   /// The descriptions of damaged snapshots and holds that have been reported.
   private var damagedPins: [String] = []
-  /// The warnings of the sink that have been reported.
+  /// The sink's warnings that have already been reported.
   private var warnings: Set<String> = []
   /// What is wrong with the backups from which the volume inherits pages, or nil if nothing is.
   private var sourceProblem: String?
@@ -176,7 +176,9 @@ final class BackupVerification {
     return true
   }
 
-  /// Checks the backups from which a clone or an unfinished restore inherits pages, which a restore of it needs too.
+  /// Checks the backups from which this volume inherits pages, if it is a clone or an unfinished restore.
+  ///
+  /// Restoring this volume's own backup needs those backups too.
   private func verifySource() async {
     guard let source = context.volume.inheritedReader?.pages as? PastVolume else { return sourceProblem = nil }
     let cause = await withTimeout(milliseconds: 20_000) { await source.findProblem() ?? "" }
@@ -188,7 +190,8 @@ final class BackupVerification {
   /// Publishes the verified window, reports losses and repairs, and starts a base backup if one is needed.
   private func adopt(_ report: ArchiveVerifier.Report, of current: ArchiverRun) {
     let (wasRestorable, isFirst, address) = (isRestorable, verifiedRun != current.number, settings.place.address)
-    // After a gap, the head belongs to the log before the gap until the run has a log file of its own.
+    // `archived.run` is 0 until a run that began after a backup gap has stored its first log file. Until then, the head
+    // is the end of the log before the gap, so a plan that restores the head does not restore the latest commits.
     let plan = current.archived.run == 0 ? nil : report.plan
     (restorableHead, isBaseExpired) = (plan.map { _ in current.archived }, plan != nil && report.isBaseExpired)
     (verifiedRun, verifiedBase) = (current.number, plan?.base)

@@ -34,9 +34,9 @@ final class BaseBackupWriter {
 
   /// Writes a base backup whenever one is due.
   ///
-  /// One is due if the head cannot be restored, if the newest one is older than the retention period, if the
-  /// destination is nearly full, or if the log since the newest one has become larger than it. The last rule bounds
-  /// both the space for base backups and the log that a restore reads.
+  /// A base backup is due if the head cannot be restored, if the destination is nearly full, if the newest base backup
+  /// is older than the retention period, or if the newest base backup is smaller than the log written since. The last
+  /// rule bounds both the space for base backups and the log that a restore reads.
   func runJob() async throws(BackupError) {
     var last = SystemClock.now
     while !Task.isCancelled {
@@ -54,7 +54,8 @@ final class BaseBackupWriter {
   }
   private func writeBase(in run: ArchiverRun) async throws(BackupError) {
     // A base backup needs the log file that contains its first LSN. The latest log file may be lost or older than the
-    // retention period, so rewriting the `VolumeLineage` page makes a commit that goes into a new one.
+    // retention period. In that case, the page that lists the volume's archiver runs (`VolumeLineage`) is rewritten,
+    // only to make a commit that goes into a new log file.
     if verification.isDamaged || verification.isBaseExpired { try await context.write(run.lineage) }
     var base = ArchiveBase(begin: context.volume.vdl, end: .zero, run: run.number, time: SystemClock.wallClock)
     // A second base backup that began at the same LSN would reuse the part names of the first.
@@ -108,7 +109,8 @@ final class BaseBackupWriter {
       let list = try await history.writeParts(of: base, from: pages, compresses: context.compresses) { bytes in
         context.status.withLock { $0.fullCopyBytes = bytes }
       }
-      // The end is the writer's VDL and not the reader's, because the scan skipped pages that the writer had freed.
+      // The pages were read through a reader, which may lag behind the writer, but pages that the writer had already
+      // freed were skipped. The base backup is therefore consistent only with the log up to the writer's VDL.
       (base.end, base.time) = (context.volume.vdl, SystemClock.wallClock)
       return list
     } catch {

@@ -36,7 +36,8 @@ final class CheckpointWriter {
     if !isForced, let last = old.last, last.position.run == run.number {
       let age = max(new.time, last.time) - min(new.time, last.time)
       guard age >= context.settings.checkpointInterval.nanoseconds else { return }
-      // Checkpoints must not accumulate in a destination that refuses deletions.
+      // More than one old checkpoint means that an earlier deletion has failed. Deleting one first throws before the
+      // write if the destination still refuses deletions, so that checkpoints do not accumulate there.
       if old.count > 1 { try await run.history.delete(old[0].name) }
     }
     try await run.history.write(new.name, ArchiveCheckpoint.contents)

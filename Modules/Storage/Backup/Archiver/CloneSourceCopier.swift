@@ -40,15 +40,17 @@ final class CloneSourceCopier {
         jobs.setProblem(nil, of: .source)
         pause = settings.collectionInterval
       } catch {
-        // `checkSource` has reported a failed copy. Any other failure only delays the status or a deletion until the
-        // retry, which backs off because a failed copy may have read the whole source.
+        // The error is not reported here. If copying failed, `checkSource` has already reported that. Any other failure
+        // only delays a status update or a deletion until the next attempt. The pause doubles, because each failed
+        // attempt to copy may read the whole source.
         pause = min(pause * 2, .seconds(1800))
       }
       await jobs.sleep(.source, for: pause)
     }
   }
 
-  /// Writes, repairs or deletes the copy of the source, and returns whether any state still inherits from the source.
+  /// Writes, repairs or deletes the copy of the source, and returns whether any restorable commit still inherits from
+  /// the source.
   private func checkSource(of history: BackupHistory) async throws(BackupError) -> Bool {
     if let (origin, source) = context.inherited, origin.history != history.number {
       if try await history.copy(of: origin) == nil {
@@ -67,7 +69,7 @@ final class CloneSourceCopier {
       context.status.withLock { $0.dependsOn = nil }
       return true
     }
-    // Objects that are announced for deletion count, because a new hold may still keep them.
+    // Objects that are announced for deletion count as present, because a new hold may still keep them.
     let map = ArchiveMap(try await history.sizes())
     guard map.stretches(upTo: map.head).contains(where: { !$0.bases.isEmpty }) else { return true }
     guard let origin = try await history.oldestOrigin(in: map) else {

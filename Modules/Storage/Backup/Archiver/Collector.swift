@@ -22,8 +22,9 @@ struct Collector {
     from recentListing: BackupVerification.Listing? = nil
   ) async throws(BackupError) -> ArchiveMap {
     var collection = try await plan(upTo: head, keeping: kept, from: recentListing)
-    // The first read of the snapshots and holds may be as old as the listing, but the second one, which follows the
-    // announcement, must be current so that it finds every hold that was stored before the announcement.
+    // A collection reads the snapshots and holds twice, before and after its announcement. The first read may reuse
+    // those of the listing. The second read must be current, so that it finds every hold that was stored before the
+    // announcement.
     var (knownPins, isDeleting) = (recentListing?.pins, false)
     // An object may be obsolete only because of a newer one that is still in the spool, so the spool is forwarded
     // first. The exception is a full destination, where the spooled objects need the space that the deletion frees.
@@ -31,7 +32,7 @@ struct Collector {
       guard error.sinkError?.code == .full else { throw error }
     }
     while let step = collection.next() {
-      // The next writer's collector removes any announcements that this one leaves behind.
+      // The next writer's collector removes any announcements that a canceled collection leaves behind.
       guard !Task.isCancelled else { throw BackupError(.cluster, "the removal of expired backups was cancelled") }
       switch step {
       case .readPins:

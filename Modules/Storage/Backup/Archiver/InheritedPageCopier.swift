@@ -87,8 +87,9 @@ final class InheritedPageCopier {
       }
       left -= min(left, UInt64(portion.pages.count))
       jobs.setProblem(nil, of: .copy)
-      // A copy that outran the backup would exceed the log that the nodes retain for it, and leave a gap. It does not
-      // wait for a backup that is failing, because the source may expire meanwhile. The log job reports that failure.
+      // The copied pages are logged, and the nodes retain only a limited amount of unarchived log. The copy therefore
+      // waits for the archiver, or it would cause a backup gap. It does not wait while archiving fails, because the
+      // source backup may expire meanwhile. The archiver's log job reports that failure.
       if settings.isOn, let committed { unarchived.append(committed) }
       if unarchived.count > Self.unarchivedPortionsMax {
         try? await progress.waitForLog(upTo: unarchived.removeFirst(), returnsOnProblem: true)
@@ -143,8 +144,8 @@ final class InheritedPageCopier {
     async throws(BackupError) -> Spans
   {
     guard let left = origin.left else { return Spans { page throws(BackupError) in try source.span(from: page) } }
-    // After a backtrack, only the pages that the log has changed since the target differ, provided that the volume
-    // inherited no pages at the target.
+    // After a backtrack, the only pages that differ are those that the log has changed since the target commit. This
+    // holds only if the volume was not inheriting any pages at that commit.
     if !source.inherits, let steps = try await history.map().steps(backFrom: left, to: origin.commit.lsn) {
       let indexes = try await concurrentMap(steps) { step async throws(BackupError) in
         try await history.index(of: step.layer.name, size: step.layer.size)

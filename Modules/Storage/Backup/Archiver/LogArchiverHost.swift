@@ -14,7 +14,7 @@ import BorealisWire
 /// always this one. Code between two suspension points is therefore atomic across all components. An async closure in a
 /// component must have no capture list, because Swift 6.3 runs such a closure outside the actor.
 ///
-/// Commits never wait for the backup. The objects describe only durable records and never become invalid, so the
+/// Commits never wait for the backup. The backup objects describe only durable records and never become invalid, so the
 /// archiver of a fenced writer cannot corrupt the backup.
 package actor LogArchiverHost {
   private let context: ArchiverContext
@@ -111,7 +111,9 @@ package actor LogArchiverHost {
   /// Passes the history's identifier to `settings.onPosition`, with the volume's last LSN if the writer has stopped.
   package func reportPosition(end: LSN?) async { await context.reportPosition(end: end) }
 
-  /// Waits a few seconds at most until the run is recorded in the volume, which is impossible once that is closed.
+  /// Waits a few seconds at most until the archiver run is recorded in the volume.
+  ///
+  /// Call it before closing the volume, because the run cannot be recorded afterwards.
   package func prepareToStop() async {
     let begin = SystemClock.now
     while progress.run == nil, !tasks.isEmpty, jobs.problem(of: .log) == nil, !volume.isMirroring {
@@ -130,7 +132,8 @@ package actor LogArchiverHost {
         try? await Task.sleep(for: .milliseconds(5))
       }
       if jobs.problem(of: .log) == nil {
-        // Without this checkpoint, every commit is still restorable, but later times may be refused as targets.
+        // Without this checkpoint, every commit is still restorable, but a restore to a time after the last commit may
+        // be refused.
         _ = await withTimeout(milliseconds: 5000) { try? await self.writeLastCheckpoint() }
       }
       // Objects that remain in the spool are forwarded after the next start.
@@ -189,7 +192,7 @@ package actor LogArchiverHost {
       } catch { throw namingGap(error) }
     }
   }
-  /// Adds the commits that cannot be restored to the error of a stalled backup that has lost objects.
+  /// Extends the error of a stalled backup so that it says which commits cannot be restored, if objects were lost.
   private func namingGap(_ error: BackupError) -> BackupError {
     guard verification.isDamaged, error.code == .sink else { return error }
     let gap = context.status.withLock { $0.latest }.map { "the commits after \(utc($0))" } ?? "all commits"
@@ -238,8 +241,9 @@ package actor LogArchiverHost {
     var former = map.head
     checkpoints.reset(to: map.checkpoints)
     if let head = map.head {
-      // A cluster that was started from a copy of this volume's files has written to this history if the head has an
-      // unknown run, or if it continues a known run beyond the LSN at which that run ended in this volume.
+      // Begin a new history if another cluster, which was started from a copy of this volume's files, has written to
+      // this history. In that case, the head either belongs to a run that this volume does not know, or has an LSN that
+      // this volume has not reached or has voided.
       if !lineage.runs.contains(head.run) || head.lsn > start.lsn || volume.truncation.isVoid(head.lsn) {
         lineage = VolumeLineage(history: .random(in: 1...UInt64.max))
         history = BackupHistory(lineage.history, in: settings.place)
@@ -255,7 +259,8 @@ package actor LogArchiverHost {
     let hadBase = wasManifestLost || !checkpoints.isEmpty || !map.allBases.isEmpty
     let isResumed = hadBase && !isAfterGap && !lineage.runs.isEmpty
     lineage.runs = lineage.runs.suffix(VolumeLineage.runsMax - 1) + [number]
-    // A secondary Region may have to catch up before it can write. The nodes retain the log in the meantime.
+    // This write is retried, because a secondary Region can make it only in an LSN gap, and may first have to catch up
+    // with the primary. The nodes retain the log in the meantime.
     try await jobs.retrying(.log) { () async throws(BackupError) in try await context.write(lineage) }
     try await jobs.retrying(.log, isWatched: true) { () async throws(BackupError) in
       try await history.writeManifestIfAbsent(context.manifest)
