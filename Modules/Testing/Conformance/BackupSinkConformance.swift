@@ -11,7 +11,8 @@ import BorealisSystem
 ///       try await check.run { MySink(at: place) }
 ///     }
 ///
-/// The checks cannot simulate a power loss or detect a blocked thread, so the sink's author must verify both cases.
+/// The checks cannot simulate a power loss or detect a blocked thread, so the sink's author must verify separately that
+/// writes are durable and that calls do not block their threads.
 public enum BackupSinkConformance {
   /// One named check.
   public struct Check: Sendable, CustomStringConvertible {

@@ -41,7 +41,7 @@ struct LoadGenerator {
   private(set) var now = Instant(nanoseconds: 1_000_000_000)
   init(seed: UInt64) { random = DeterministicGenerator(seed: seed) }
 
-  /// Advances time by up to a day, because scalers have delays of several minutes.
+  /// Advances time by up to 90 s, and sometimes by up to a day, so that even the longest delays of a scaler expire.
   mutating func passTime() {
     now = now.advanced(byMilliseconds: random.within(1...(random.chance(1, in: 20) ? 86_400_000 : 90_000)))
   }

@@ -56,7 +56,8 @@ extension ComputeEngineConformance {
       let writer = try await trial.startWithTable()
       let idle = try await writer.instance.connect()
       let instance = writer.instance
-      // Connect before the 50 ms until the termination begin, because connecting to a server engine is slow.
+      // The instance is terminated 50 ms after the clients start. They connect beforehand, because connecting to a
+      // server engine could take up that whole time.
       var connections: [any SQLConnection] = []
       for _ in 1...4 { connections.append(try await instance.connect()) }
       let acknowledged = try await withThrowingTaskGroup(of: [Int].self) { group in

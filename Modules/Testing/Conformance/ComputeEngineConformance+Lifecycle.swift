@@ -64,7 +64,8 @@ extension ComputeEngineConformance {
       reader.instance.terminate()
       let ended = try await health(trial, reader.instance)
       try demand(ended == .terminated, "an instance that has ended: \(ended.map(\.rawValue) ?? "healthy")")
-      // Opening the volume fences it immediately, but the engine detects that only at its next storage access.
+      // Opening the volume again fences the running writer immediately, but the engine detects that only at its next
+      // storage access.
       _ = try await trial.openVolume()
       try await trial.eventually("a writer whose volume was taken says so") {
         _ = try? await writer.instance.connect().insert(1)
@@ -129,7 +130,7 @@ extension ComputeEngineConformance {
       let writer = try await trial.startWithTable()
       let instance = writer.instance
       // The 64 transactions block until another task opens the gate. If they occupied the threads of Swift's
-      // cooperative pool, which is smaller on most machines, that task could never run.
+      // cooperative pool, which has fewer than 64 threads on most machines, that task could never run.
       let gate = Gate(timeout: trial.timeout / 2)
       try await trial.success(of: "transactions that wait for a task") {
         try await withThrowingTaskGroup(of: Void.self) { group in

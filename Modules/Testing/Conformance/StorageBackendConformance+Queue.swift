@@ -5,7 +5,8 @@ import Synchronization
 extension StorageBackendConformance {
   /// Checks item 10 of the contract: asynchronous jobs of the log lane.
   ///
-  /// A backend may decline to queue any job, which the caller then performs synchronously. Declining all jobs passes.
+  /// A backend may decline to queue any job, which the caller then performs synchronously. A backend that declines all
+  /// jobs passes these checks.
   static let queue: [Check] = [
     Check(name: "10 queued jobs end as performed ones do", needs: [], body: queuedJobs),
     Check(name: "10 closing waits for queued jobs", needs: [], body: closingWithQueuedJobs),

@@ -41,7 +41,8 @@ struct MonotonyChecker {
       let hasSameList = status.truncationEpoch == segment.truncationEpoch
       // The node has created a new segment, so the history of any segment that it dropped no longer applies.
       if !segment.exists || (hasSameList && status.scl < segment.scl && wasReleased()) {
-        // Bit rot may have lowered SCL instead. The node's earlier acknowledgements then still count toward quorums.
+        // The SCL may be lower because of bit rot, and not because the segment is new. The node's earlier
+        // acknowledgements then still count toward quorums.
         let (ever, acknowledged) = (segment.highestEver, segment.exists && hasRot ? segment.highest : .zero)
         segment = SegmentHistory()
         (segment.highestEver, segment.highest) = (ever, acknowledged)

@@ -82,7 +82,7 @@ struct VoidRecordChecker {
       verdicts.report(.i4, "\(node) sends the void record \(header.lsn) (list of epoch \(epoch))")
     }
   }
-  /// Checks that `lsn`, the last change of a served page, is not void.
+  /// Checks that `lsn`, the LSN of the last change of a served page, is not void.
   func served(_ lsn: LSN, of page: PageID, by node: NodeID, ledger: RecordLedger, _ verdicts: inout ViolationLog) {
     guard ledger.isVoid(lsn) else { return }
     verdicts.report(.i4, "\(node) serves page \(page) with the void record \(lsn)")

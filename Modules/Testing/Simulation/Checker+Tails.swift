@@ -23,7 +23,8 @@ struct TailChecker {
   /// Checks the records that the job has discarded.
   func check(_ node: borrowing StorageNode, fleet: FleetHistory, _ verdicts: inout ViolationLog) {
     for (group, before) in tails {
-      // A finished page copy also raises the GC point, but past records that this segment never had.
+      // Skip the check if a page copy has finished. That also raises the GC point, but past records that this segment
+      // never had, and therefore has not discarded.
       guard let point = node.status(of: group.group)?.gcPoint, point > before,
         node.statistics.baselinesFinished == copies
       else { continue }

@@ -17,7 +17,9 @@ struct DatabaseTask {
   let purpose: Purpose
   /// The read point, or nil to read the writer's latest state.
   let point: LSN?
-  /// The last transaction that was acknowledged or seen on this instance before the snapshot, which must contain it.
+  /// The last transaction that was acknowledged or seen on this instance before the snapshot began.
+  ///
+  /// The snapshot must contain that transaction.
   let floor: Int
   /// The pages to read, in ascending order; `images` has their contents at the same indexes.
   let pages: [Int]
@@ -25,7 +27,7 @@ struct DatabaseTask {
   var left: Int
   /// Whether a page read failed, so that the result cannot be checked.
   var isBroken = false
-  /// The transaction that an earlier read of this snapshot showed, if any.
+  /// The last transaction that was visible in an earlier read of this snapshot, if any.
   var shown: Int?
 
   init(id: Int, peer: PeerID, purpose: Purpose, point: LSN?, floor: Int, pages: [Int]) {

@@ -40,7 +40,7 @@ package struct MachineCampaign {
     return report
   }
 
-  /// Returns the seed's options, restricted to a policy that survives a zone loss, few commits and network faults.
+  /// Returns the seed's options, changed to use three zones, to commit rarely, and to inject only network faults.
   private static func options(seed: UInt64) -> SimulationOptions {
     var options = SimulationOptions(seed: seed)
     if options.policy.zones != 3 { options.policy = AuroraPolicy() }

@@ -23,7 +23,7 @@ struct Episode {
   var began: Instant
   /// The writer at the beginning.
   var writer: SimulatedWriter?
-  /// The maximum count of writer assignments, and when that limit expires.
+  /// The highest value that `moves`, the total number of writer assignments, may reach, and when that limit expires.
   ///
   /// If `until` is nil, the limit applies to the whole episode.
   var limit: (moves: Int, until: Instant?)?
@@ -99,7 +99,8 @@ extension MachineWorld {
     let short = expectNoMove()
     let time = chance.chance(1, in: 2) ? 33_000 : short
     let isFromAll = chance.chance(1, in: 2)
-    // Only a failover controller that can reach other hosts may declare the writer's host failed.
+    // A failover controller that still reaches the other hosts may replace the writer's host after it has been cut off
+    // from that host for 30 s. A controller that reaches no host must never do so.
     if !isFromAll { episode.limit = (moves, now.advanced(byMilliseconds: 30_000)) }
     cut(
       [machine.controlPeer], from: isFromAll ? machines.map(\.hostPeer) : [writer.hostPeer],

@@ -113,8 +113,9 @@ extension MachineWorld {
     }
     guard let writer = host.writer else { return }
     if writer.isOpen, !host.hasOpened {
-      // A host that has lost its assignment during recovery closes the volume without a commit. It cannot make the
-      // previous writer's reads stale, so it is not recorded as a successor.
+      // A host that has lost its assignment during recovery closes the volume without a commit. Reads from the previous
+      // writer then miss no commit, so this writer is left out of `openings`, from which `checkReads` learns when a
+      // writer was replaced.
       if stored?.host == host.state.name { openings.append((writer.epoch, now)) }
       host.hasOpened = true
       host.role.finish(now: now)

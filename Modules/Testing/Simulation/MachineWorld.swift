@@ -16,8 +16,8 @@ final class MachineWorld {
   var machines: [SimulatedMachine] = []
   /// Whether the store may lose state.
   ///
-  /// If so, no host uses version 1 of the message format. That version has no `OpeningID`, so it cannot distinguish two
-  /// writers to which the store has issued the same volume epoch.
+  /// If so, no host uses version 1 of the message format. A store that has lost state can issue the same volume epoch
+  /// to two writers. Version 1 cannot distinguish those writers, because it lacks the random `OpeningID` of each.
   let storeForgets: Bool
   /// The writer assignment in the store.
   ///

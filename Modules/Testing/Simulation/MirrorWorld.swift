@@ -5,8 +5,9 @@ import BorealisWire
 
 /// Simulates a secondary Region that crashes repeatedly while it mirrors a primary's log to production storage nodes.
 ///
-/// `RegionWorld` tests the Regions' state machines on a model of a volume. This type tests that model's assumption on
-/// the real volume: a recovery need not void any LSNs if the same records are sent again.
+/// `RegionWorld` tests the Regions' state machines on a model of a volume. The model assumes that a secondary's
+/// recovery need not void any LSNs, because the primary sends the same records with the same LSNs again. This type
+/// tests that assumption on the real volume.
 final class MirrorWorld {
   /// A record without its epoch.
   private struct Sent: Equatable {

@@ -25,8 +25,8 @@ public enum PlantedBugCampaign {
     switch bug {
     case .ackBeforeFlush: [.i2, .i1]
     case .countReceiptNotSCL: [.i1, .i2]
-    // I10: the node takes the forgotten epoch in the writer's next message for a new one, and raises PGMRPL as if the
-    // readers were fenced.
+    // I10: when the writer's next message arrives, the node mistakes the forgotten epoch for a new one. A new epoch
+    // fences the earlier readers, so the node raises PGMRPL above read points that are in fact still in use.
     case .forgetEpochOnRestart: [.i2, .i6, .i10]
     case .forgetTruncationOnRestart: [.i2, .i4]
     case .gossipResurrectsVoid: [.i4, .i9, .i2]
@@ -68,8 +68,8 @@ public enum PlantedBugCampaign {
     case .reuseLSNAfterRecovery: [.i16, .i3]
     // I9: recovery finds too low a tail for a group, so a segment that lacks records is allowed to serve reads.
     case .recoverWithTwoAnswers: [.i6, .i1, .i9]
-    // The writer counts a member that lacks the records, and so announces a VDL without a write quorum (I1). Its
-    // internal check of PGCL detects that too.
+    // The writer counts a member that lacks the records, and so announces a VDL without a write quorum (I1). The
+    // writer's own check of its PGCL (`.machine`) detects that too.
     case .countUnhydratedMember: [.i7, .i1, .machine]
     // Segments reject reads of an epoch whose truncation list they lack, so the usual symptom is a stall.
     case .skipTruncation: [.i4, .i9, .i3, .i2, .liveness]

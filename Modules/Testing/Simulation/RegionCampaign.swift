@@ -23,8 +23,8 @@ package struct RegionCampaign {
     package var boundedLosses = 0
     /// Initial copies to an empty Region and returns of a former primary, each checked to send only differing pages.
     package var (copies, rejoins) = (0, 0)
-    /// Records of secondaries that were compared with the primary's, and restart scenarios that ended with such a
-    /// check.
+    /// Records of secondaries that were compared with the primary's, and test scenarios in which a restarted secondary
+    /// caught up without a page comparison.
     package var (recordsCompared, restarts) = (0, 0)
     /// Mini-transactions that a secondary wrote again after a recovery, and recoveries that ended inside an LSN gap.
     package var (repeats, openingsInGaps) = (0, 0)

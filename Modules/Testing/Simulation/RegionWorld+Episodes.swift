@@ -67,7 +67,9 @@ extension RegionWorld {
 
   // MARK: Convergence
 
-  /// Ends all faults, then checks that commits reach every Region under load and that the Regions converge without it.
+  /// Ends all faults, and checks that replication recovers.
+  ///
+  /// Commits must reach every Region under load, and all Regions must have the same pages once the load stops.
   private func settle() {
     note("all faults end")
     (faultRate, cuts, isLoaded) = ((0, 0, 0), [], true)

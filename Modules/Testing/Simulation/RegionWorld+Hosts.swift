@@ -102,7 +102,7 @@ extension RegionWorld {
       return
     }
     try machine.adopt(record, wallClock: now.nanoseconds)
-    // Production serializes changes of role, so a switchover never continues in a later term.
+    // A real Region performs one change of its role at a time, so a switchover never continues in a later term.
     if !machine.isPrimary { region.switchover = nil }
   }
   private func lead(_ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {

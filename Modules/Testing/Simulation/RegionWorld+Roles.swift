@@ -45,7 +45,8 @@ extension RegionWorld {
     } else if !holds {
       return host.role.finish(now: now)
     }
-    // A switchover stops the writer and reopens the volume. It must survive that, unless another host is assigned.
+    // A switchover stops the writer and reopens the volume. The state of the switchover is therefore kept while the
+    // volume is closed, unless the writer has been assigned to another host.
     let switchover = host.assignment?.host == host.name ? region.switchover : nil
     if region.isOpen { close(region) }
     (region.holder, region.switchover) = (action == .open || action == .promote ? host : nil, switchover)

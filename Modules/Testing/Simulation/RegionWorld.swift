@@ -20,7 +20,7 @@ final class RegionWorld {
   let limits: ReplicationLimits
   let hostBug: LeadershipBug?
   let pageSize: Int
-  /// Whether LSN gaps are wide enough for two restarts of a secondary, and mini-transactions have no size limit.
+  /// Whether mini-transactions have no size limit, and an LSN gap has enough LSNs for a secondary to restart twice.
   let hasAmpleLimits: Bool
   let recoveryPoint: UInt64?
   /// The number of log records that a volume always retains, and the most that it retains for a lagging secondary.

@@ -110,7 +110,7 @@ final class SimulatedArchiver {
   var storing: LogLayer?
   var nextLayer = Instant.zero
   var base: PendingBase?
-  /// One in this many of the writer's batches is dropped.
+  /// One in this many of the writer's batches is not passed to the archiver, which must then pull it from the nodes.
   ///
   /// A value of 1 forces the archiver to pull its whole first log file from the nodes.
   var batchesPerLoss: UInt64 = 30

@@ -26,9 +26,9 @@ final class SimulatedDisk {
 
   /// Begins a sync, and returns whether it has taken effect immediately instead of at its completion.
   ///
-  /// A sync need not cover writes made while it runs, and both lanes write the log. Some syncs of the log therefore
-  /// cover only earlier writes. The others take effect at completion, so a crash before then leaves everything
-  /// unsynced.
+  /// A real sync need not cover writes that are made while it runs. That matters for the log file, which both the log
+  /// lane and the background lane write. Some syncs of the log therefore take effect when they begin, and cover only
+  /// earlier writes. The others take effect at completion, so a crash before then leaves everything unsynced.
   func beginSync(_ file: StorageFile) -> Bool {
     guard file == .log, chance.chance(1, in: 4) else { return false }
     // After a failure, the caller repeats the sync at its completion, and passes any error to the node.

@@ -2,7 +2,7 @@ import BorealisArchive
 import BorealisCore
 import BorealisVolume
 
-/// A volume as it was at one archived position, read from the objects that its sink has at each read.
+/// A volume as it was at one archived position; each read uses only the backup objects that still exist at that time.
 ///
 /// It replaces `PastPages` and `PastVolume`, which read pages from a backup in production.
 final class SimulatedPast {
@@ -20,7 +20,8 @@ final class SimulatedPast {
     activeInheritance = try own(Inheritance.headerPage).flatMap(Self.activeInheritance)
     activeInheritance?.inheritance.plantedBug = sink.plantedBug
   }
-  /// Decodes an inheritance header page, and returns nil if the volume inherits nothing.
+  /// Decodes the page that names the origin of a volume's inherited pages, and returns nil if the volume inherits
+  /// nothing.
   static func activeInheritance(_ header: [UInt8]) throws(VolumeError) -> (
     inheritance: Inheritance, origin: VolumeOrigin
   )? {

@@ -18,7 +18,7 @@ final class SimulatedReader {
     /// Applied VDL when the read began.
     var from: LSN
     var begun: Instant
-    /// The ID of the `DatabaseTask` that requested the page, if any.
+    /// The ID of the simulated database's transaction or snapshot (`DatabaseTask`) that requested the page, if any.
     var task: Int?
   }
   let peer: PeerID

@@ -48,7 +48,8 @@ final class SimulatedRegion {
   var order: Order?
   /// The switchover in progress, with the last LSN once the engine has stopped.
   var switchover: (target: String, lsn: LSN?, deadline: Instant)?
-  /// The gate that enforces the RPO and the term it belongs to, or nil until the process has opened the volume.
+  /// The gate that delays commits to enforce the RPO, paired with the Region's term; nil until the process has opened
+  /// the volume.
   var gate: (gate: RecoveryGate, term: Term?)?
   /// Commits of the engine that are not acknowledged yet, in order.
   var waiters: [LSN] = []

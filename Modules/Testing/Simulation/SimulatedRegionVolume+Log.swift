@@ -49,7 +49,7 @@ extension SimulatedRegionVolume {
     var voided: UInt64? = 0
     while let count = voided {
       open(voiding: count)
-      // Loading fails only for a page from a later release, which a simulation never writes.
+      // Loading fails only for a `MirrorMark` in the format of a later release, which a simulation never writes.
       voided = (try? MirrorMark.load(durablePage))?.lsnsToVoid(
         vdl: vdl, next: nextLSN, allocationLimit: allocationLimit)
       if count == 0, voided ?? 0 > 0 { counts.openingsInGaps += 1 }

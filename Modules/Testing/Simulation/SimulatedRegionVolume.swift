@@ -94,7 +94,7 @@ final class SimulatedRegionVolume: RegionVolume {
   var leftovers: [(point: Point, records: [Record])] = []
   var isMirroring = false
   var waitingWrite: PageWrite?
-  /// Whether each extent has been written since gaps were last reset; an LSN gap precedes the first such write.
+  /// Whether each extent has been written since the last `resetGaps`; the first such write is preceded by an LSN gap.
   private var hasRecords: [Bool]
   /// The index of the first record that the log still has, and of the first one that `holdLog` asked it to keep.
   private var (floor, hold): (Int, Int?) = (0, nil)
@@ -169,7 +169,7 @@ final class SimulatedRegionVolume: RegionVolume {
     guard head.isMapped[extent] else { return false }
     var (point, places) = (head, extent * Self.extentPages..<(extent + 1) * Self.extentPages)
     (point.isMapped[extent], hasRecords[extent]) = (false, false)
-    // Only the pages up to the last one that was written get a record.
+    // Only the pages up to the extent's last nonzero page get a discard record.
     while places.count > 1, point.pages[places.upperBound - 1] == zeros { places = places.dropLast() }
     for place in places { point.pages[place] = zeros }
     let discards = places.map { Change(page: Self.sharedPages[$0], kind: .discard) }

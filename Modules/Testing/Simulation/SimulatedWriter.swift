@@ -50,7 +50,9 @@ final class SimulatedWriter {
   var lowestEpoch = VolumeEpoch.zero
   var creation: CreationProcess?
   var recovery: RecoveryProcess?
-  /// When the last recovery began, and how many storage nodes existed then, which are the only ones that it asks.
+  /// When the last recovery began, and how many storage nodes existed then.
+  ///
+  /// The recovery does not contact nodes that were added later.
   var recoveryStart = (time: Instant.zero, nodeCount: 0)
   var writer: WriterProcess?
   var archiver: SimulatedArchiver?
@@ -60,7 +62,9 @@ final class SimulatedWriter {
   var inheritedState: InheritedState?
   /// The state to which the writer must clone or backtrack the volume before clients may commit.
   var destination: Destination?
-  /// The LSN at which this writer completed a clone or a backtrack, below which an engine would have no read point.
+  /// The LSN at which this writer completed a clone or a backtrack.
+  ///
+  /// A real engine would start only after that, so reads at earlier read points are not checked.
   var servesFrom = LSN.zero
   var effects = VolumeEffects()
   /// The VDL at the end of recovery.

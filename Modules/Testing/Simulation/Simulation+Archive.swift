@@ -109,7 +109,8 @@ extension Simulation {
   }
 
   private func follow(_ archiver: SimulatedArchiver, of writer: SimulatedWriter, _ process: WriterProcess) {
-    // The real writer retains a limited number of batches, so some are dropped here.
+    // In production, an archiver can miss batches, because the writer retains only a limited number for it. Some are
+    // dropped here to simulate that.
     for batch in process.machine.takeDurableBatches() where !archiveChance.chance(1, in: archiver.batchesPerLoss) {
       archiver.machine.add(batch)
     }
@@ -125,7 +126,7 @@ extension Simulation {
       return route(&outgoing, from: archiver.peer)
     }
     let bytes = cut.encoded(pageSize: options.pageSize)
-    // `store` reports a log file that cannot be decoded when its upload completes.
+    // A decoding error is ignored here, because `store` reports it when the upload completes.
     if let layer = try? WholeLayer(bytes) {
       archives.cut(cut.layer, layer, durable: durability.highest, ledger: ledger, &verdicts)
     }
@@ -204,8 +205,9 @@ extension Simulation {
         if collection.freedBytes > 0, sink.announced.isEmpty { beginHold(missingIn: collection.left) }
       case .announce(let name, let list):
         sink.store(name, list)
-        // The collection may delete objects that were unusable only while others were missing. That counts as a new
-        // loss, even if the missing objects have reappeared.
+        // Injected faults make objects vanish and sometimes reappear. The collection may have listed the sink while
+        // some were missing, and then deletes other objects that are useless without them. That counts as a new loss,
+        // even if the missing objects have reappeared.
         if archiver.changesAtCollection != sink.changes { sink.lostAt = now }
       case .delete(let name):
         story.detail(now, "the sink deletes \(name)")

@@ -24,7 +24,9 @@ extension Simulation {
 
   // MARK: commits
 
-  /// Commits a random mini-transaction, and waits for it unless `commitsLater` skips the wait.
+  /// Commits a random mini-transaction, and waits until it is durable.
+  ///
+  /// With `options.commitsLater`, one third of the commits skip that wait.
   private func commit(on writer: SimulatedWriter) {
     var writes = drawWrites()
     if options.hotChanges > 0 {

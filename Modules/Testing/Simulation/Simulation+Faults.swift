@@ -151,8 +151,8 @@ extension Simulation {
   /// Loses a disk permanently, if the fault model allows it.
   ///
   /// The remaining members must form a write quorum under every quorum rule that may be in force. A partition may have
-  /// kept some members from creating their segment, so those that have one must also form a write quorum under the
-  /// current rule.
+  /// kept some members from creating their segment, so the remaining members that do have a segment must also form a
+  /// write quorum under the current rule.
   private func loseDisk() -> Bool {
     let i = faultChance.index(nodes.count)
     let node = nodes[i]

@@ -44,7 +44,8 @@ extension Simulation {
   }
   /// Replaces the hold on `origin` with one that expires after the retention period.
   ///
-  /// The volume no longer inherits from `origin`, but its earlier restorable states still do.
+  /// The volume no longer inherits from `origin`, but a restore to an earlier commit within that period still needs the
+  /// inherited pages.
   func retire(_ origin: VolumeOrigin) {
     beginHold(on: origin, for: .succeeding(origin.hold), expires: wallClock + Self.window)
   }

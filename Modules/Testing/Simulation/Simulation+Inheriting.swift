@@ -3,10 +3,10 @@ import BorealisCore
 import BorealisVolume
 
 // Simulates the writer of a clone or a backtracked volume. `Inheritance` builds the mini-transactions, which the real
-// writer commits and the real archiver archives. The volume's own pages are read from the oracle, because other
-// checkers verify page reads.
+// writer commits and the real archiver archives. Pages that are not inherited are read from the oracle instead of the
+// storage nodes, because other checkers already verify reads from the nodes.
 extension Simulation {
-  /// Loads the volume's inheritance after a recovery, and assigns any pending clone or backtrack target to the writer.
+  /// Loads the volume's origin after a recovery, and tells the writer to carry out any pending clone or backtrack.
   func beginBackupAndInheritance(on writer: SimulatedWriter) {
     _ = shown.open(epoch: writer.epoch, vdl: writer.base) { _ in false }
     loadInheritedState(of: writer)

@@ -81,7 +81,7 @@ extension Simulation {
       maintenance.ended(nodes[i].id)
       if !nodes[i].isUp { queue.push(.nodeStart(i), at: now.advanced(byMilliseconds: 1)) }
     }
-    // The writer that creates the volume is exempt, because an unfinished creation would start over.
+    // Nodes are stopped only if the volume has been created, because an interrupted creation would start over.
     if metadata.isCreated, machines == nil, faultChance.chance(1, in: 2), canCommitUnrepaired { keepOnlySurvivors() }
     superviseSoon()
   }
@@ -160,7 +160,7 @@ extension Simulation {
       if writers.isEmpty { superviseSoon() }
       return false
     }
-    // Older writers learn that they are fenced.
+    // Wait until all older writers have learned that they are fenced, and have stopped.
     for writer in writers where writer !== newest {
       liveness.waitingFor = "\(writer.peer) (epoch \(writer.epoch)) does not learn that epoch \(newest.epoch) is open"
       return false
@@ -201,7 +201,8 @@ extension Simulation {
     var budget = 4
     while budget > 0, !liveness.pagesLeft.isEmpty {
       budget -= 1
-      // A database is written in ascending order, because it grows from its first page.
+      // The simulated database of the SQL workload grows from its first page, so its pages are written in ascending
+      // order.
       let pages = database == nil ? liveness.pagesLeft.suffix(4) : liveness.pagesLeft.prefix(4)
       let isTaken =
         database == nil

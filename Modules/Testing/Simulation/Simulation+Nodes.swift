@@ -72,8 +72,8 @@ extension Simulation {
       // A node can report acknowledged commits that a recovery has voided. Most planted bugs disable that report, so
       // that it does not preempt the checker that is meant to detect them.
       machine.keepsLostCommits = options.plantedBug == nil || options.plantedBug == .reportUnacknowledgedTail
-      // In a quarter of the runs, every other process acts as at an older format level, at which a page copy transfers
-      // all pages instead of only those that differ.
+      // In a quarter of the runs, half of the node processes behave as if they ran at an older format level, at which a
+      // page copy transfers all pages instead of only those that differ.
       machine.comparesPages = options.seed % 4 != 3 || (i + Int(node.incarnation / 2)) % 2 == 0
       node.process = NodeProcess(machine)
     } catch {
@@ -159,7 +159,8 @@ extension Simulation {
     }
     let (applied, damaged) = (process.machine.statistics.recordsApplied, process.machine.damagedVersionsRead)
     body()
-    // The read that discovers an injected bit flip in a version has to start from an older version.
+    // The read that discovers an injected bit flip in a version has to start from an older version and apply more
+    // records, so its cost is not checked.
     if fleet[node.id].hasRot, process.machine.damagedVersionsRead > damaged { return }
     segmentReads.worked(
       node.id, records: process.machine.statistics.recordsApplied - applied,
@@ -228,7 +229,8 @@ extension Simulation {
   /// Performs the operations of the lane's job until it reaches a sync.
   ///
   /// Writes reach the disk's cache immediately. A sync normally takes effect after its latency, so that a crash in
-  /// between leaves the writes unsynced. `SimulatedDisk.beginSync` describes the exception.
+  /// between leaves the writes unsynced. Some syncs of the log take effect at their start instead, so that they do not
+  /// cover the writes made while they run (`SimulatedDisk.beginSync`).
   private func proceed(_ i: Int, _ lane: StorageLane) {
     let node = nodes[i]
     let l = Int(lane.rawValue)

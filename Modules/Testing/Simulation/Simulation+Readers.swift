@@ -113,7 +113,8 @@ extension Simulation {
   func openReadPoint(on reader: SimulatedReader) -> LSN {
     let point = reader.process.machine.openReadPoint()
     let positions = writers.first { $0.peer == reader.writer }?.writer?.machine.readerPositions ?? []
-    // The registration may have expired or been recreated above the point before the reader was notified.
+    // The point may be unprotected. Without the reader knowing it yet, its registration may have expired, or may have
+    // been recreated with a lowest read point above this one.
     reader.points.append((point, positions.contains { $0.reader == reader.peer && $0.lowest <= point }))
     return point
   }
@@ -169,7 +170,9 @@ extension Simulation {
         now.nanoseconds(since: read.begun) >= Self.readTimeout, .machine,
         "\(reader.peer) is attached but abandons a read of \(page) at \(point) before the timeout")
     case .readPointTooOld:
-      // Read points stay valid when a reader reattaches, but a newer writer's recovery may release them.
+      // Read points stay valid when a reader reattaches, but storage may stop keeping their page versions once a newer
+      // writer recovers the volume. The error is therefore a violation only for a protected read point of the newest
+      // writer.
       guard let point = read.point, reader.points.contains(where: { $0.lsn == point && $0.isLive }),
         let writer = newestWriter, writer.peer == reader.writer, writer.epoch == metadata.highest
       else { break }

@@ -14,7 +14,8 @@ extension Simulation {
   ///
   /// For every group, and for the next two that growth would add, the set contains a write quorum of each configuration
   /// that a recovery could find in force. A tail segment discards records once two full segments have coalesced them.
-  /// So that one of those two remains, at most one full member of such a group is missing, counting lost ones.
+  /// One of those two must remain available. In a group with tail segments, the set therefore omits at most one full
+  /// member, or only the lost full members if there are any.
   func drawSurvivors() -> [Int] {
     var kept = nodes.indices.filter { !nodes[$0].isLost }
     var needed = recentConfigurations
@@ -75,7 +76,8 @@ extension Simulation {
 
   /// Starts the members that a new group requires, once commits have waited a second for that group.
   ///
-  /// `drawSurvivors` cannot predict them, because placement depends on the lost nodes and more groups may be created.
+  /// `drawSurvivors` cannot predict those members, because placement depends on the lost nodes and more groups may be
+  /// created.
   func bringBackForGrowth() {
     guard now.nanoseconds(since: liveness.stageSince) > 1_000_000_000, let writer = newestWriter,
       let next = writer.writer?.machine.configurations.count,

@@ -168,7 +168,8 @@ extension Simulation {
         story.note(now, "\(writer.peer) abandons recovery: \(failure)")
         return end(writer)
       }
-      // The metadata store has lost an epoch, so retry with a higher one, as `Volume.open` does.
+      // The nodes have refused the epoch, although the metadata store has issued no higher one. The store must have
+      // forgotten an epoch that it issued earlier, so retry with a higher one, as `Volume.open` does.
       story.note(now, "\(writer.peer) needs another epoch: \(failure)")
       writer.lowestEpoch = max(named, writer.epoch).next
       writer.recovery = nil

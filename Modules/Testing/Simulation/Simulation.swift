@@ -91,8 +91,9 @@ public final class Simulation {
 
   enum Phase { case safety, liveness, ended }
 
-  /// Creates a simulation, and adds its backup sink to `sinks`, which has those of the volumes that it may inherit
-  /// from.
+  /// Creates a simulation, and adds its backup sink to `sinks`.
+  ///
+  /// `sinks` also holds the backup sinks of the simulated volumes from which the new volume may inherit pages.
   init(_ options: SimulationOptions, sinks: SimulatedSinks = SimulatedSinks()) {
     self.options = options
     travel.sinks = sinks
@@ -113,8 +114,8 @@ public final class Simulation {
     oracle = Oracle(
       objects: options.objects, pagesPerObject: options.pagesPerObject, pageSize: options.pageSize,
       reserved: [Inheritance.headerPage, Inheritance.cursorPage] + maps + [VolumeLineage.page])
-    // In `oracle`, the pages in `maps` record which pages of each object are no longer inherited. Clients never see
-    // them, so `shown` reuses each as a flag that is nonzero while the object is being deleted.
+    // In `oracle`, the pages in `maps` record which pages of each object are no longer inherited. Clients never see the
+    // pages in `maps`, so `shown` reuses each of them as a flag that is nonzero while its object is being deleted.
     shown = Oracle(
       objects: options.objects, pagesPerObject: options.pagesPerObject, pageSize: options.pageSize, reserved: maps)
     allocation = AllocationLimitChecker(allocationLimit: options.allocationLimit)

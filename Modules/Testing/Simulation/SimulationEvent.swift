@@ -10,7 +10,7 @@ enum SimulationEvent {
   case nodeTick(Int, incarnation: UInt32)
   /// A node's disk has finished what it was doing in a lane.
   case storage(Int, incarnation: UInt32, StorageLane)
-  /// The latency of a node's read job has elapsed; the job reads the disk now unless it did so at its start.
+  /// The latency of a node's read job has elapsed; the disk is read now, unless it was read when the job began.
   case read(Int, incarnation: UInt32, ReadJob)
   /// A node's process starts.
   case nodeStart(Int)
@@ -30,7 +30,7 @@ enum SimulationEvent {
   case closePoint(PeerID, LSN)
   /// All page reads of a `DatabaseTask`, which is a transaction or a read of the whole database, have completed.
   case databaseTask(Int)
-  /// A `DatabaseTask` reads a page at its read point, because the latest version may be newer than that point.
+  /// A `DatabaseTask` reads a page again at its read point, because the version that it first got may be too new.
   case databaseRead(task: Int, page: Int)
   /// A `DatabaseTask` reads the whole database again, at a read point that it has kept open.
   case databaseSnapshot(Int)

@@ -6,9 +6,9 @@ import BorealisReplicationPolicy
 ///
 /// The options are derived from a seed, and can then be overridden.
 ///
-/// var options = SimulationOptions(seed: 7)
-/// options.policy = MyPolicy()
-/// let report = Simulation.run(options)
+///     var options = SimulationOptions(seed: 7)
+///     options.policy = MyPolicy()
+///     let report = Simulation.run(options)
 ///
 /// Times are virtual and in nanoseconds.
 public struct SimulationOptions: Sendable {
@@ -54,7 +54,9 @@ public struct SimulationOptions: Sendable {
   public var holdsForWoken: Bool
   /// Whether writers compress page images, and clients write pages that compress.
   package var compressesImages: Bool
-  /// Whether records are sent only when a client waits for durability, which some skip, as with unsynced file writes.
+  /// Whether records are sent only when a client waits for durability.
+  ///
+  /// Some commits then skip that wait, like file writes that are not followed by a sync.
   public var commitsLater: Bool
   /// What clients do.
   public var workload = Workload.pages

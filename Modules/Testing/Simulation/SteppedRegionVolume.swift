@@ -12,7 +12,8 @@ final class SteppedRegionVolume: RegionVolume {
   let fleet: SteppedFleet
   let pageSize: Int
   let allocationLimit: UInt64 = 8000
-  /// The remaining milliseconds of waiting before the process crashes, or nil if it does not crash.
+  /// The simulated milliseconds that blocking calls may still take before the process crashes, or nil if it never
+  /// crashes.
   var lifetime: UInt64?
   /// A bit mask of the nodes that miss the last messages before the crash, so that the nodes' logs differ.
   var unreached: UInt64 = 0

@@ -17,7 +17,8 @@ struct TimeTravel {
   var undone: [ClosedRange<LSN>] = []
   /// A clone's initial state.
   ///
-  /// `cloneCommits` has the oracle's numbers of the commits that attempted to establish it.
+  /// The clone's writer sets this state with a commit that makes the volume inherit its pages. If a recovery voids that
+  /// commit, the next writer repeats it. `cloneCommits` has the oracle's numbers of all these commits.
   var cloneTarget: Destination?
   var cloneCommits: [Int] = []
   /// The running clones of this volume; `clonesBegun` also counts those that have ended.
@@ -33,7 +34,9 @@ struct Destination {
   /// Every page of that state, for the oracle.
   let pages: [Oracle.Write]
   let isBacktrack: Bool
-  /// The LSN of the commit that establishes this state and the volume's previous origin, once that commit is issued.
+  /// The commit that makes the volume inherit this state, or nil until that commit is issued.
+  ///
+  /// `lsn` is the commit's LSN, and `former` is the origin that the volume had before the commit.
   var committed: (lsn: LSN, former: VolumeOrigin?)?
 }
 
@@ -74,7 +77,9 @@ final class InheritedState {
   let since: LSN
   /// The LSN from which nothing is inherited any more, once that is known.
   var end: LSN?
-  /// The objects that this writer has marked as inheriting no pages, in order to delete them.
+  /// The objects that this writer has marked as inheriting no pages.
+  ///
+  /// Deleting an object needs this mark, because its pages would otherwise still be read from the backup.
   var owned: Set<ObjectID> = []
   /// The pages that are still to be copied; nil before that has begun.
   var toCopy: [PageID]?

@@ -113,7 +113,8 @@ struct BenchOptions: ParsableArguments, Sendable {
     #endif
     let work = try makeWorkDirectory(in: URL(fileURLWithPath: directory).standardizedFileURL.path, "borealis-bench")
     defer {
-      // The removal must not descend into a volume that is still mounted. If it fails, only temporary files remain.
+      // The removal must not descend into a volume that is still mounted. If the removal fails, only temporary files
+      // remain.
       let mounts = (try? String(contentsOfFile: "/proc/self/mounts", encoding: .utf8)) ?? ""
       if !mounts.contains(work) { try? FileManager.default.removeItem(atPath: work) }
     }

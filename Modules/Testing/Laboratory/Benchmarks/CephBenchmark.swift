@@ -100,8 +100,8 @@
       defer { fleet.stop() }
       defer { volume.close() }
       let seconds = (ContinuousClock.now - start).seconds
-      // Both passes read the same pages. These are far enough apart that the first pass rarely hits the node's cache,
-      // and too many for the writer's cache, so that the second pass also reaches the node.
+      // Both passes read the same pages. The pages are far enough apart that the first pass rarely hits the storage
+      // node's cache. They do not all fit in the writer's cache, so the second pass also reaches the node.
       let reads = try (0..<2).map { _ in
         try ReadBenchmark.sample(volume, count: effort(1000)) { PageID(object: ObjectID(1), index: $0.below(pages)) }
       }

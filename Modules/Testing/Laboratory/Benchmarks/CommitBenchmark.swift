@@ -4,7 +4,10 @@ import CBorealisBench
 import Foundation
 import Synchronization
 
-/// Measures durable commits on files, comparing one client with plain quorum writes, and 32 clients with one.
+/// Measures durable commits to a volume on files.
+///
+/// It compares the latency of one client with that of writing six plain files and waiting for four flushes. It also
+/// compares the commit rate of 32 clients with that of one client.
 enum CommitBenchmark {
   static func run(in directory: String, _ effort: Effort) throws -> [Measurement] {
     try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)

@@ -28,7 +28,7 @@ final class DelayedTransport: Transport {
     changed.raise()
   }
 
-  /// Returns when the next message is due, or nil after `stop`.
+  /// Delivers the messages that are due, and returns the time at which to call again, or nil after `stop`.
   private func deliverDueMessages() -> Instant? {
     let now = SystemClock.now
     let due = queue.withLock { queue in

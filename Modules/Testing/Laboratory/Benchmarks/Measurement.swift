@@ -18,7 +18,7 @@ struct Measurement: Codable {
   var note: String?
   /// The pgbench scale factor, in units of 15 MB; results are comparable only at the same scale.
   var scale: Int?
-  /// What the whole machine used for each transaction, or for each megabyte of a load.
+  /// The resources that the whole machine used for each transaction, or for each megabyte of a bulk load.
   var usage: MachineUsage?
 
   static func json(_ m: Measurement) -> String {

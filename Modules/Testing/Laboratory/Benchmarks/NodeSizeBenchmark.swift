@@ -5,9 +5,9 @@ import Foundation
 
 /// Measures the memory, startup time and longest lock wait of a storage node with 256 GiB of compressible pages.
 ///
-/// The node is loaded and restarted. Then all its segments are copied to a spare, as in a repair, and it drops them.
-/// A thread asks both nodes for their status every millisecond. Its longest wait includes the delays of the scheduler,
-/// so it is an upper bound on how long any step has held a node's lock.
+/// The node is loaded and restarted. Then all its segments are copied to a spare, as in a repair, and the first node
+/// drops them. A thread asks both nodes for their status every millisecond. The thread's longest wait includes the
+/// delays of the scheduler, so it is an upper bound on how long any step has held a node's lock.
 enum NodeSizeBenchmark {
   static let names = ["node-256g-memory", "node-256g-start", "node-256g-lock", "node-256g-lock-repair"]
 

@@ -110,7 +110,8 @@ enum SQLiteBenchmarks {
       try session.execute("PRAGMA synchronous = FULL")
       return session
     }
-    // The latency of four out of six plain flushes is the lower bound on this disk.
+    // A commit waits for four of six copies. Its lower bound on this disk is therefore the time to write six plain
+    // files and wait for the first four syncs.
     let least = Latencies(limit).microseconds(0.5)
     func one(_ name: String, _ peer: Int, _ target: String) -> Measurement {
       Measurement(

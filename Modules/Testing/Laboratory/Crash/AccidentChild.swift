@@ -133,7 +133,8 @@ struct AccidentChild: ParsableCommand, Sendable {
     }
   }
 
-  /// Deletes half of the copies and waits for spares to replace them, without which the next start would fail.
+  /// Deletes half of the copies and waits for spares to replace them, because the next start would fail with only half
+  /// of the copies.
   private func loseFiles(_ cluster: Cluster) async throws {
     let lost = Array(cluster.fleet.topology.prefix(3))
     let places = lost.map { "\(directory)/volume/zone-\($0.zone)/node-\($0.node.value)" }

@@ -4,7 +4,7 @@ import BorealisDemo
 import BorealisService
 import Foundation
 
-/// The parent of the SQL crash harness: starts a child, kills it at a random moment, and compares what the next one
+/// The parent of the SQL crash harness: starts a child, kills it at a random moment, and compares what the next child
 /// finds with what was acknowledged.
 struct SQLCrash {
   private struct Counts {

@@ -1,6 +1,7 @@
 /// The parent's record of the transactions that each client of the SQL crash harness has begun and committed.
 ///
-/// A client's transactions are sequential, so at most one is in doubt. The methods return a violation, or nil.
+/// A client's transactions are sequential, so at most one is *in doubt*, which means begun but not acknowledged. The
+/// methods return a violation, or nil.
 struct SQLCrashHistory {
   private struct Client {
     /// The last transaction that must be durable; `weight` is the checksum of the history up to it.
@@ -10,7 +11,7 @@ struct SQLCrashHistory {
     var begun: SQLCrashTransaction?
   }
   private var clients: [Client]
-  /// The number of acknowledged transactions; the next two count in-doubt transactions by their outcome.
+  /// The number of acknowledged transactions; the next two properties count in-doubt transactions by their outcome.
   private(set) var acknowledged = 0
   private(set) var foundInDoubt = 0
   private(set) var goneInDoubt = 0

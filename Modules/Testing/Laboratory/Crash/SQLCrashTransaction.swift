@@ -3,8 +3,8 @@ import BorealisSQLite
 
 /// One numbered transaction of the SQL crash harness, which the client prints as one line before running it.
 ///
-/// The transaction inserts the same values into the table `ledger`. All other contents of the database can be computed
-/// from the ledger, which makes a partial transaction detectable.
+/// The transaction inserts the values of that line into the table `ledger`. All other contents of the database can be
+/// computed from the ledger, which makes a partial transaction detectable.
 struct SQLCrashTransaction: Equatable {
   /// The operation of a transaction, whose raw value is stored in the ledger.
   enum Kind: Int64, CaseIterable {

@@ -19,7 +19,9 @@ final class CampaignProgress: Sendable {
   private let isTerminal = isatty(2) == 1
   private let onFailure: @Sendable (_ report: SimulationReport, _ number: Int) -> Void
 
-  /// Creates a reporter for `total` seeds, or nil for a timed campaign; calls of `onFailure` are serialized.
+  /// Creates a reporter that calls `onFailure` for one failed run at a time.
+  ///
+  /// `total` is the number of seeds, or nil for a campaign that runs for a fixed time.
   init(total: UInt64?, onFailure: @escaping @Sendable (_ report: SimulationReport, _ number: Int) -> Void) {
     self.total = total
     self.onFailure = onFailure

@@ -138,7 +138,7 @@ struct Soak: Sendable {
   }
 }
 
-/// Returns the disk space of all files below a directory, and that of the log files alone.
+/// Returns the disk space of all files below a directory, and that of the storage nodes' logs alone.
 private func allocatedBytes(in directory: String) -> (all: UInt64, logs: UInt64) {
   var sum: (all: UInt64, logs: UInt64) = (0, 0)
   for path in (try? FileManager.default.subpathsOfDirectory(atPath: directory)) ?? [] {

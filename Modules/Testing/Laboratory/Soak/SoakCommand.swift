@@ -34,7 +34,7 @@ struct SoakCommand: ParsableCommand {
   }
   func run() throws {
     let path = try makeWorkDirectory(in: directory, "borealis-soak")
-    // The empty directory remains if the cluster was never started.
+    // This removes the empty directory that would otherwise remain if the cluster was never started.
     defer { rmdir(path) }
     let settings = Soak.Settings(minutes: minutes, clients: clients, accounts: accounts, seed: seed)
     let result = try wait { try await Soak.run(settings, in: path, interruption: Interruption()) }

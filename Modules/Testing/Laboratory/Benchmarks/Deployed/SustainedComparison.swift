@@ -99,7 +99,7 @@ struct SustainedComparison: Sendable {
 
   /// Runs a checkpoint, and waits until the machine has been nearly idle for 8 s, but for five minutes at most.
   ///
-  /// A storage node returns space only after five idle seconds.
+  /// The wait is that long because a storage node releases unused disk space only after five idle seconds.
   func settle(_ deployment: some Deployment) async throws {
     try await deployment.checkpoint()
     await onThread { sync() }

@@ -4,7 +4,9 @@ import BorealisSystem
 import CBorealisBench
 import Foundation
 
-/// Compares a volume on `borealis node` processes, with and without TLS, with minimal baseline servers.
+/// Compares a volume on `borealis node` processes with baseline servers that do only the network and disk I/O.
+///
+/// The volume is measured both with and without TLS.
 enum FleetBenchmarks {
   /// Returns the result names, which end in `-paired` for three processes with two copies each.
   static func commitNames(processes: Int) -> [String] {

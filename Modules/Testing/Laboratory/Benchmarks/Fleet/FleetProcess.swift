@@ -51,7 +51,8 @@ final class FleetProcess: Sendable {
   func freeze() { child.signal(SIGSTOP) }
   /// Suspends all descendants.
   ///
-  /// Call `freeze` first, so that the process cannot reap a descendant and free its process ID for reuse.
+  /// Call `freeze` first. Otherwise the process could reap a descendant, and the signal could reach an unrelated
+  /// process that has reused the descendant's ID.
   func freezeDescendants() {
     _ = child.whileRunning { for pid in ProcessTree.descendants(of: $0) { _ = ProcessTree.signal(pid, SIGSTOP) } }
   }

@@ -159,7 +159,9 @@ private final class ThreeMachines {
 /// Clients that insert single rows through each host's writer endpoint, and record the outcomes.
 private final class Ledger: Sendable {
   private struct ClientHistory: Sendable {
-    /// The value of `mark()` when the last acknowledged statement began, and the first acknowledgement with that value.
+    /// The mark that was current when the last acknowledged statement began.
+    ///
+    /// `at` is the time at which the client's first statement under that mark was acknowledged.
     var recovery: (mark: Int, at: Instant)?
     var acknowledged: [Int64] = []
     /// The rows that were reported as not committed.
@@ -200,7 +202,8 @@ private final class Ledger: Sendable {
       return state.mark
     }
   }
-  /// Returns the time by which every client had committed a statement begun after the mark, or nil if one has not.
+  /// Returns the time by which every client had committed a statement begun after the mark, or nil if any client has
+  /// not done so yet.
   func recovery(since mark: Int, without host: Int? = nil) -> Instant? {
     let times = state.withLock { $0.histories.map(\.recovery) }.enumerated().filter {
       $0.offset / Self.clientsOfHost != host

@@ -23,7 +23,7 @@
           password: client.password, rows: client.rows)
         return try await target.run("oltp_point_select", seconds: seconds)
       }
-      /// InnoDB has no checkpoint command; it flushes its pages by itself when it is idle.
+      /// Waits only for the replicas, because InnoDB has no checkpoint command and flushes its pages when it is idle.
       func checkpoint() async throws { try await catchUp() }
       func databaseBytes() async throws -> Double {
         // The sizes in information_schema.tables are statistics, which may be stale.

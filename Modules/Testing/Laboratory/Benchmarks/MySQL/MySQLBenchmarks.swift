@@ -100,7 +100,8 @@
     }
     /// Fills the tables of the cluster, and waits until the storage nodes have processed them.
     func prepare(_ cluster: Cluster, _ sysbench: Sysbench) async throws {
-      // Storage nodes do not coalesce right after a volume is opened, which `settle` would mistake for being idle.
+      // Storage nodes do not coalesce right after a volume is opened, and `settle` would conclude that they have
+      // finished. It is therefore called only after that pause.
       let end = ContinuousClock.now + .nanoseconds(StorageNodeConfiguration().openingPause)
       try await sysbench.prepare()
       if !effort.isTrial { try await Task.sleep(until: end, clock: .continuous) }

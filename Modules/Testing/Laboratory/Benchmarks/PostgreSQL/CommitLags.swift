@@ -8,7 +8,9 @@ struct CommitLags: Sendable {
 
   /// Records the start of the next commit; commits are numbered from 1.
   mutating func begin(at now: Instant) { begins.append(now) }
-  /// Records that all commits up to `number` are visible, so that a stall counts for every commit that it delayed.
+  /// Records that all commits up to `number` are visible on the reader.
+  ///
+  /// Each newly visible commit gets its own lag, so a stall of the reader counts once for every commit that it delayed.
   mutating func show(_ number: Int, at now: Instant) {
     lags += begins.prefix(number).dropFirst(lags.count).map { now.nanoseconds(since: $0) }
   }

@@ -101,7 +101,8 @@ struct PGBench: Sendable {
   func prepare(scale: Int) async throws {
     let begin = SystemClock.now
     try await fill(scale: scale)
-    // Storage nodes do not coalesce right after recovery, which `settle` would mistake for being idle.
+    // Storage nodes do not coalesce during `openingPause` after a recovery. Wait until it is over, because `settle`
+    // would otherwise conclude that they have no work left.
     let pause = StorageNodeConfiguration().openingPause
     let passed = SystemClock.now.nanoseconds(since: begin)
     if nodes != nil, !effort.isTrial, passed < pause { try await Task.sleep(for: .nanoseconds(pause - passed)) }

@@ -198,8 +198,8 @@ final class LocalServers: Sendable {
 
   /// The PostgreSQL 15 defaults of the parameters that a cluster changes, except for memory and connections.
   ///
-  /// The exception is `max_wal_senders`, which is 16 instead of 10 because `PostgreSQLServer` accepts no less. The
-  /// additional senders are unused.
+  /// Only `max_wal_senders` differs from its default: it is 16 instead of 10 because `PostgreSQLServer` accepts no
+  /// less. The additional senders are unused.
   private static let defaults = [
     "full_page_writes": "on", "wal_init_zero": "on", "wal_recycle": "on",
     "checkpoint_timeout": "5min", "max_wal_size": "1GB", "min_wal_size": "80MB", "checkpoint_flush_after": "256kB",

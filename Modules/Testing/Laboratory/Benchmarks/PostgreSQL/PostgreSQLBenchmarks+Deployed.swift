@@ -64,7 +64,8 @@ extension PostgreSQLBenchmarks {
   {
     /// Returns the deployments to compare, each of which performs `run`.
     ///
-    /// A baseline server runs a checkpoint only after a bulk load, because it would cause more full-page writes.
+    /// A baseline server runs a checkpoint only after a bulk load, because a checkpoint between runs of transactions
+    /// would slow the next run down with additional full-page writes.
     func sides(isLoad: Bool, _ run: @escaping @Sendable (PGBench) async throws -> (Double, Double))
       -> [DeployedComparison.Side]
     {

@@ -72,12 +72,13 @@ extension PostgreSQLBenchmarks {
     _ options: PGBenchOptions, _ bench: BenchCluster, _ size: String
   ) async throws -> Measurement {
     let cluster = bench.cluster
-    // `add` leaves deferred work, which must finish first.
+    // The write load of `add` leaves dirty buffers. Write them now, so that they do not affect the measurement.
     try await bench.clients.checkpoint()
     try await cluster.writer.execute("CREATE TABLE lag (client int PRIMARY KEY, n bigint)")
     try await cluster.writer.execute("INSERT INTO lag SELECT i, 0 FROM generate_series(0, \(committers - 1)) i")
     try await cluster.addReader(.provisioned(.localMedium))
-    // A query on the endpoint waits until the reader has the table, whereas one on a connection does not.
+    // A query through `cluster.reader` waits until the reader has the new table. Queries on the explicit connection
+    // below do not wait, and could fail without this query.
     _ = try await cluster.reader.rows("SELECT * FROM lag")
     let reader = try await cluster.reader.connect()
     defer { reader.close() }

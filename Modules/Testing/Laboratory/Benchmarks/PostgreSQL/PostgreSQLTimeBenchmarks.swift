@@ -12,7 +12,7 @@ enum PostgreSQLTimeBenchmarks {
       try await prepare(backedUp, options)
       var found: [Measurement] = []
       if options.wants("pg-backup-commits"), options.effort.isTrial {
-        // A trial compares the cluster with itself, because starting a second one would take most of its time.
+        // A trial compares the cluster with itself, because starting a second cluster would dominate its duration.
         found.append(try await cost(of: backedUp, beside: backedUp, options))
       } else if options.wants("pg-backup-commits") {
         found += try await BenchCluster.with(options.interruption, in: directory + "/without", backup: .off) { bare in

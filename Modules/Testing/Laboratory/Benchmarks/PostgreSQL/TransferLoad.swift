@@ -5,8 +5,8 @@ import Synchronization
 
 /// A workload that can run for hours without growing the database.
 ///
-/// Writing clients transfer money between accounts and record each transfer in a ledger, while others read the total
-/// balance. `audit` compares the ledger with the acknowledged transfers, and deletes the verified rows.
+/// Writing clients transfer money between accounts and record each transfer in a ledger, while other clients read the
+/// total balance. `audit` compares the ledger with the acknowledged transfers, and deletes the verified rows.
 final class TransferLoad: Sendable {
   private struct Client: Sendable {
     /// The number of the current or next transfer; all lower numbers have finished.
